@@ -823,11 +823,13 @@ export class Client implements OperationMethods {
    * Downloads the replicated state of the cluster, with every write that was acknowledged before
    * the call. Needs the admin role, and a client that stays with its node: `followLeader: false`.
    * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot lacks
-   * the data of larger objects in buckets.
+   * the data of larger objects in buckets. With `readsLevel`, a cluster of a higher feature level
+   * converts its state to that one, or refuses with `unsupported`.
    */
-  async snapshot(options: CallOptions = {}): Promise<Snapshot> {
+  async snapshot(options: CallOptions & { readonly readsLevel?: number } = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)
-    const info = (await this.#adminCall('snapshot.open', {}, options, readJson)) as SnapshotInfo
+    const args = { readsLevel: options.readsLevel ?? null }
+    const info = (await this.#adminCall('snapshot.open', args, options, readJson)) as SnapshotInfo
     const read = (offset: number) =>
       this.#adminCall('snapshot.read', { offset }, {}, ({ body }) => body)
     async function* chunks(): AsyncGenerator<Uint8Array> {

@@ -186,7 +186,7 @@ export interface FileRequests extends PointRequests {
   ]
   /**
    * `size` is null if it is not known yet. With `keepsExisting` the upload fails if the key exists;
-   * nodes before 0.5.0 ignore that.
+   * nodes before 0.5.0 ignore that. From 0.6.0 on, the answer confirms it.
    */
   create: [
     Path & {
@@ -194,7 +194,7 @@ export interface FileRequests extends PointRequests {
       readonly mediaType: string
       readonly keepsExisting?: boolean
     },
-    null,
+    { readonly keepsExisting: true } | null,
   ]
   /** The body of the request is the next piece. */
   write: [object, null]

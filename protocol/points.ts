@@ -44,10 +44,10 @@ export type Revival = 'same' | 'added' | 'changed'
 export interface StateRequests {
   /**
    * Clones the state. The node keeps `cutting` if that still fits. Null asks for a snapshot file
-   * instead.
+   * instead. `readsLevel` is the highest feature level that the client reads; 0.5.0 omits it.
    */
   openState: [
-    { readonly cutting?: Cutting | undefined },
+    { readonly cutting?: Cutting | undefined; readonly readsLevel?: number },
     { readonly clusterId: string; readonly index: number; readonly cutting: Cutting } | null,
   ]
   /** The body of the answer is the index of the next batch. It has no segments at the end. */

@@ -27,4 +27,10 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
     flags: { ...KEY, ...CLIENT },
     load: async () => (await import('./restore.ts')).refill,
   },
+  {
+    usage: 'backup downgrade <target>',
+    help: 'let 0.4.0 open a target again, and name the newest backup that it can restore',
+    flags: { ...KEY },
+    load: async () => (await import('./downgrade.ts')).downgrade,
+  },
 ]

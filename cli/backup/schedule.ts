@@ -5,11 +5,16 @@ import { memberOf, sizeText } from '../../diagnosis/finding.ts'
 import { currentStatus, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { planPrune } from '../../node/backup/prune.ts'
 import { Repository } from '../../node/backup/repository.ts'
-import { BACKUP_STORED_OPERATION, isSettings, type Settings } from '../../node/backup/schedule.ts'
+import {
+  BACKUP_STORED_OPERATION,
+  isSettings,
+  pruningRisk,
+  type Settings,
+} from '../../node/backup/schedule.ts'
 import { storeSettings, tiersOf } from '../../node/backup/settings.ts'
 import { isSameLocation } from '../../node/backup/target.ts'
 import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
-import { EXIT, type Invocation, type Run, report, warn } from '../command.ts'
+import { CommandError, EXIT, type Invocation, type Run, report, warn } from '../command.ts'
 import { checkCron } from '../functions/project/cron.ts'
 import { withFiles } from '../objects/requests.ts'
 import { DEFAULTS } from './defaults.ts'
@@ -53,6 +58,8 @@ async function begin(invocation: Invocation, client: Client): Promise<number> {
 
   const isKept = invocation.args[0] === undefined && !status.backup?.isInherited
   const member = isKept ? status.backup?.memberId : undefined
+  const risk = pruningRisk({ ...settings, location, member }, status)
+  if (risk !== null) throw new CommandError('unsupported', risk)
   const runner = /^https?:/.test(location)
     ? 'The leader'
     : (memberOf(status, member ?? null) ?? status).name

@@ -75,7 +75,7 @@ export const METHODS = {
   ask: READ,
   status: CALL,
   admin: CALL,
-  snapshot: CALL,
+  snapshot: { readsLevel: NUMBER, ...CALL },
 }
 
 export const CONNECT = {

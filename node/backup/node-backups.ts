@@ -29,6 +29,7 @@ import {
   isUsedTargets,
   isWanted,
   type Outcome,
+  pruningRisk,
   type Schedule,
   type StoredSchedule,
   TARGETS_MAX,
@@ -231,6 +232,8 @@ export class NodeBackups implements Feature {
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
     const { runtime, memberId } = this.#parts
+    const risk = pruningRisk(wanted, runtime.status())
+    if (risk !== null) return refused('unsupported', risk)
     const schedule = {
       ...wanted,
       keep: portableRetention(wanted.keep),

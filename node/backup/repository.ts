@@ -29,7 +29,7 @@ import {
   PARALLEL_SEGMENTS,
   type Segment,
 } from '../../objects/segments/segment-index.ts'
-import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
+import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import type { Cutting } from '../../protocol/points.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { FolderTarget } from './folder-target.ts'
@@ -144,6 +144,15 @@ export function absentChunks(
     chunksOfExtent(blob).filter(
       ({ name, size }) => files.get(PATHS.chunk(name)) !== size + SEAL_BYTES,
     ),
+  )
+}
+
+/** A file with a valid seal is as it was written, so content that we cannot parse is no damage. */
+function newerFile(path: string): CommandError {
+  return new CommandError(
+    'version',
+    `${path} is whole, but has a format that this version of raft-p2p does not read`,
+    'Use the version that wrote it, or a later one',
   )
 }
 
@@ -275,13 +284,24 @@ export class Repository {
    * let its configuration be replaced.
    */
   async allowSegments(): Promise<boolean> {
-    if (this.#config.format >= FORMAT.segmented) return true
-    const config = { ...this.#config, format: FORMAT.segmented }
+    if (!this.allowsSegments) await this.#setFormat(FORMAT.segmented).catch(nullIfUnusable)
+    return this.allowsSegments
+  }
+
+  get allowsSegments(): boolean {
+    return this.#config.format >= FORMAT.segmented
+  }
+
+  /** Lets 0.4.0 open the target again. Its prune stops at a backup with segments. */
+  async downgrade(): Promise<void> {
+    if (this.allowsSegments) await this.#setFormat(FORMAT.first)
+  }
+
+  async #setFormat(format: number): Promise<void> {
+    const config = { ...this.#config, format }
     for (const path of [`${CONFIG_FILE}.copy`, CONFIG_FILE])
-      if ((await this.target.write(path, [encodeJson(config)]).catch(nullIfUnusable)) === null)
-        return false
+      await this.target.write(path, [encodeJson(config)])
     this.#config = config
-    return true
   }
 
   requireOwner({ clusterId, isDrill }: Pick<NodeStatus, 'clusterId' | 'isDrill'>): void {
@@ -323,8 +343,7 @@ export class Repository {
       ...decodeJsonObject(await this.read(PATHS.manifest(name))),
     }
     const manifest = { stateBytes: snapshotBytes, ...rest }
-    if (!isManifest(manifest))
-      throw new CommandError('bad-file', `${PATHS.manifest(name)} is no manifest`)
+    if (!isManifest(manifest)) throw newerFile(PATHS.manifest(name))
     return {
       ...manifest,
       isSegmented: snapshotBytes !== undefined,
@@ -354,8 +373,9 @@ export class Repository {
     const reader = new ByteReader(
       (await this.read(path).catch(nullIfUnusable)) ?? (await this.read(copy)),
     )
-    const { cutting, segments: state } = decodeIndex(reader.bytes())
-    return { cutting, state, blobs: decodeIndex(reader.bytes()).segments }
+    const [state, blobs] = [0, 1].map(() => orNull(() => decodeIndex(reader.bytes())))
+    if (!state || !blobs || reader.remaining > 0) throw newerFile(path)
+    return { cutting: state.cutting, state: state.segments, blobs: blobs.segments }
   }
 
   async segmentsOf(backup: NamedBackup): Promise<Segment[]> {

@@ -11,7 +11,7 @@ import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { type Extent, ID_DIGITS } from '../../objects/catalog/records.ts'
 import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
-import { SEGMENTS_LEVEL } from '../../protocol/points.ts'
+import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import {
   currentStatus,
   holdPoint,
@@ -28,6 +28,7 @@ import {
   hasState,
   type Manifest,
   MISSING_LISTED_MAX,
+  nullIfUnusable,
   PATHS,
   type Repository,
   type StoredBackup,
@@ -39,6 +40,8 @@ import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } fr
 const ATTEMPTS_MAX = 3
 /** All chunks without a reachable copy share one wait, which lasts while a member is down. */
 const HOLDER_MS = { step: 2000, max: 60_000 }
+/** A command of 0.4.0 counts as in use for this long after its backup, for weekly jobs. */
+const OLD_COMMAND_MS = 8 * 24 * 3_600_000
 
 /** A state that is on the target. */
 type Copied = CopiedState & Pick<StoredBackup, 'id' | 'name' | 'atMs'>
@@ -208,15 +211,33 @@ export class BackupRun {
       pace: (bytes) => this.#pace(bytes, signal),
       send: (path, bytes) => this.#send(path, bytes, signal),
     }
+    return { id, name, atMs, ...(await this.#copyInFormat(copying, newest)) }
+  }
+
+  async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
     // Below that level, a member of 0.4.0 may have to make the next backup.
-    const { featureLevel } = await currentStatus(client)
-    const isSegmented = featureLevel >= SEGMENTS_LEVEL && (await repository.allowSegments())
-    return {
-      id,
-      name,
-      atMs,
-      ...(await (isSegmented ? copyChanged(copying, newest) : copyWhole(copying))),
+    if ((await currentStatus(this.#client)).featureLevel < SEGMENTS_LEVEL) return copyWhole(copying)
+    if (await this.#sharesWithOldCommand()) {
+      try {
+        return await copyWhole(copying, POINTS_LEVEL)
+      } catch (error) {
+        // The cluster refuses that command too, so nothing is gained by keeping its format.
+        if ((error as CommandError).code !== 'unsupported') throw error
+      }
     }
+    return (await this.#repository.allowSegments())
+      ? copyChanged(copying, newest)
+      : copyWhole(copying)
+  }
+
+  /** The schedule must not lock a cron job with the `backup run` of 0.4.0 out of their target. */
+  async #sharesWithOldCommand(): Promise<boolean> {
+    const repository = this.#repository
+    if (this.#options.tickMs === undefined || repository.allowsSegments) return false
+    const all = await repository.backups(await repository.names()).catch(nullIfUnusable)
+    const last = all?.findLast(({ tickMs }) => tickMs === undefined)
+    // Only the manifests of 0.4.0 lack this count.
+    return !!last && last.missingCount === undefined && Date.now() - last.atMs < OLD_COMMAND_MS
   }
 
   /** Returns the names of the chunks of which the cluster has no copy. */

@@ -9,6 +9,7 @@ import {
   orNull,
   text,
 } from '../../base/pure/shapes.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import { isSameLocation } from './target.ts'
 
 /** The admin operation that answers with StoredSchedule. A snapshot reveals the same secrets. */
@@ -110,3 +111,23 @@ export const isOutcome = objectOf({
   hasNewDamage: optional(flag),
 })
 export type Outcome = Checked<typeof isOutcome>
+
+/** A member below this level ignores `isAppendOnly`, and prunes. */
+const APPEND_ONLY_LEVEL = 5
+
+/**
+ * Returns why the schedule must be refused, or null. Any member may become the leader, which backs
+ * up to S3. A folder is safe with the asked member, provided that it knows the setting.
+ */
+export function pruningRisk(
+  {
+    isAppendOnly,
+    location,
+    member,
+  }: Pick<Schedule, 'isAppendOnly' | 'location'> & { readonly member?: number | undefined },
+  { featureLevel, memberId }: Pick<NodeStatus, 'featureLevel' | 'memberId'>,
+): string | null {
+  const isOwn = !/^https?:/.test(location) && (member ?? memberId) === memberId
+  if (!isAppendOnly || isOwn || featureLevel >= APPEND_ONLY_LEVEL) return null
+  return `--prune off needs feature level ${APPEND_ONLY_LEVEL}, but the cluster uses ${featureLevel}, and a member of 0.4.0 would still prune: upgrade all members first`
+}

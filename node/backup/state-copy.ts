@@ -21,6 +21,7 @@ import {
   type Segment,
 } from '../../objects/segments/segment-index.ts'
 import type { Cutting } from '../../protocol/points.ts'
+import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { SLOW } from './cluster-calls.ts'
 import {
   encodeBackupIndex,
@@ -63,15 +64,13 @@ export type CopiedState = Pick<
 }
 
 /** Writes format 1, from a snapshot file of the node. */
-export async function copyWhole({
-  client,
-  name,
-  signal,
-  stage,
-  send,
-}: Copying): Promise<CopiedState> {
+export async function copyWhole(
+  { client, name, signal, stage, send }: Copying,
+  readsLevel = FEATURE_LEVEL,
+): Promise<CopiedState> {
   const { clusterId, index, sizeBytes, chunks } = await client.snapshot({
     timeoutMs: SNAPSHOT_MS_MAX,
+    readsLevel,
     signal,
   })
   async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
@@ -108,7 +107,8 @@ export async function copyChanged(
   // Each request in flight listens to the signal.
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
-  const { head } = await askFiles(client, 'openState', { cutting: base?.cutting }, options)
+  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL }
+  const { head } = await askFiles(client, 'openState', wanted, options)
   if (head === null) return copyWhole(copying)
   const { clusterId, index, cutting } = head
   const state: Segment[] = []

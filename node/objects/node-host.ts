@@ -194,26 +194,8 @@ export class NodeHost implements Host {
       : this.ask(member, question)
   }
 
-  async withSnapshot<T>(
-    use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
-  ): Promise<T> {
-    const backup = await new Promise<Backup>((resolve, reject) => {
-      this.#parts.runtime.backup((answer) =>
-        'code' in answer ? reject(clusterError(answer)) : resolve(answer),
-      )
-    })
-    async function* pieces(): AsyncGenerator<Uint8Array> {
-      for (let at = 0; at < backup.info.sizeBytes; ) {
-        const piece = await new Promise<Uint8Array | null>((resolve) =>
-          backup.read(at, SNAPSHOT_PIECE_BYTES, resolve),
-        )
-        if (!piece?.length)
-          throw clusterError(errorBody('internal', "this node's snapshot cannot be read"))
-        at += piece.length
-        yield piece
-      }
-    }
-    return use(backup.info.sizeBytes, pieces()).finally(() => backup.close())
+  withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    return withSnapshotFile(this.#parts.runtime, use)
   }
 
   keysFingerprint(): Promise<string> {
@@ -303,4 +285,26 @@ export function clusterViewOf(
       }
     }),
   }
+}
+
+/** Lets `use` read a snapshot file that has every acknowledged write. */
+export async function withSnapshotFile<T>(
+  runtime: Runtime,
+  use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  const backup = await new Promise<Backup>((resolve, reject) => {
+    runtime.backup((answer) => ('code' in answer ? reject(clusterError(answer)) : resolve(answer)))
+  })
+  async function* pieces(): AsyncGenerator<Uint8Array> {
+    for (let at = 0; at < backup.info.sizeBytes; ) {
+      const piece = await new Promise<Uint8Array | null>((resolve) =>
+        backup.read(at, SNAPSHOT_PIECE_BYTES, resolve),
+      )
+      if (!piece?.length)
+        throw clusterError(errorBody('internal', "this node's snapshot cannot be read"))
+      at += piece.length
+      yield piece
+    }
+  }
+  return use(backup.info.sizeBytes, pieces()).finally(() => backup.close())
 }

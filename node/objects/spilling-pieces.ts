@@ -9,7 +9,7 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 
 /** The file is synced in steps, because one large writeback would delay the log's syncs. */
-const WRITE_BYTES = 2 * 1024 * 1024
+export const WRITE_BYTES = 2 * 1024 * 1024
 
 export class SpillingPieces {
   readonly #pieces: Iterator<Uint8Array>
@@ -56,11 +56,8 @@ export class SpillingPieces {
   }
 
   async #writeRest(directory: string): Promise<void> {
-    const path = join(directory, `state-${randomUUID()}.tmp`)
-    const [file, sizes] = [await open(path, 'wx+', 0o600), [] as number[]]
+    const [file, sizes] = [await openNameless(directory), [] as number[]]
     this.#spilled = { file, sizes, offset: 0 }
-    // The file loses its name before it gets data, so a crash leaves none behind.
-    await rm(path)
     let batch = new ByteWriter()
     for (let next = this.#pieces.next(); !next.done; next = this.#pieces.next()) {
       sizes.push(next.value.length)
@@ -76,4 +73,12 @@ export class SpillingPieces {
     if (this.#buffer.length < size) this.#buffer = new Uint8Array(size)
     return this.#buffer.subarray(0, size)
   }
+}
+
+/** The file loses its name before it gets data, so a crash leaves none behind. */
+export async function openNameless(directory: string): Promise<FileHandle> {
+  const path = join(directory, `state-${randomUUID()}.tmp`)
+  const file = await open(path, 'wx+', 0o600)
+  await rm(path).catch((error) => file.close().then(() => Promise.reject(error)))
+  return file
 }

@@ -16,22 +16,16 @@ import {
 } from '../../objects/segments/cutter.ts'
 import { encodeIndex, type Segment } from '../../objects/segments/segment-index.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import type { Cutting, StateRequests } from '../../protocol/points.ts'
+import { type Cutting, SEGMENTS_LEVEL, type StateRequests } from '../../protocol/points.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
-import type { Runtime } from '../runtime/runtime.ts'
+import { atLevel, ClientLevel } from './client-level.ts'
+import type { DownloadParts } from './earlier-snapshot.ts'
 import { catchUp, inNativeForm } from './node-host.ts'
-import { streamState } from './state-stream.ts'
+import { betweenEntries, streamState } from './state-stream.ts'
 
 const isStateRequest = oneOf(['openState', 'nextSegments', 'readSegment'])
 const isCutting = optional(objectOf({ unit: integer(UNIT_BYTES.min, UNIT_BYTES.max), seed: isId }))
 const CUTTING_RULE = `an object with a "unit" of ${UNIT_BYTES.min} to ${UNIT_BYTES.max} and a "seed" of ${ID_DIGITS} hex digits`
-
-interface DownloadParts {
-  readonly runtime: Runtime
-  readonly directory: string
-  /** A hand-written machine may rely on having one clone at a time, which snapshots use. */
-  readonly mayClone: boolean
-}
 
 interface Open {
   readonly cutting: Cutting
@@ -47,8 +41,17 @@ export function withStateDownloads(
 ): OpenFiles {
   return (role, user) => {
     const [files, download] = [openFiles?.(role, user), new StateDownload(parts)]
+    const requireAdmin = (): void => {
+      if (user === undefined ? role() === 'admin' : user.rank === 'root') return
+      throw new ObjectError(
+        'AccessDenied',
+        'this needs the admin role; connect with the topic or the admin token',
+      )
+    }
+    const client = new ClientLevel(parts, requireAdmin)
     const request = async (message: Uint8Array): Promise<Uint8Array> => {
       const { head } = decodeMessage(message)
+      if (isObject(head)) client.saw(head)
       if (!isObject(head) || !isStateRequest(head.type)) {
         if (files) return files.request(message)
         throw new ObjectError(
@@ -56,14 +59,14 @@ export function withStateDownloads(
           'files need the key-value store, but this cluster runs another state machine',
         )
       }
-      if (user === undefined ? role() === 'admin' : user.rank === 'root') return download.run(head)
-      throw new ObjectError(
-        'AccessDenied',
-        'this needs the admin role; connect with the topic or the admin token',
-      )
+      requireAdmin()
+      return download.run(head)
     }
+    const refuse = (error: unknown): Promise<never> => Promise.reject(inNativeForm(error))
     return {
-      request: (message) => request(message).catch((error) => Promise.reject(inNativeForm(error))),
+      request: (message) => request(message).catch(refuse),
+      sawStatus: () => client.saw({ type: 'status' }),
+      earlierSnapshot: (level, signal) => client.snapshot(level, signal).catch(refuse),
       close() {
         files?.close()
         download.close()
@@ -95,8 +98,10 @@ class StateDownload {
     void this.#order.run(async () => this.#end())
   }
 
-  async #answer({ type, cutting, segment }: Record<string, unknown>): Promise<Uint8Array> {
-    if (type === 'openState') return encodeMessage(await this.#begin(cutting))
+  async #answer(request: Record<string, unknown>): Promise<Uint8Array> {
+    const { type, cutting, segment, readsLevel = SEGMENTS_LEVEL } = request
+    if (type === 'openState')
+      return encodeMessage(await atLevel(readsLevel, (level) => this.#begin(cutting, level)))
     const open = this.#open
     if (open === null)
       throw new ObjectError(
@@ -113,14 +118,14 @@ class StateDownload {
     return encodeMessage(null, found.content)
   }
 
-  async #begin(before: unknown): Promise<StateRequests['openState'][1]> {
+  async #begin(before: unknown, level: number): Promise<StateRequests['openState'][1]> {
     if (!isCutting(before)) throw invalid('"cutting"', CUTTING_RULE, before)
     this.#end()
     const { runtime, mayClone } = this.#parts
     if (!mayClone) return null
     await catchUp(runtime)
     const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
-      streamState({ ...this.#parts, sleep }, 'backup'),
+      streamState({ ...this.#parts, sleep }, 'backup', level),
     )
     const cutting = cuttingFor(estimatedBytes, before, randomId())
     this.#open = { cutting, batches: cutSegments(spans, cutting), batch: [], close }
@@ -131,19 +136,6 @@ class StateDownload {
     this.#open?.close()
     this.#open = null
   }
-}
-
-function betweenEntries<T>(runtime: Runtime, look: () => T): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const attempt = (): void => {
-      try {
-        if (runtime.isReadable(attempt)) resolve(look())
-      } catch (error) {
-        reject(error)
-      }
-    }
-    attempt()
-  })
 }
 
 function randomId(): string {

@@ -23,13 +23,17 @@ interface StreamParts {
   readonly sleep: (ms: number) => Promise<void>
 }
 
-/** Call it between two entries. A point gets only the keys and the catalog. */
+/**
+ * Call it between two entries. A point gets only the keys and the catalog. Throws LevelError if
+ * `levelMax` cannot hold the state.
+ */
 export function streamState(
   { runtime, directory, sleep }: StreamParts,
   use: 'point' | 'backup',
-): StateStream {
+  levelMax = Infinity,
+): StateStream & { readonly term: number } {
   const { replica, clusterId } = runtime
-  const captured = replica?.capture({ hasHistory: false })
+  const captured = replica?.capture({ hasHistory: false, levelMax })
   if (!replica || !clusterId || !captured)
     throw clusterError(errorBody('internal', 'this node has no sound state; use another node'))
   const source = new SpillingPieces(begun(captured.pieces()))
@@ -58,7 +62,7 @@ export function streamState(
   const isKeyValue = captured.configuration.record.settings.machine === undefined
   return {
     clusterId,
-    index: captured.id.index,
+    ...captured.id,
     // The estimate for a custom machine grows with each command, and would change the cutting.
     estimatedBytes: isKeyValue ? replica.quota.size.bytes : 0,
     spans:
@@ -105,4 +109,17 @@ function watchLog({ raft }: Replica, outgrown: () => void): () => void {
     outgrown()
   }, POLL_MS).unref()
   return () => clearInterval(timer)
+}
+
+export function betweenEntries<T>(runtime: Runtime, look: () => T): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const attempt = (): void => {
+      try {
+        if (runtime.isReadable(attempt)) resolve(look())
+      } catch (error) {
+        reject(error)
+      }
+    }
+    attempt()
+  })
 }

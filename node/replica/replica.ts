@@ -24,13 +24,18 @@ import {
   type PeerId,
   peerIdOf,
 } from '../raft/types.ts'
-import { AppliedState, type AppliedStateOptions } from '../state/applied-state.ts'
+import {
+  AppliedState,
+  type AppliedStateOptions,
+  type CaptureOptions,
+} from '../state/applied-state.ts'
 import {
   BATCH_BYTES_MAX,
   bytesInBatch,
   encodeCommandBatch,
   readCommandBatch,
 } from '../state/command-batch.ts'
+import { recordAtLevel } from '../state/earlier-levels.ts'
 import { LogClock, OUTAGE_LEVEL } from '../state/log-clock.ts'
 import type { LongRead } from '../state/machine.ts'
 import type { MemoryLimit, StateQuota } from '../state/state-quota.ts'
@@ -482,7 +487,7 @@ export class Replica {
    * Captures the state for a snapshot. Returns null in the middle of an entry, and in quarantine: a
    * wrong state must not reach other nodes or replace the log.
    */
-  capture(options?: { hasHistory: boolean }): Captured | null {
+  capture(options?: CaptureOptions): Captured | null {
     if (this.isMidEntry) return null
     return this.#comparison.quarantined ? null : capture(this.#raft.log, this.#applied, options)
   }
@@ -807,13 +812,18 @@ function requestBody({ request }: Pending): Uint8Array {
 export function capture(
   log: RaftLog,
   applied: AppliedState,
-  options?: { hasHistory: boolean },
+  options?: CaptureOptions,
 ): Captured | null {
   const index = log.appliedIndex
   const term = log.termAt(index)
   const configuration = log.configurationAt(index)
   if (term === undefined || configuration === null) return null
+  const record = recordAtLevel(configuration.record, options?.levelMax ?? Infinity)
   const captured = applied.capture(options)
   invariant(captured.index === index, 'the state is of another index than the log')
-  return { id: { term, index }, configuration, pieces: () => captured.pieces() }
+  return {
+    id: { term, index },
+    configuration: { ...configuration, record },
+    pieces: () => captured.pieces(),
+  }
 }

@@ -58,6 +58,11 @@ export interface CapturedState {
   pieces(): Iterable<Uint8Array>
 }
 
+export interface CaptureOptions {
+  readonly hasHistory?: boolean
+  readonly levelMax?: number
+}
+
 /** A command that only renews a lease, and its encoded Outcome if that succeeds. */
 export interface Renewal {
   readonly lease: number
@@ -414,10 +419,18 @@ export class AppliedState {
   /**
    * Captures the state for a snapshot, and applying continues at once. The key-value store is
    * cloned copy-on-write, in a few milliseconds. A snapshot without the watch history can only
-   * start a new cluster.
+   * start a new cluster. Throws LevelError if `levelMax` cannot hold the state.
    */
-  capture({ hasHistory = true } = {}): CapturedState {
+  capture({ hasHistory = true, levelMax = Infinity }: CaptureOptions = {}): CapturedState {
     const machine = this.#machine.clone()
+    const featureLevel = Math.min(levelMax, this.#featureLevel)
+    const isLowered = featureLevel < this.#featureLevel
+    try {
+      if (isLowered) machine.lowerTo?.(featureLevel)
+    } catch (error) {
+      machine.release?.()
+      throw error
+    }
     const dropsHistory = !hasHistory && machine.dropWatchHistory !== undefined
     if (dropsHistory) machine.dropWatchHistory?.()
     const sessions = new Sessions(this.#sessions)
@@ -429,11 +442,14 @@ export class AppliedState {
       movedMs: this.#movedMs,
       maxStateBytes: this.#maxStateBytes,
       hashVersion: HASH_VERSION,
-      hash: dropsHistory ? hashOf({ ...this.#parts, machine }) : this.hash(),
+      hash:
+        dropsHistory || (isLowered && machine.lowerTo)
+          ? hashOf({ ...this.#parts, machine })
+          : this.hash(),
       hashes: this.#hashes,
       sessions: sessions.count,
       keys: keys.count,
-      ...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),
+      ...(featureLevel > 1 && { featureLevel }),
     }
     const before = this.#machineBytes - this.#correctionBytes
     const measured = (bytes: number): void => {
@@ -631,9 +647,18 @@ export function readCommand(payload: Uint8Array): Command | null {
   return orNull(() => decodeCommand(payload))
 }
 
-function* piecesOf(meta: Meta, parts: readonly Iterable<Uint8Array>[]): Generator<Uint8Array> {
+/** Converts a piece of a custom machine's snapshot, in which only the metadata names a level. */
+export function pieceAtLevel(piece: Uint8Array, featureLevel: number): Uint8Array {
+  return piece[0] === META ? metaPiece({ ...decodeMeta(piece.subarray(1)), featureLevel }) : piece
+}
+
+function metaPiece(meta: Meta): Uint8Array {
   const json = encodeAsciiJson(meta)
-  yield new ByteWriter(1 + json.length).u8(META).raw(json).finish()
+  return new ByteWriter(1 + json.length).u8(META).raw(json).finish()
+}
+
+function* piecesOf(meta: Meta, parts: readonly Iterable<Uint8Array>[]): Generator<Uint8Array> {
+  yield metaPiece(meta)
   for (const [at, part] of parts.entries()) yield* cutIntoPieces(at + 1, part)
 }
 

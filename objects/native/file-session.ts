@@ -279,11 +279,12 @@ export class FileSession {
         const attributes = {
           headers: mediaType === '' ? [] : [['content-type', mediaType] as const],
         }
-        return this.#begin(
+        this.#begin(
           new PiecewiseUpload(request, (payload) =>
             store.put(caller, { bucket, key, attributes, condition }, payload),
           ),
         )
+        return request.keepsExisting ? { keepsExisting: true } : null
       }
       case 'write':
         return this.#current(PiecewiseUpload).write(body)

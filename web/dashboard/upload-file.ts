@@ -15,6 +15,10 @@ const ATTEMPTS_MAX = 3
 const STALL_MS = 60_000
 /** These concern one file, so the next one may succeed. */
 const REFUSALS = ['bad-request', 'unauthorised', 'quota', 'disk-full', 'compare-failed']
+/** From this feature level every node knows `keepsExisting`. */
+const KEEPING_LEVEL = 5
+const MAY_REPLACE =
+  'Not stored: this node runs an earlier version, which might replace a file unasked. Upgrade it, or open the dashboard of an upgraded node'
 
 export interface Upload {
   readonly bucket: string
@@ -51,8 +55,12 @@ export async function uploadFile(
   try {
     const [{ size }, hash] = [file, md5.create()]
     const mediaType = isMediaType(file.type) ? file.type : ''
-    await askFiles(client, 'create', { bucket, key, size, mediaType, keepsExisting }, { signal })
+    const wanted = { bucket, key, size, mediaType, keepsExisting }
+    const { head } = await askFiles(client, 'create', wanted, { signal })
     hasBegun = true
+    // The page may have failed over to a node of 0.4.0, which ignores the condition.
+    if (keepsExisting && !head && (await client.status({ signal })).featureLevel < KEEPING_LEVEL)
+      return { text: MAY_REPLACE, endsAll: true }
     for (let at = 0; at < size; at += FILE_PIECE_BYTES) {
       const body = new Uint8Array(await file.slice(at, at + FILE_PIECE_BYTES).arrayBuffer())
       hash.update(body)

@@ -5,7 +5,7 @@
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Backup, Service } from '../../service.ts'
 import { BACKUP_PART_BYTES } from '../limits.ts'
-import { errorBody } from '../requests/refusal.ts'
+import { errorBody, errorBodyOf } from '../requests/refusal.ts'
 
 export class ClientBackup {
   readonly #service: Service
@@ -22,9 +22,12 @@ export class ClientBackup {
 
   /**
    * Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for
-   * its snapshot gets an error.
+   * its snapshot gets an error. `earlier` may supply a snapshot in place of the node's own file.
    */
-  open(answer: (info: Backup['info'] | ErrorBody) => void): void {
+  open(
+    answer: (info: Backup['info'] | ErrorBody) => void,
+    earlier?: (signal: AbortSignal) => Promise<Backup | null> | undefined,
+  ): void {
     this.#release()
     this.#waiting?.(
       errorBody(
@@ -33,12 +36,23 @@ export class ClientBackup {
       ),
     )
     this.#waiting = answer
-    this.#cancel = this.#service.backup((made) => {
+    const take = (made: Backup | ErrorBody): void => {
       this.#waiting = null
       if ('code' in made) return answer(made)
       if (this.#ended) return made.close()
       this.#open = made
       answer(made.info)
+    }
+    const takeOwn = (): void => {
+      this.#cancel = this.#service.backup(take)
+    }
+    const stop = new AbortController()
+    const making = earlier?.(stop.signal)
+    if (making === undefined) return takeOwn()
+    this.#cancel = () => stop.abort()
+    void making.catch(errorBodyOf).then((made) => {
+      if (!stop.signal.aborted) return made === null ? takeOwn() : take(made)
+      if (made !== null && 'close' in made) made.close()
     })
   }
 

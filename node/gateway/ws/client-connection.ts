@@ -17,7 +17,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { Service, ServiceAnswer } from '../../service.ts'
+import type { Backup, Service, ServiceAnswer } from '../../service.ts'
 import {
   isLockedOut,
   refusalWithout,
@@ -70,6 +70,10 @@ export type OpenFiles = (
   user: User | undefined,
 ) => {
   request(message: Uint8Array): Promise<Uint8Array>
+  /** Reports a request for the status, by which a backup of 0.5.0 is recognised. */
+  sawStatus?(): void
+  /** Resolves with null unless the client needs a snapshot of an earlier feature level. */
+  earlierSnapshot?(readsLevel: unknown, signal: AbortSignal): Promise<Backup | null>
   close(): void
 }
 
@@ -280,6 +284,7 @@ export class ClientConnection {
       case 'query':
         return this.#query(request)
       case 'status':
+        this.#files?.sawStatus?.()
         return this.#report(requestId, 'status')
       case 'admin':
         return this.#admin(request)
@@ -504,9 +509,14 @@ export class ClientConnection {
     )
   }
 
-  #askFiles(requestId: number, message: Uint8Array): void {
+  #openFiles(): ReturnType<OpenFiles> | undefined {
     this.#files ??= this.#admitted.openFiles?.(() => this.#role, this.#admitted.user)
-    if (this.#files === undefined)
+    return this.#files
+  }
+
+  #askFiles(requestId: number, message: Uint8Array): void {
+    const files = this.#openFiles()
+    if (files === undefined)
       return this.send(
         errorAnswer(
           requestId,
@@ -522,7 +532,7 @@ export class ClientConnection {
       if (this.#pending.delete(pending)) this.#answer({ requestId, isWrite: false }, answer)
       this.#closeIfExpired()
     }
-    this.#files.request(message).then(
+    files.request(message).then(
       (body) => settle({ ok: true, index: 0, body }),
       (failure) => settle({ ok: false, error: errorBodyOf(failure) }),
     )
@@ -570,9 +580,14 @@ export class ClientConnection {
       this.#answer(pending, answer)
       this.#closeIfExpired()
     }
-    if (name === 'snapshot.read') {
-      this.#backup.read((args as { readonly offset?: unknown } | null)?.offset, settle)
-    } else this.#backup.open((info) => settle('code' in info ? info : encodeJson(info)))
+    const { offset, readsLevel } = (args ?? {}) as Record<string, unknown>
+    if (name === 'snapshot.read') return this.#backup.read(offset, settle)
+    this.#backup.open(
+      (info) => settle('code' in info ? info : encodeJson(info)),
+      // Null says that the client only copies the bytes.
+      (signal) =>
+        readsLevel === null ? undefined : this.#openFiles()?.earlierSnapshot?.(readsLevel, signal),
+    )
   }
 
   #timeout(wantedMs: number): number {

@@ -56,6 +56,7 @@ import {
   USER_CHANGE_CODE,
   USERS_LEVEL,
 } from '../../../protocol/users.ts'
+import { lowerKeyspace } from '../earlier-levels.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf, isShortTransaction, mayHaveExtraWork } from './costs.ts'
@@ -463,6 +464,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.items.release()
     this.#keyspace.objects.items.release()
     this.#keyspace.history.release()
+  }
+
+  lowerTo(level: number): void {
+    lowerKeyspace(this.#keyspace, level)
   }
 
   dropWatchHistory(): void {

@@ -414,6 +414,12 @@ export class Leases {
     return this.#keptCount > 0
   }
 
+  /** For a clone whose snapshot is of a level that logs every renewal. */
+  unmarkKept(): void {
+    for (const [id, lease] of [...this.#leases])
+      if (lease.isKept) this.#set(id, { ...lease, isKept: false })
+  }
+
   useUnlogged(unloggedMs: (id: number) => number | null): void {
     this.#unloggedMs = unloggedMs
   }

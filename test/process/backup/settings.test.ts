@@ -15,13 +15,14 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { uploadFile } from '../../../web/dashboard/upload-file.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
 import { CLI, eventually, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
-import { endpointOf } from '../../support/process/s3-cluster.ts'
+import { asAdmin, endpointOf } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { SETTINGS, Site } from './site.ts'
 
-const withRelease = haveRelease('0.4.0') ? test : test.skip
+const withRelease = haveRelease('0.4.0') && haveRelease('0.5.0') ? test : test.skip
 test.after.each(removeAll)
 
 test('the settings outlast the schedule and a change of the path, and a shorter retention names what goes', async () => {
@@ -91,31 +92,62 @@ withRelease(
   },
 )
 
-withRelease('a target of 0.4.0 goes on after the upgrade, and 0.4.0 then refuses it', async () => {
-  const cli = releaseCli('0.4.0')
-  const site = await Site.of('folder', [{ cli }])
-  const [{ cluster }, present, released] = [site, site.command, [process.execPath, cli]]
+withRelease(
+  'a target of 0.4.0 serves 0.4.0 until a new command runs, and after a downgrade',
+  async () => {
+    const cli = releaseCli('0.4.0')
+    const site = await Site.of('folder', [{ cli }])
+    const [{ cluster }, present, released] = [site, site.command, [process.execPath, cli]]
+    await cluster.putMany(1)
+    site.command = released
+    for (const line of ['backup init T', 'backup run T', 'points take']) await site.run(line)
+    await cluster.n(1).kill()
+    cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, cli: CLI })]
+    await cluster.n(1).ready()
+    await cluster.until((_, { featureLevel }) => featureLevel >= 5)
+    await site.schedule(`backup schedule T ${SETTINGS}`)
+    await site.run('backup run T')
+    assert.match(await site.run('backup verify T'), 'OK 3 backups')
+    site.command = present
+    await site.run('backup run T')
+    await site.run('files rm bucket/file-0')
+    assert.match(await site.run('undo files bucket --at 1'), '1 to bring back')
+    site.command = released
+    for (const action of ['prune', 'run', 'verify'])
+      assert.match(await site.run(`backup ${action} T`, 1), 'has backups of format 2')
+    site.command = present
+    const restore = /raft-p2p (backup restore .* --at 3 --data)/.exec(
+      await site.run('backup downgrade T'),
+    )
+    site.command = released
+    await site.run(`${restore?.[1]} ${temporaryDirectory()}`)
+    assert.match(await site.run('backup prune T --keep 1d:1d', 1), 'is no manifest')
+    site.command = present
+    assert.match(await site.run('backup verify T'), 'OK 4 backups and 1 chunk')
+  },
+)
+
+withRelease('a member of 0.4.0 gets no chance to ignore --prune off or keepsExisting', async () => {
+  const site = await Site.of('s3', [{}, { cli: releaseCli('0.4.0') }, {}])
+  const { cluster } = site
   await cluster.putMany(1)
-  site.command = released
-  for (const line of ['backup init T', 'backup run T', 'points take']) await site.run(line)
-  await cluster.n(1).kill()
-  cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, cli: CLI })]
-  await cluster.n(1).ready()
-  await cluster.until((_, { featureLevel }) => featureLevel >= 5)
-  site.command = present
-  await site.run('backup run T')
-  await site.run('files rm bucket/file-0')
-  assert.match(await site.run('undo files bucket --at 1'), '1 to bring back')
-  site.command = released
-  for (const action of ['prune', 'run', 'verify'])
-    assert.match(await site.run(`backup ${action} T`, 1), 'has backups of format 2')
-  // This is the way back in docs/operating/upgrades.md.
-  const config = `${site.location}/raft-p2p-backup.json`
-  writeFileSync(config, readFileSync(config, 'utf8').replace('"format":2', '"format":1'))
-  await site.run(`backup restore T --at 1 --data ${temporaryDirectory()}`)
-  assert.match(await site.run('backup prune T --keep 1d:1d', 1), 'is no manifest')
-  site.command = present
-  assert.match(await site.run('backup verify T'), 'OK 2 backups and 1 chunk')
+  const upload = (node: number, key: string) =>
+    asAdmin(cluster.n(node), async (admin) => {
+      const options = { keepsExisting: true, signal: admin.closed, advance() {} }
+      const file = new File(['other'], key)
+      return (await uploadFile(admin, { bucket: 'bucket', key, file }, options))?.text ?? 'stored'
+    })
+  assert.match(await upload(2, 'file-0'), 'might replace a file unasked')
+  assert.match(await upload(1, 'file-0'), 'has appeared meanwhile')
+  assert.is(await upload(1, 'new'), 'stored')
+  await cluster.readAll()
+  const line = 'backup schedule T --prune off'
+  assert.match(await site.run(line, 1), 'would still prune')
+  site.command = [process.execPath, releaseCli('0.5.0')]
+  assert.match(await site.run(line, 1), 'would still prune')
+  assert.is((await site.status()).target, undefined)
+  site.location = temporaryDirectory()
+  assert.match(await site.run(line), 'removes nothing')
 })
 
 test('an unmounted target is not begun anew without --new', async () => {

@@ -97,4 +97,15 @@ test('each copy of an index repairs the other, and without both nothing is prune
     assert.match(await pruned(isAlone).then(String, String), 'is missing')
 })
 
+test('a manifest or index of a later version is not called damaged, and stops a prune', async () => {
+  for (const path of [PATHS.manifest(first.name), PATHS.indexes(first.name)[0]]) {
+    await repository.write(path, Buffer.from('{"later":true}'))
+    const files = await repository.files()
+    for (const reading of [greetings, pruned])
+      assert.match(await reading().then(String, String), `${path} is whole, but has a format`)
+    assert.equal(await repository.files(), files)
+    reset()
+  }
+})
+
 test.run()

@@ -78,7 +78,7 @@ test('each field of the manifest of a scheduled backup is read', async () => {
   for (const [field, copy] of withMalformedField(manifest)) {
     if (field.includes('.')) continue
     await repository.write(path, encodeJson(copy))
-    assert.match(await repository.backup(backup.name).then(String, String), 'is no manifest', field)
+    assert.match(await repository.backup(backup.name).then(String, String), 'does not read', field)
   }
 })
 

@@ -1,0 +1,66 @@
+/**
+ * Converts a clone of the state to an earlier feature level, for the `backup run` of an earlier
+ * release (docs/internals/backups.md). That release must restore the result whole. Pure.
+ */
+import { rangeOf } from '../../protocol/protocol.ts'
+import type { ConfigurationRecord } from '../raft/types.ts'
+import type { Keyspace } from './kv/keyspace.ts'
+import { packBytes, unpackBytes } from './sessions/kept-reply.ts'
+
+/** Its message names what the earlier level cannot hold. */
+export class LevelError extends Error {}
+
+/** Each function removes what one level has added, or throws LevelError if that would lose data. */
+interface StepDown {
+  readonly record?: (record: ConfigurationRecord) => ConfigurationRecord
+  readonly keyspace?: (keyspace: Keyspace) => void
+}
+
+/**
+ * The step from each level to the one before. A level that stores nothing new has an empty one. The
+ * stored forms of a released level are frozen, so a step may name them literally.
+ */
+const STEPS: Readonly<Record<number, StepDown>> = {
+  // Segments of points and marks of members may stay, because a restore drops points and members.
+  5: {
+    record(record) {
+      for (const [name, text] of Object.entries(record.access?.notes ?? {})) {
+        if (!name.startsWith('domain ')) continue
+        if (name.includes('*')) throw new LevelError(`the wildcard ${name}`)
+        if (text.includes('"challenge":"dns"'))
+          throw new LevelError(`the DNS challenge of the ${name}`)
+      }
+      return record
+    },
+    keyspace({ users, sorted, leases }) {
+      const user = users.list('user').find(({ roaming, state }) => roaming && state === 'active')
+      if (user) throw new LevelError(`the roaming token of the user ${user.name}`)
+      // The key of a deployed version has no further slash, and its bindings are plain JSON.
+      for (const { key, value } of sorted.entries(rangeOf(unpackBytes('functions/')))) {
+        const [, name, below] = packBytes(key).split('/')
+        if (below === undefined && packBytes(value).includes('{"type":"shared","declared":'))
+          throw new LevelError(`the shared database or bucket of the function ${name}`)
+      }
+      leases.unmarkKept()
+    },
+  },
+}
+
+/** Throws LevelError. */
+export function recordAtLevel(record: ConfigurationRecord, level: number): ConfigurationRecord {
+  let lowered = record
+  for (let from = record.featureLevel ?? 1; from > level; from--)
+    lowered = { ...(stepFrom(from).record?.(lowered) ?? lowered), featureLevel: from - 1 }
+  return lowered
+}
+
+/** The keyspace must be a clone. Throws LevelError. */
+export function lowerKeyspace(keyspace: Keyspace, level: number): void {
+  for (; keyspace.level > level; keyspace.level--) stepFrom(keyspace.level).keyspace?.(keyspace)
+}
+
+function stepFrom(level: number): StepDown {
+  const step = STEPS[level]
+  if (step === undefined) throw new LevelError(`a state of level ${level}`)
+  return step
+}

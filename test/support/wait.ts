@@ -5,7 +5,10 @@ import { patience } from './patience.ts'
 /** The deadline is generous: it decides only how soon a failing test fails. */
 export const DEADLINE_MS = 60_000
 const PAUSE_MS_MIN = 5
-const PAUSE_MS_MAX = 100
+const PAUSE_MS_SHORT = 100
+/** In a long wait a pause is this share of the time so far, because each check costs CPU time. */
+const PAUSE_SHARE = 1 / 10
+const PAUSE_MS_MAX = 500
 const CONNECTION_ERRORS = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']
 
 type NotYet = undefined | null | false
@@ -22,8 +25,9 @@ export async function eventually<T>(
   changes?: EventEmitter,
 ): Promise<T> {
   const limitMs = deadlineMs * patience()
-  const endMs = Date.now() + limitMs
-  for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(PAUSE_MS_MAX, 1.5 * pauseMs)) {
+  const startMs = Date.now()
+  const endMs = startMs + limitMs
+  for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = nextPauseMs(pauseMs, Date.now() - startMs)) {
     // The last check begins after the deadline, so that a stall of this process fails no test.
     const isLast = Date.now() >= endMs
     let cause: unknown
@@ -40,6 +44,11 @@ export async function eventually<T>(
     }
     await pause(changes === undefined ? pauseMs : Math.max(1, endMs - Date.now()), changes)
   }
+}
+
+function nextPauseMs(lastMs: number, waitedMs: number): number {
+  const shortMs = Math.min(PAUSE_MS_SHORT, 1.5 * lastMs)
+  return Math.min(PAUSE_MS_MAX, Math.max(shortMs, PAUSE_SHARE * waitedMs))
 }
 
 function pause(ms: number, changes: EventEmitter | undefined): Promise<void> {

@@ -57,17 +57,34 @@ export interface Exit {
 }
 
 /**
- * What the test runner tells V8 holds for nodes too: most live as short as a test. Benchmarks have
- * none.
+ * Most nodes of a test end so soon that optimising their code takes more time than it saves. With
+ * these flags V8 does so only after many times the usual work. Their names changed in Node 22.
  */
-const V8_OPTIONS = process.execArgv.filter((option) => option.startsWith('--interrupt-budget'))
+const LATE_OPTIMISATION = process.versions.node.startsWith('20.')
+  ? ['--interrupt-budget=1000000']
+  : [
+      '--invocation-count-for-maglev=1000',
+      '--invocation-count-for-turbofan=30000',
+      '--minimum-invocations-after-ic-update=500',
+    ]
+
+/**
+ * The command line of Node for the product's processes. Under the test runner it makes their start
+ * cheaper. Benchmarks get it without any flags.
+ */
+export const NODE: readonly string[] = [
+  process.execPath,
+  ...(process.env.TEST_RUN === undefined
+    ? []
+    : [...LATE_OPTIMISATION, `--require=${join(ROOT, 'test/runner/scrypt-cache.cjs')}`]),
+]
 
 /**
  * The command line that runs the executable; the process id is the runtime's own, never a
  * wrapper's.
  */
 export function runtimeCommand(runtime: RuntimeName): string[] {
-  if (runtime === 'node') return [process.execPath, ...V8_OPTIONS, CLI]
+  if (runtime === 'node') return [...NODE, CLI]
   const binary = join(ROOT, 'node_modules/.bin', runtime)
   return runtime === 'bun' ? [binary, CLI] : [binary, 'run', '-A', CLI]
 }
@@ -337,7 +354,7 @@ export class NodeProcess {
       ...(options.prefix ?? []),
       ...(options.cli === undefined
         ? runtimeCommand(options.runtime ?? 'node')
-        : [process.execPath, options.cli]),
+        : [...NODE, options.cli]),
       'join',
       options.topic ?? TOPIC,
       '--log',

@@ -8,14 +8,15 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { bundle } from './runner/bundle.ts'
+import { type Journal, openJournal } from './runner/journal.ts'
 import { topicEnvironment } from './runner/lane-topic.ts'
-import { runOnLanes } from './runner/lanes.ts'
+import { areCoresIdle, runOnLanes } from './runner/lanes.ts'
 import { type Options, ROOT, readOptions } from './runner/options.ts'
 import { type Plan, readPlan } from './runner/plan.ts'
 import { buildIfStale, buildReleases, installPackage } from './runner/prepare.ts'
 import { type Result, reportFile, reportRun } from './runner/report.ts'
 import { canIsolate, killAll, runFile } from './runner/run-file.ts'
-import { readTimes, recordTimes, TIMES } from './runner/times.ts'
+import { type Run, readTimes, recordTimes, TIMES } from './runner/times.ts'
 import { judge } from './runner/verdict.ts'
 import { SEED } from './support/seed.ts'
 
@@ -36,7 +37,15 @@ function scratchIn(parent: string): string {
   return path
 }
 
-async function runAll(jobs: readonly Job[], options: Options): Promise<Result[]> {
+const rulesOf = ({ strict }: Options) => ({ ci: process.env.CI === 'true', strict })
+const runOf = ({ short }: Options): Run => (short ? 'short' : 'long')
+
+async function runAll(
+  jobs: readonly Job[],
+  options: Options,
+  journal: Journal | null,
+): Promise<Result[]> {
+  if (jobs.length === 0) return []
   if (!options['no-build']) buildIfStale()
   const isPacked = !options.short && jobs.some((job) => job.packed)
   const paths = jobs.map((job) => job.path)
@@ -47,12 +56,18 @@ async function runAll(jobs: readonly Job[], options: Options): Promise<Result[]>
   ])
   const isIsolated = !options['no-namespaces'] && canIsolate()
   if (!isIsolated) console.log('The files share one network and one process table.')
-  const rules = { ci: process.env.CI === 'true', strict: options.strict }
-  const run = options.short ? 'short' : 'long'
+  const [rules, run] = [rulesOf(options), runOf(options)]
+  // Tests start thousands of short processes, which would each compile the product anew.
+  const shared = { NODE_COMPILE_CACHE: scratchIn(CACHE), TEST_SCRYPT_CACHE: scratchIn(CACHE) }
   const results: Result[] = []
-  await runOnLanes(jobs, { cores: CORES, times: readTimes(TIMES, run) }, async (plan, lane) => {
+  // A file that has only a row of the other run is ordered by that.
+  const times = new Map(
+    (['long', 'short', run] as const).flatMap((one) => [...readTimes(TIMES, one)]),
+  )
+  await runOnLanes(jobs, { cores: CORES, times, isIdle: areCoresIdle }, async (plan, lane) => {
     const env = {
       ...(plan.path.startsWith('test/process/') && (await topicEnvironment(lane))),
+      ...shared,
       TEST_RUN: run,
       TEST_SEED: String(plan.seed),
       TEST_NAME: options.test,
@@ -63,14 +78,25 @@ async function runAll(jobs: readonly Job[], options: Options): Promise<Result[]>
     const finished = await runFile(plan, { script: bundleOf(plan.path), isIsolated, env })
     if (interruptedBy !== null) return
     const result = { plan, seed: plan.seed, finished, verdict: judge(plan, finished, rules) }
+    journal?.note(result)
     reportFile(result)
     results.push(result)
   })
-  if (options.record) {
-    const passed = results.filter(({ verdict }) => verdict.failed === 0 && verdict.passed > 0)
-    recordTimes(TIMES, run, new Map(passed.map(({ plan, finished }) => [plan.path, finished])))
-  }
   return results
+}
+
+/** With `--resume`, runs only the jobs that have no result yet. Returns the results of all. */
+async function runRest(jobs: readonly Job[], options: Options): Promise<Result[]> {
+  const { test, reverse } = options
+  const settings = { ...rulesOf(options), run: runOf(options), test, reverse, on: process.version }
+  const journal = openJournal(ROOT, settings)
+  if (!options.resume) return runAll(jobs, options, journal)
+  if (journal === null) throw new Error('--resume needs a git checkout that it may write to')
+  const noted = jobs.flatMap(({ path, seed }) => journal.find(path, seed) ?? [])
+  console.log(`${noted.length} of ${jobs.length} files have a result already`)
+  for (const result of noted) reportFile(result)
+  const rest = jobs.filter(({ path, seed }) => journal.find(path, seed) === undefined)
+  return [...noted, ...(await runAll(rest, options, journal))]
 }
 
 async function main(): Promise<number> {
@@ -85,7 +111,12 @@ async function main(): Promise<number> {
   }
   if (once.length === 0) throw new Error('no test file is left to run')
   const jobs = Array.from({ length: options.repeat }, () => once).flat()
-  const results = await runAll(jobs, options)
+  const results = await runRest(jobs, options)
+  if (options.record) {
+    const passed = results.filter(({ verdict }) => verdict.failed === 0 && verdict.passed > 0)
+    const measured = new Map(passed.map(({ plan, finished }) => [plan.path, finished]))
+    recordTimes(TIMES, runOf(options), measured)
+  }
   const counts = reportRun(results, leftOut)
   if (interruptedBy !== null) {
     const ended = `${results.length} of ${jobs.length} files had ended`

@@ -18,12 +18,29 @@ test('a core pairs a computing file with a waiting one, and "alone" comes last',
   const files = [...times.keys(), 'new'].map((path) => ({ path, alone: path === 'alone' }))
   const running = new Set<string>()
   const seen: string[] = []
-  await runOnLanes(files, { cores: 1, times }, async ({ path }) => {
-    seen.push([...running.add(path)].join(' + '))
-    await setImmediate()
-    running.delete(path)
-  })
+  await runOnLanes(
+    files,
+    { cores: 1, times, isIdle: () => setImmediate(false) },
+    async ({ path }) => {
+      seen.push([...running.add(path)].join(' + '))
+      await setImmediate()
+      running.delete(path)
+    },
+  )
   assert.equal(seen, ['computes', 'computes + waits', 'waits + new', 'new + quick', 'alone'])
+})
+
+test('a spare lane takes a file only when the cores are idle', async () => {
+  const files = ['a', 'b', 'c', 'd'].map((path) => ({ path, alone: false }))
+  const started: string[] = []
+  let looks = 0
+  const isIdle = () => setImmediate(++looks === 3)
+  await runOnLanes(files, { cores: 1, times: new Map(), isIdle }, async ({ path }, lane) => {
+    started.push(`${path} on ${lane} after ${looks}`)
+    while (lane < 2 && looks < 6) await setImmediate()
+  })
+  assert.equal(started.slice(0, 3), ['a on 0 after 0', 'b on 1 after 0', 'c on 2 after 3'])
+  assert.match(`${started[3]}`, /^d on [01] /)
 })
 
 test('recording keeps the rows of other files and runs, unless the file is gone', () => {

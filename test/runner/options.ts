@@ -12,6 +12,7 @@ const FLAGS = {
   'with-long': FLAG,
   strict: FLAG,
   record: FLAG,
+  resume: FLAG,
   reverse: FLAG,
   'no-build': FLAG,
   'no-namespaces': FLAG,
@@ -29,6 +30,9 @@ export function readOptions(args: string[]) {
   }
   if (values.record && values.test !== undefined) {
     throw new Error('--record needs whole files, but --test runs only a part of each')
+  }
+  if (values.resume && values.repeat !== '1') {
+    throw new Error(`--resume needs one result for each file, but --repeat is ${values.repeat}`)
   }
   const without = (values.without ?? []).flatMap((list) => list.split(','))
   const paths = select(positionals).filter((path) => !without.some((part) => path.includes(part)))

@@ -3,7 +3,7 @@
  * Proves that the runner sees every way in which uvu, or a test file, can look as if it had passed.
  */
 import { spawn, spawnSync } from 'node:child_process'
-import { randomUUID } from 'node:crypto'
+import { randomInt, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import {
   existsSync,
@@ -20,6 +20,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../support/free-port.ts'
+import { openJournal } from './journal.ts'
 import { ROOT, readOptions } from './options.ts'
 import { parsePlan } from './plan.ts'
 import { canIsolate, TYPESCRIPT } from './run-file.ts'
@@ -184,6 +185,18 @@ whole('after Ctrl-C no file starts, and the last line counts what had ended', as
   )
   assert.not.ok(existsSync(WAITED), 'a file that started after Ctrl-C ran to its end')
   rmSync(directory, { recursive: true })
+})
+
+whole('--resume runs only the files without a result, and a failure stays one', () => {
+  if (openJournal(ROOT, {}) === null) return console.log('SKIP this is no git checkout')
+  // Results count only for their seed, so those of earlier runs of this test do not.
+  const env = { TEST_SEED: `${randomInt(1e9)}` }
+  assert.is(run(['passes', 'assertion-fails'], env).lastLine, '3 passed, 1 failed')
+  const { status, stdout, lastLine } = run(['passes', 'assertion-fails', 'long'], env, ['--resume'])
+  assert.match(stdout, /^2 of 3 files have a result already$/m)
+  assert.match(stdout, /^FAILED .*assertion-fails.*\n {4}"does not hold"/m)
+  assert.equal([status, lastLine], [1, '4 passed, 1 failed'])
+  assert.match(run(['long'], env, ['--resume']).stdout, /^1 of 1 files have a result/m)
 })
 
 whole('a filter that matches nothing fails', () => {

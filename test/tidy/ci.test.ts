@@ -11,7 +11,8 @@ const run = (...args: string[]) => spawnSync('bash', ['.ci/run', ...args], { enc
 
 ci('the manual describes every stage, and the workflow runs all of them nightly', () => {
   const stages = run('--list').stdout.trim().split('\n')
-  assert.equal(stages.slice(0, 3), ['check', 'short', 'gate'])
+  assert.equal(stages.slice(0, 4), ['check', 'short', 'files', 'soaks'])
+  assert.match(read('.ci/run'), /^GATE=\(check short gate\)$/m)
   for (const stage of stages) assert.match(read('docs/internals/testing.md'), `\`${stage}\``)
   assert.match(read('.github/workflows/ci.yml'), /^ {2}schedule:.* run: \.ci\/run --all$/ms)
 })

@@ -155,7 +155,7 @@ function remarkOnValue(command: ShellCommand, text: string): string | null {
  */
 function checkFirstWord({ usage, help }: ShellCommand, rest: string): void {
   const hint = 'Write such a key in double quotes: "a key"'
-  if (/^('[^'\s]*\s[^']*'|“[^”\s]*\s[^”]*”)(\s|$)/.test(rest)) {
+  if (/^('[^'\s]*\s[^']*'|\u201c[^\u201d\s]*\s[^\u201d]*\u201d)(\s|$)/.test(rest)) {
     throw new UsageError(
       'only straight double quotes join words, but this has single or curly quotes',
       hint,

@@ -28,7 +28,7 @@ export function passedCommand(entry: Entry): ShellSpec {
 
 function wordsOf(line: LineReader): string[] {
   const typed = line.words()
-  if (typed.some(({ quoted, text }) => !quoted && /^(['“<>]|\|$)/.test(text)))
+  if (typed.some(({ quoted, text }) => !quoted && /^(['\u201c<>]|\|$)/.test(text)))
     throw new UsageError(
       'the shell has double quotes, but no single quotes, pipes or redirections',
       'Write such a word in double quotes, or use the command line',

@@ -14,7 +14,7 @@ export const TRANSPORT_LIMITS = {
   unprovenMax: 1024,
   queueBytesMax: 64 * 1024 * 1024,
   batchBytesMax: 1024 * 1024,
-  /** First pause after a failed dial, doubled up to the maximum, with ±50% jitter. */
+  /** First pause after a failed dial, doubled up to the maximum, with 50% jitter either way. */
   redialMsMin: 100,
   redialMsMax: 2000,
   /** Pause before a node is dialled again that refused this one, or was refused. */

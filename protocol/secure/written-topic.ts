@@ -53,7 +53,7 @@ const INVISIBLE_IN_PHRASE = /[\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-
 const COMMENT = /^\s*(#|\/\/|;|```)/
 const LABEL = /(topic|invite|join)[^\p{L}\p{N}]*$/iu
 const WORDS = /[\p{L}\p{N}]/u
-const QUOTED = /^(?:"([^"]+)"|'([^']+)'|“([^”]+)”|‘([^’]+)’)$/
+const QUOTED = /^(?:"([^"]+)"|'([^']+)'|\u201c([^\u201d]+)\u201d|\u2018([^\u2019]+)\u2019)$/
 const ASSIGNED = /^[ \t]*(?:export |set |\$env:)?RAFT_P2P_TOPIC[ \t]*[=:](.*)$/gm
 const IN_JSON = /^\{\s*"topic"\s*:\s*("(?:[^"\\]|\\.)*")[\s,]*\}$/
 const PLACEHOLDER = /^(\$\{.*\}|\$\(.*\)|\$[A-Z_]+|%[A-Z0-9_]+%|<topic>)$/

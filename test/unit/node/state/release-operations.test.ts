@@ -7,6 +7,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { runWhole } from '../../../../base/pure/slices.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import {
@@ -17,7 +18,7 @@ import {
 } from '../../../../objects/catalog/changes.ts'
 import type { KvRequest } from '../../../../protocol/etcd/messages.ts'
 import { encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
-import type { Condition } from '../../../../protocol/protocol.ts'
+import { type Condition, encodeMultiKeyOperation } from '../../../../protocol/protocol.ts'
 import {
   BY_NAME,
   CHANGE_OUTCOMES,
@@ -37,6 +38,7 @@ import {
 import { rounds } from '../../../support/short-run.ts'
 import { CatalogModel } from '../../objects/catalog-model.ts'
 import { Level4Changes } from '../../objects/level-4-changes.ts'
+import { Level5Changes } from '../../objects/level-5-changes.ts'
 import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
@@ -71,6 +73,7 @@ for (const [release, path, whole] of [
   ['0.2.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
   ['0.3.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
   ['0.4.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
+  ['0.5.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel
@@ -98,6 +101,46 @@ for (const [release, path, whole] of [
   })
 }
 
+const renewing = haveRelease('0.5.0') ? alike : alike.skip
+
+// The new operation of level 5 is a part of a time entry, so the histories above never draw it.
+renewing('0.5.0: leases with logged and unlogged renewals, and outages', async () => {
+  const released = await importRelease<{ KvMachine: typeof KvMachine }>(
+    '0.5.0',
+    'node/state/kv/kv.js',
+  )
+  const [old, present, dice] = [new released.KvMachine(), new KvMachine(), new Dice(1)]
+  for (const machine of [old, present]) machine.useLevel(5)
+  let [timeMs, granted, prolonged] = [0, 0, 0]
+  const recentLease = () => Math.max(1, granted - dice.below(6))
+  for (let step = 0; step < 2000; step++) {
+    const isGrant = dice.below(4) === 0
+    granted += Number(isGrant)
+    const bytes = encodeMultiKeyOperation(
+      isGrant
+        ? { type: 'grantLease', ttlMs: dice.magnitude(1000, 1_000_000) }
+        : { type: 'keepLease', lease: recentLease() },
+    )
+    assert.equal(present.apply(bytes), old.apply(bytes), `step ${step}`)
+    timeMs += dice.magnitude(1, 200_000)
+    const renewals = Array.from({ length: dice.below(3) }, () => ({
+      lease: recentLease(),
+      ageMs: dice.below(2000),
+    }))
+    const completeMs = dice.pick([null, null, null, dice.below(2000)])
+    const [outageMs, before] = [dice.pick([0, 0, 0, 0, dice.between(1, 20_000)]), present.hash()]
+    for (const machine of [old, present])
+      runWhole(machine.renewableLeases.renew(timeMs, { renewals, completeMs }))
+    prolonged += Number(present.hash() !== before)
+    for (const machine of [old, present]) {
+      if (outageMs > 0) runWhole(machine.extendLeases(timeMs, outageMs))
+      machine.advance(timeMs)
+    }
+    assert.equal([present.hash(), present.dueMs], [old.hash(), old.dueMs], `step ${step}`)
+  }
+  assert.ok(prolonged > 100, `only ${prolonged} time entries have changed a lease`)
+})
+
 const NAMES = ['a', 'b', 'root']
 
 function drawUserChange(dice: Dice): UserChange {
@@ -122,6 +165,7 @@ function drawUserChange(dice: Dice): UserChange {
     ...dice.pick([{}, { grants: [grant] }, { grants: [grant] }, { roles: [dice.pick(NAMES)] }]),
     ...dice.pick([{}, { tokenHash: dice.hex(64) }, { passwordHash: dice.hex(8) }]),
     ...dice.pick([{}, {}, { s3Secret: dice.hex(8) }]),
+    ...dice.pick([{}, {}, {}, { roaming: true } as const]),
   }
 }
 
@@ -156,6 +200,7 @@ function level3Changes(dice: Dice): Pick<Level4Changes, 'next' | 'applied'> {
 for (const [release, changesOf] of [
   ['0.3.0', level3Changes],
   ['0.4.0', (dice: Dice) => new Level4Changes(dice)],
+  ['0.5.0', (dice: Dice) => new Level5Changes(dice)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel
@@ -240,6 +285,13 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
   })
   const [all, keys] = [span('k', 'l'), present.size]
   succeeds(put('one', 'v'))
+  // On a single key, the operand for the rest of the work would have megabytes.
+  const width = 128
+  for (let at = 0; at < width; at++) succeeds(put(`w${at}`, 'v'))
+  const costing = (work: number) => [
+    costly(span('w', 'x'), Math.floor(work / width)),
+    costly(span('one'), work % width),
+  ]
   const most = costly(all, Math.floor(3_970_000 / keys))
   for (let round = 0; round < 24; round++) {
     const read = range(all, {
@@ -253,7 +305,7 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
     let [fits, fails] = [0, 32_768]
     while (fails - fits > 1) {
       const work = (fits + fails) / 2
-      if (succeeds(txn([put('one', 'v'), read], [most, costly(span('one'), work)]))) fits = work
+      if (succeeds(txn([put('one', 'v'), read], [most, ...costing(work)]))) fits = work
       else fails = work
     }
     assert.ok(fits > 0 && fails < 32_768, 'the search has found the limit')

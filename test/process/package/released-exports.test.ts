@@ -1,7 +1,7 @@
 /**
- * The package keeps the exports of 0.3.0 and 0.4.0, which are the same.
+ * The package keeps the exports of 0.3.0 and 0.4.0, which are the same, and those of 0.5.0.
  * test/fixtures/v3/exports.json has each subpath with its conditions, and for each default the
- * names that its module exports.
+ * names that its module exports. test/fixtures/v5/exports.json has the names that 0.5.0 adds.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,9 +12,12 @@ import { ROOT } from '../../support/process/harness.ts'
 
 const jsonIn = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
 
-test('every subpath, condition and name of 0.3.0 and 0.4.0 is exported', async () => {
+test('every subpath, condition and name of 0.3.0 to 0.5.0 is exported', async () => {
   const manifest = jsonIn('package.json')
-  for (const [entry, names] of Object.entries<string[]>(jsonIn('test/fixtures/v3/exports.json'))) {
+  const released = ['v3', 'v5'].flatMap((one) =>
+    Object.entries<string[]>(jsonIn(`test/fixtures/${one}/exports.json`)),
+  )
+  for (const [entry, names] of released) {
     const target = entry.split(' ').reduce((map, key) => map?.[key], manifest.exports)
     assert.ok(typeof target === 'string' && existsSync(join(ROOT, target)), `${entry} is missing`)
     if (names.length === 0) continue

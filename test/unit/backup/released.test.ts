@@ -1,6 +1,7 @@
 /**
- * The two backups that 0.4.0 wrote (test/fixtures/backup-1) are read whole, and this build seals as
- * that release did. test/process/data/format-4.test.ts restores them.
+ * The backups that 0.4.0 (test/fixtures/backup-1) and 0.5.0 (test/fixtures/backup-2) wrote are read
+ * whole, and this build seals as those releases did. format-4.test.ts and format-5.test.ts in
+ * test/process/data/ restore them.
  */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -9,77 +10,111 @@ import * as assert from 'uvu/assert'
 import { encodeJson } from '../../../base/json.ts'
 import { objectsIn } from '../../../cli/backup/reading.ts'
 import { PATHS, Repository } from '../../../node/backup/repository.ts'
+import { settingsOn } from '../../../node/backup/settings.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
-import { BACKUP_KEY, bodyOf } from '../../fixtures/v4/contents.ts'
+import * as v4 from '../../fixtures/v4/contents.ts'
+import * as v5 from '../../fixtures/v5/contents.ts'
 import { withMalformedField } from '../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const fixture = (path: string) => fileURLToPath(new URL(`../../fixtures/${path}`, import.meta.url))
-const { clusterId } = JSON.parse(readFileSync(fixture('v4/expected.json'), 'utf8'))
+const textsOf = (keys: readonly string[]) =>
+  Object.fromEntries(keys.map((key) => [`${v5.BUCKET}/${key}`, `${v5.FILES.get(key)}`]))
 
-async function opened(kind: 'encrypted' | 'plain') {
+const FILES_OF_4 = {
+  'before/by-acl': 'by-acl',
+  'before/kept/replaced': `${v4.bodyOf('replacement')}`,
+  'before/multipart': 'part of multipart',
+  'before/public/page': 'public/page',
+}
+const WRITTEN = [
+  {
+    ...{ release: '0.4.0', level: 4, format: 1, key: v4.BACKUP_KEY, bucket: 'before' },
+    item: ['before/key', 'before'],
+    files: { encrypted: FILES_OF_4, plain: FILES_OF_4 },
+    folders: ['backups', 'chunks', 'states'],
+  },
+  {
+    ...{ release: '0.5.0', level: 5, format: 2, key: v5.BACKUP_KEY, bucket: v5.BUCKET },
+    item: ['own/key', 'value'],
+    files: { encrypted: textsOf(['closed/first', 'inline']), plain: textsOf([...v5.FILES.keys()]) },
+    folders: ['backups', 'chunks', 'segments', 'states'],
+  },
+] as const
+type Written = (typeof WRITTEN)[number]
+
+async function opened({ format, key }: Written, kind: 'encrypted' | 'plain') {
   const location = temporaryDirectory()
-  unpackFixture(fixture(`backup-1/${kind}`), location)
-  const repository = await Repository.open({ location, key: kind === 'plain' ? null : BACKUP_KEY })
+  unpackFixture(fixture(`backup-${format}/${kind}`), location)
+  const repository = await Repository.open({ location, key: kind === 'plain' ? null : key })
   const [name = ''] = await repository.names()
   return { repository, backup: await repository.backup(name) }
 }
 
-for (const kind of ['encrypted', 'plain'] as const) {
-  test(`the ${kind} backup has its keys, its files, and each chunk that its state names`, async () => {
-    const { repository, backup } = await opened(kind)
-    assert.equal([repository.owner, backup.clusterId, backup.missing], [clusterId, clusterId, []])
-    const state = repository.stateOf(backup)
-    assert.is(`${Buffer.from((await state.value('keys', 'before/key')) ?? [])}`, 'before')
-    const blobs = await repository.blobsOf(backup)
-    assert.equal(blobs, await state.blobs())
-    const chunks = new Map<string, Buffer>()
-    for (const { name } of blobs.flatMap(chunksOfExtent))
-      chunks.set(name, await repository.read(PATHS.chunk(name)))
-    assert.is(Buffer.concat([...chunks.values()]).length, backup.chunkBytes)
+for (const written of WRITTEN) {
+  const { release, level, bucket, item } = written
+  const { clusterId } = JSON.parse(readFileSync(fixture(`v${level}/expected.json`), 'utf8'))
 
-    const files: Record<string, string> = {}
-    for await (const [path, object] of objectsIn(state, { bucket: 'before', key: '' })) {
-      const parts = object.extents
-        .flatMap(chunksOfExtent)
-        .flatMap(({ name }) => chunks.get(name) ?? [])
-      files[path] = `${Buffer.concat([object.inline, ...parts])}`
-    }
-    assert.equal(files, {
-      'before/by-acl': 'by-acl',
-      'before/kept/replaced': `${bodyOf('replacement')}`,
-      'before/multipart': 'part of multipart',
-      'before/public/page': 'public/page',
+  for (const kind of ['encrypted', 'plain'] as const) {
+    test(`${release}: the ${kind} backup has its keys, its files, and each chunk that its state names`, async () => {
+      const { repository, backup } = await opened(written, kind)
+      assert.equal([repository.owner, backup.clusterId, backup.missing], [clusterId, clusterId, []])
+      const state = repository.stateOf(backup)
+      assert.is(`${Buffer.from((await state.value('keys', item[0])) ?? [])}`, item[1])
+      const blobs = await repository.blobsOf(backup)
+      assert.equal(blobs, await state.blobs())
+      const chunks = new Map<string, Buffer>()
+      for (const { name } of blobs.flatMap(chunksOfExtent))
+        chunks.set(name, await repository.read(PATHS.chunk(name)))
+      assert.is(Buffer.concat([...chunks.values()]).length, backup.chunkBytes)
+
+      const files: Record<string, string> = {}
+      for await (const [path, object] of objectsIn(state, { bucket, key: '' })) {
+        const parts = object.extents
+          .flatMap(chunksOfExtent)
+          .flatMap(({ name }) => chunks.get(name) ?? [])
+        files[path] = `${Buffer.concat([object.inline, ...parts])}`
+      }
+      assert.equal(files, written.files[kind])
     })
+  }
+
+  test(`${release}: without encryption, this build writes each file as the release did`, async () => {
+    const { repository } = await opened(written, 'plain')
+    const paths = [...(await repository.target.list('')).keys()].filter((one) => one.includes('/'))
+    assert.equal([...new Set(paths.map((one) => one.split('/')[0]))].sort(), written.folders)
+    for (const path of paths) {
+      const released = await repository.target.read(path)
+      await repository.write(path, await repository.read(path))
+      assert.equal(await repository.target.read(path), released, path)
+    }
+  })
+
+  test(`${release}: each field of the manifest of a scheduled backup is read`, async () => {
+    const { repository, backup } = await opened(written, 'encrypted')
+    const path = PATHS.manifest(backup.name)
+    const manifest = JSON.parse(`${await repository.read(path)}`)
+    assert.type(manifest.tickMs, 'number')
+    for (const [field, copy] of withMalformedField(manifest)) {
+      if (field.includes('.')) continue
+      await repository.write(path, encodeJson(copy))
+      assert.match(
+        await repository.backup(backup.name).then(String, String),
+        'does not read',
+        field,
+      )
+    }
   })
 }
 
-test('without encryption, this build writes each file as the release did', async () => {
-  const { repository } = await opened('plain')
-  const paths = [...(await repository.target.list('')).keys()].filter((one) => one.includes('/'))
-  assert.equal([...new Set(paths.map((one) => one.split('/')[0]))].sort(), [
-    'backups',
-    'chunks',
-    'states',
-  ])
-  for (const path of paths) {
-    const released = await repository.target.read(path)
-    await repository.write(path, await repository.read(path))
-    assert.equal(await repository.target.read(path), released, path)
-  }
-})
-
-test('each field of the manifest of a scheduled backup is read', async () => {
-  const { repository, backup } = await opened('encrypted')
-  const path = PATHS.manifest(backup.name)
-  const manifest = JSON.parse(`${await repository.read(path)}`)
-  assert.type(manifest.tickMs, 'number')
-  for (const [field, copy] of withMalformedField(manifest)) {
-    if (field.includes('.')) continue
-    await repository.write(path, encodeJson(copy))
-    assert.match(await repository.backup(backup.name).then(String, String), 'does not read', field)
-  }
+test('0.5.0: the settings of the schedule are on its target', async () => {
+  const { repository } = await opened(WRITTEN[1], 'encrypted')
+  assert.equal(await settingsOn(repository), {
+    cron: v5.FAR_CRON,
+    keep: '1d:14d,7d:84d',
+    isAppendOnly: true,
+  })
 })
 
 test.run()

@@ -1,7 +1,6 @@
 // timeout: 1200 s
 // long
 // registry
-// alone
 /**
  * The real archives, on machines without Node: the first commands of the README, upgrades, and the
  * tutorial as it stands on its page. `TEST_ARCHIVES` names a folder with archives that are built.
@@ -37,6 +36,7 @@ const RAFT = '~/.local/bin/raft-p2p'
 const VISIT = 'curl -sS http://localhost:7790/fn/visits/'
 const ARM_LIBRARIES = '/usr/aarch64-linux-gnu'
 const SLOW_MS = 2 * DEADLINE_MS
+const BUILD_MS_MAX = 480_000
 const archives = process.env.TEST_ARCHIVES ?? temporaryDirectory()
 const archiveOf = (arch: string) => `raft-p2p-${VERSION}-linux-${arch}.tar.gz`
 
@@ -51,12 +51,17 @@ let lab: Lab
 let root: string
 const machines = new Map<string, BareMachine>()
 
+/** One call packs the product once, and builds the archives of both architectures. */
+async function buildArchives(): Promise<void> {
+  const flags = ['--fast', '--node-from', 'npm', '--out', archives]
+  const command = [process.execPath, '--import', 'tsx', 'scripts/archives/build.ts', ...flags]
+  const build = new Running({ command, cwd: ROOT, env: REGISTRY_TRUST })
+  assert.is((await build.ended(BUILD_MS_MAX)).code, 0, build.tail())
+}
+
 test.before(async () => {
   if (!canRun) return
-  for (const arch of process.env.TEST_ARCHIVES ? [] : ['x64', 'arm64']) {
-    const build = ['npx', 'tsx', 'scripts/archives/build.ts', '--fast', '--arch', arch]
-    await succeed(ROOT, ['nice', ...build, '--node-from', 'npm', '--out', archives], REGISTRY_TRUST)
-  }
+  if (!process.env.TEST_ARCHIVES) await buildArchives()
   root = await bareDebian()
   lab = await createLab(5)
 })
@@ -234,12 +239,15 @@ async function loseFirst(): Promise<void> {
   await flows('n2')
   const n3 = await machine('n3')
   const visits: number[] = []
-  for (const [name, { stdout }] of traffic) {
-    const keys = await n3.run(`${RAFT} list seen/`)
+  // The traffic on n2 goes on, so its output is taken before the keys and files are read.
+  const outputs = [...traffic].map(([name, { stdout }]) => ({ name, stdout }))
+  const keys = await n3.run(`${RAFT} list seen/`)
+  await n3.run(`${RAFT} files get notes/ fetched/`)
+  for (const { name, stdout } of outputs) {
     for (const key of stdout.match(ACKNOWLEDGED.keys) ?? []) assert.match(keys, `${key}\tyes`)
-    cpSync(join((await machine(name)).home, 'sample'), join(n3.home, name))
+    const sample = readFileSync(join((await machine(name)).home, 'sample'))
     for (const file of stdout.match(ACKNOWLEDGED.files) ?? [])
-      await n3.run(`${RAFT} files get notes/${file} ${file} && cmp ${file} ${name}`)
+      assert.ok(readFileSync(join(n3.home, 'fetched', file)).equals(sample), file)
     visits.push(...(stdout.match(ACKNOWLEDGED.visits) ?? []).map(Number))
   }
   // After a lost visit, its number would be given out again.

@@ -22,7 +22,7 @@ export async function bareDebian(): Promise<string> {
   if (existsSync(CACHE)) await succeed(root, ['tar', '-xf', CACHE])
   else {
     const making = new Running({
-      command: ['nice', 'debootstrap', '--variant=minbase', '--include=curl', 'bookworm', root],
+      command: ['debootstrap', '--variant=minbase', '--include=curl', 'bookworm', root],
     })
     assert.is((await making.ended(900_000)).code, 0, making.tail())
     mkdirSync(dirname(CACHE), { recursive: true })

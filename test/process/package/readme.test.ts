@@ -1,14 +1,13 @@
-// timeout: 300 s
+// timeout: 600 s
 // long
 // registry
-// alone
 /**
  * Every command and program in README.md and in the first steps of the guides is run as it stands
- * there. Nothing runs beside it: at a path that npx has not seen before it builds the package
- * again, under the feet of whatever uses dist/.
+ * there. npx and `npm pack` run in a copy of the checkout, because they would build dist/ again
+ * while other files use it. managers.test.ts runs the real build under npm.
  */
 
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -60,6 +59,19 @@ const env = {
 const nodes: Running[] = []
 const used = new Set<unknown>()
 
+const clone = temporaryDirectory()
+
+/** Copies what the package consists of. The copy has the real lifecycle scripts, but no build. */
+function copyCheckout(): void {
+  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const isPacked = (name: string) => manifest.files.includes(name) || name.endsWith('.md')
+  for (const path of [...readdirSync(ROOT).filter(isPacked), 'scripts/lifecycle.mjs'])
+    cpSync(join(ROOT, path), join(clone, path), { recursive: true })
+  manifest.scripts.build = 'true'
+  writeFileSync(join(clone, 'package.json'), JSON.stringify(manifest, null, 2))
+  symlinkSync(join(ROOT, 'node_modules'), join(clone, 'node_modules'))
+}
+
 function section([page, heading]: readonly [string, string]): string {
   const sections = readFileSync(join(ROOT, 'docs/guide', page), 'utf8').split(/^#+ /m)
   const found = sections.find((text) => text.startsWith(`${heading}\n`))
@@ -87,7 +99,9 @@ async function url(): Promise<string> {
 }
 
 async function demo(line: string): Promise<void> {
-  const installed = line.replace(/^npm ci && /, '')
+  // npx keeps a link to each folder in its cache.
+  const inClone = `cd '${clone}' && npm_config_cache='${temporaryDirectory()}' `
+  const installed = line.replace(/^npm ci && /, inClone)
   const output = await shell(installed, 'PUT greeting hello\n.kill leader\nGET greeting\n')
   assert.match(output, /Success! Set "greeting" to: "hello".*hello/s)
 }
@@ -101,7 +115,7 @@ async function makeTopic(line: string): Promise<void> {
 const INSTALL_MS_MAX = 120_000
 
 async function pack(line: string): Promise<void> {
-  await shell(`${line} --pack-destination '${place}'`, '', INSTALL_MS_MAX)
+  await shell(`cd '${clone}' && ${line} --pack-destination '${place}'`, '', INSTALL_MS_MAX)
 }
 
 /** As on a machine without a clone: in a folder of its own, from the packed file alone. */
@@ -231,6 +245,7 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
 
 const readme = suite('README')
 const step = story(readme)
+readme.before(copyCheckout)
 readme.after(async () => {
   for (const node of [...applications, ...nodes]) await node.stop()
   await cleanUp()

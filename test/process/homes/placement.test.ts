@@ -8,9 +8,15 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import { BUILD } from '../../support/process/disk-cluster.ts'
-import { eventually, http, type NodeOptions } from '../../support/process/harness.ts'
+import {
+  eventually,
+  http,
+  type NodeOptions,
+  type RuntimeName,
+} from '../../support/process/harness.ts'
 import { natLabAllowed } from '../../support/process/nat-lab.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
+import { story } from '../../support/story.ts'
 import { type AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.ts'
 import { buildTown, HOMES, removeTowns } from './three-homes.ts'
 
@@ -54,12 +60,23 @@ async function deploy(apps: Three, more = {}): Promise<void> {
   await apps[2].until('?init&db=B')
 }
 
+/** Replaces the town and the cluster of the test before. */
 async function start(options: readonly NodeOptions[] = []) {
+  await removeTowns()
   const town = await buildTown()
   const all = town.hosts.map((machine, at) => ({ machine, ...BUILD, ...options[at] }))
   const apps = (await startApps(all)) as Three
   await deploy(apps)
   return { apps, town }
+}
+
+type Started = Awaited<ReturnType<typeof start>>
+
+/** Only n2 trusts the headers of a proxy. */
+function startOn(runtime: RuntimeName): Promise<Started> {
+  const args = runtime === 'bun' ? ['--functions-unconfined'] : []
+  const trusting = { runtime, args: [...args, '--functions-trust-proxy', '127.0.0.1'] }
+  return start([{ runtime, args }, trusting, { runtime, args }])
 }
 
 /** Sends a request for each path, and returns the numbers of the nodes that have run them. */
@@ -76,10 +93,15 @@ async function runners(apps: AppNode[], from: AppNode, paths: string[], init: Re
 
 const thrice = (path: string): string[] => [path, path, path]
 const inLab = natLabAllowed() ? test : test.skip
-test.after.each(removeTowns)
+test.after(removeTowns)
 
-inLab('ten queries take one round trip, and other requests take none', async () => {
-  const { apps, town } = await start()
+/** The three tests on Node share a cluster, and the last of them kills a node. */
+const onNode = story(inLab)
+let shared: Started
+
+onNode('ten queries take one round trip, and other requests take none', async () => {
+  shared = await startOn('node')
+  const { apps, town } = shared
   const ran = (paths: string[], init?: RequestInit) => runners(apps, apps[1], paths, init)
   assert.is(await ran(thrice('page')), '211')
   assert.is(await ran(thrice('plain')), '222')
@@ -113,58 +135,56 @@ inLab('ten queries take one round trip, and other requests take none', async () 
   assert.is(await ran(thrice('page')), '222')
 })
 
-for (const runtime of ['node', 'bun', 'deno'] as const) {
-  inLab(`the app and its caller see the same as without the move, on ${runtime}`, async () => {
-    const args = runtime === 'bun' ? ['--functions-unconfined'] : []
-    const trusting = { runtime, args: [...args, '--functions-trust-proxy', '127.0.0.1'] }
-    const { apps, town } = await start([{ runtime, args }, trusting, { runtime, args }])
-    const [n1, n2, n3] = apps
-    await n2.raft('deploy', '--port', '8080', projectOf('stateful', APP, CONFIG, ASSETS))
-    const { instance: owner } = await n1.until('page')
-    const headers = {
-      ...{ 'x-forwarded-for': '192.0.2.7', 'x-forwarded-proto': 'https', 'x-name': 'J\xf6rg' },
-      ...{ 'cf-connecting-ip': '192.0.2.8', 'x-raft-p2p-scheme': 'ftp', 'x-raft-p2p-peer': '{}' },
-    }
-    const body = randomBytes(30_000)
-    for (const [url, address] of [
-      [`${n2.url}/fn/stateful/shared`, '192.0.2.7'],
-      [`${await town.hosts[1]?.door(8080)}/own`, '192.0.2.7'],
-      [`${n3.url}/fn/stateful/shared`, '127.0.0.1'],
-    ] as const) {
-      for (const init of [{}, { method: 'POST', body }, { method: 'PUT' }, { method: 'DELETE' }]) {
-        const ask = async () => {
-          const answer = await http(url, `/page?${'body' in init ? 'stream' : '%C3'}`, {
-            ...init,
-            headers,
-          })
-          const { instance, ...rest } = JSON.parse(answer.text)
-          const kept = [...answer.headers].filter(([name]) => name !== 'date')
-          return { ...rest, kept, isMoved: instance === owner }
-        }
-        const [here, there] = [await ask(), await ask()]
-        assert.equal([here, there.isMoved], [{ ...there, isMoved: false }, true])
-        assert.is(there.seen[2]['cf-connecting-ip'], address)
+async function checkSameView({ apps, town }: Started): Promise<void> {
+  const [n1, n2, n3] = apps
+  await n2.raft('deploy', '--port', '8080', projectOf('stateful', APP, CONFIG, ASSETS))
+  const { instance: owner } = await n1.until('page')
+  const headers = {
+    ...{ 'x-forwarded-for': '192.0.2.7', 'x-forwarded-proto': 'https', 'x-name': 'J\xf6rg' },
+    ...{ 'cf-connecting-ip': '192.0.2.8', 'x-raft-p2p-scheme': 'ftp', 'x-raft-p2p-peer': '{}' },
+  }
+  const body = randomBytes(30_000)
+  for (const [url, address] of [
+    [`${n2.url}/fn/stateful/shared`, '192.0.2.7'],
+    [`${await town.hosts[1]?.door(8080)}/own`, '192.0.2.7'],
+    [`${n3.url}/fn/stateful/shared`, '127.0.0.1'],
+  ] as const) {
+    for (const init of [{}, { method: 'POST', body }, { method: 'PUT' }, { method: 'DELETE' }]) {
+      const ask = async () => {
+        const answer = await http(url, `/page?${'body' in init ? 'stream' : '%C3'}`, {
+          ...init,
+          headers,
+        })
+        const { instance, ...rest } = JSON.parse(answer.text)
+        const kept = [...answer.headers].filter(([name]) => name !== 'date')
+        return { ...rest, kept, isMoved: instance === owner }
       }
+      const [here, there] = [await ask(), await ask()]
+      assert.equal([here, there.isMoved], [{ ...there, isMoved: false }, true])
+      assert.is(there.seen[2]['cf-connecting-ip'], address)
     }
-    const large = randomBytes(3e6)
-    for (const body of [large, new Blob([large]).stream()]) {
-      const init = { method: 'POST', body, duplex: 'half' }
-      const { digest, instance } = JSON.parse(
-        (await n2.send('shared/page?stream', undefined, init)).text,
-      )
-      assert.equal(
-        [digest, instance === owner],
-        [createHash('sha256').update(large).digest('hex'), false],
-      )
-    }
-    const socket = new WebSocket(`${n2.url}/fn/stateful/shared/page`)
-    assert.is(`${(await once(socket, 'message'))[0]}`, 'welcome')
-    socket.terminate()
-  })
+  }
+  const large = randomBytes(3e6)
+  for (const body of [large, new Blob([large]).stream()]) {
+    const init = { method: 'POST', body, duplex: 'half' }
+    const { digest, instance } = JSON.parse(
+      (await n2.send('shared/page?stream', undefined, init)).text,
+    )
+    assert.equal(
+      [digest, instance === owner],
+      [createHash('sha256').update(large).digest('hex'), false],
+    )
+  }
+  const socket = new WebSocket(`${n2.url}/fn/stateful/shared/page`)
+  assert.is(`${(await once(socket, 'message'))[0]}`, 'welcome')
+  socket.terminate()
 }
 
-inLab('no write is repeated or lost when the owner is redeployed, cut off or killed', async () => {
-  const { apps, town } = await start()
+const SAME_VIEW = 'the app and its caller see the same as without the move'
+onNode(`${SAME_VIEW}, on node`, () => checkSameView(shared))
+
+onNode('no write is repeated or lost when the owner is redeployed, cut off or killed', async () => {
+  const { apps, town } = shared
   const [acknowledged, failed]: [string[], string[]] = [[], []]
   const during = async (senders: AppNode[], fault: () => Promise<unknown>): Promise<void> => {
     let wanted = Number.POSITIVE_INFINITY
@@ -221,6 +241,9 @@ inLab('no write is repeated or lost when the owner is redeployed, cut off or kil
   )
 })
 
+for (const runtime of ['bun', 'deno'] as const)
+  inLab(`${SAME_VIEW}, on ${runtime}`, async () => checkSameView(await startOn(runtime)))
+
 const withRelease = haveRelease('0.4.0') ? inLab : test.skip
 withRelease('a host of 0.4.0 neither sends nor gets requests', async () => {
   const { apps } = await start([{ cli: releaseCli('0.4.0') }])
@@ -230,6 +253,7 @@ withRelease('a host of 0.4.0 neither sends nor gets requests', async () => {
 })
 
 test('on a LAN each node runs its own requests', async () => {
+  await removeTowns()
   const apps = (await startApps([{}, {}, {}])) as Three
   await deploy(apps)
   // The first round trips of a busy machine can be as long as those between homes.

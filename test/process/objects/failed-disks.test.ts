@@ -26,6 +26,15 @@ test.after.each(removeAll)
 const retried = (command: string, ...args: string[]) =>
   eventually(`${command} ${args}`, () => spawnSync(command, args).status === 0)
 
+/**
+ * A hang takes 20 s to be noticed. Each look at the screen of `status` costs a process, so this
+ * waits over HTTP first.
+ */
+async function showsFault(cluster: DiskCluster, pattern: RegExp): Promise<void> {
+  await cluster.until(({ disks }) => disks.some(({ fault }) => fault))
+  await cluster.shows(pattern)
+}
+
 /** Runs a test with a data directory whose objects.d leads to an ext4 file system. */
 async function withExt4(work: (disk: Disk, data: string) => Promise<void>): Promise<void> {
   const [disk, data] = [new Disk(200e6), temporaryDirectory()]
@@ -48,7 +57,8 @@ onLoops('a read-only and a dead disk are named, replaced by other copies, and us
     ] as const) {
       await cluster.settled()
       await fail()
-      await cluster.shows(
+      await showsFault(
+        cluster,
         new RegExp(`^DEGRADED 4 of 4 votes.*objects-disk-failed: n1 .*${data}/objects.d: ${code}`),
       )
       await cluster.putMany(10)
@@ -75,7 +85,7 @@ test('downloads pass a read that hangs, and the node can be stopped', async () =
     execFileSync('mkfifo', [path])
   }
   await cluster.readAll()
-  await cluster.shows(/objects-disk-failed: n1 .*has not answered/)
+  await showsFault(cluster, /objects-disk-failed: n1 .*has not answered/)
   await cluster.n(1).stop()
 })
 
@@ -103,7 +113,7 @@ for (const [name, options] of Object.entries({
           cluster.put(`hangs${at}`, at % 2 ? 20_000 : 300_000),
           cluster.readAll(),
         ]).catch(() => {})
-      await cluster.shows(/objects-disk-failed: n1 .*has not answered/)
+      await showsFault(cluster, /objects-disk-failed: n1 .*has not answered/)
       await putUntilAcknowledged(await cluster.n(1).url(), 'key', 'value')
     }),
   )

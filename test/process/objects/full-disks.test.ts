@@ -58,13 +58,14 @@ onDisks('large and then small files fill a disk of 400 MB, and all else works', 
   await cluster.putMany(2, 4 * MIB)
 })
 
-onDisks('256 MiB of state can be overwritten on a disk that files have filled', async () => {
-  const data = smallDisk(2600e6)
+// Above 128 MiB of state, the log may grow to twice the last snapshot, as for any larger state.
+onDisks('144 MiB of state can be overwritten on a disk that files have filled', async () => {
+  const data = smallDisk(1450e6)
   const cluster = await DiskCluster.of([{ data }])
-  await useKeys(cluster.n(1), { count: 256 })
-  await cluster.fill(32 * MIB)
+  await useKeys(cluster.n(1), { count: 144 })
+  await cluster.fill(16 * MIB)
   assert.ok(cluster.stored.size > 5)
-  await useKeys(cluster.n(1), { count: 6 * 256, keys: 256 })
+  await useKeys(cluster.n(1), { count: 6 * 144, keys: 144 })
   assert.not.match(cluster.n(1).running.stderr, /disk-full|No room on the disk/)
 })
 

@@ -4,6 +4,7 @@
  * Homes of three and two members behind NAT. One is lost for good after `status` called that safe.
  */
 import { rmSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { S3_PORT } from '../../../options/config.ts'
@@ -34,7 +35,8 @@ import {
 import type { Home } from './shared-file.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
-const SIZES = [0, 100, 5e6, 9e6, ...Array<number>(40).fill(20_000)]
+/** Placement is by chunk, so many small files cover it. The two largest have two chunks each. */
+const SIZES = [0, 100, 2.2e6, 2.5e6, ...Array<number>(40).fill(20_000)]
 const bodyOf = (at: number): Buffer => Buffer.alloc(SIZES[at % SIZES.length] ?? 0, `file ${at}`)
 let lab: NatLab
 let credentials: Credentials
@@ -99,7 +101,12 @@ for (const lostSize of [3, 2]) {
     const safe = new RegExp(
       `\\(lost.*the quorum ${lostSize === 3 ? 'does not survive' : 'survives'}; the data survives`,
     )
-    await eventually(`${safe}`, async () => safe.test(await run(writer, 'status')), 2 * DEADLINE_MS)
+    // The command costs a process each time, so it runs only once no chunk waits for a copy.
+    const isSafe = async (): Promise<boolean> =>
+      ((await writer.node.status()).zones?.every(({ waitingBytes }) => waitingBytes === 0) &&
+        safe.test(await run(writer, 'status'))) ||
+      sleep(500, false)
+    await eventually(`${safe}`, isSafe, 2 * DEADLINE_MS)
 
     lab.hosts[0]?.cut()
     for (const { node } of lost) {

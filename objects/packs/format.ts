@@ -90,10 +90,13 @@ export function decodeIndex(pack: string, from: Uint8Array): Entry[] | null {
   return Array.from({ length }, (_, at) => readEntry(index, ENTRIES_AT + at * ENTRY_BYTES))
 }
 
-/** Whether the index or the first record has the magic of a later format: a higher last digit. */
+/**
+ * Whether the index or the first record has the magic of a later format, which ends in an even
+ * digit. No checksum covers the magic, and one flipped bit turns its 1 into 3, 5 or 9.
+ */
 export function isOfLaterFormat(pack: Uint8Array): boolean {
   return [0, INDEX_BLOCKS * BLOCK_BYTES].some((at) =>
-    /^RP[CI][2-9]$/.test(String.fromCharCode(...pack.subarray(at, at + 4))),
+    /^RP[CI][2468]$/.test(String.fromCharCode(...pack.subarray(at, at + 4))),
   )
 }
 

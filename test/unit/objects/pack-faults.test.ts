@@ -159,4 +159,15 @@ test('a pack of a later format is neither erased nor compacted', async () => {
   assert.ok(before.equals(host.files.get(path) ?? DATA))
 })
 
+test('a flipped bit in a magic does not keep a pack from being deleted', async () => {
+  for (let bit = 0; bit < 8; bit++) {
+    const { host, own, files, last, path, bytes, compact } = await restarted()
+    const digitAt = INDEX_BLOCKS * BLOCK_BYTES + 3
+    bytes[digitAt] = Number(bytes[digitAt]) ^ (1 << bit)
+    for (const file of [...files, last]) await own.remove(file)
+    await compact()
+    assert.not.ok(host.files.has(path), `bit ${bit}`)
+  }
+})
+
 test.run()

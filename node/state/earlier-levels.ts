@@ -30,7 +30,10 @@ const STEPS: Readonly<Record<number, StepDown>> = {
         if (text.includes('"challenge":"dns"'))
           throw new LevelError(`the DNS challenge of the ${name}`)
       }
-      return record
+      if (record.access?.notes === undefined) return record
+      // 0.4.0 lets the state outgrow this limit, which would apply again after the next upgrade.
+      const { 'state limit': _, ...notes } = record.access.notes
+      return { ...record, access: { ...record.access, notes } }
     },
     keyspace({ users, sorted, leases }) {
       const user = users.list('user').find(({ roaming, state }) => roaming && state === 'active')

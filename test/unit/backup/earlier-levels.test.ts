@@ -119,4 +119,10 @@ test('level 4 holds a domain, but no wildcard and no DNS challenge', () => {
   assert.throws(() => lower('a.test', { challenge: 'dns' }), /DNS challenge of the domain a.test/)
 })
 
+test('level 4 has no noted limit, because 0.4.0 lets the state outgrow it', () => {
+  const notes = { 'state limit': '{"roomBytes":1,"bytesMax":1}', webhook: '{}' }
+  const { access } = recordAtLevel({ featureLevel: 5, access: { notes } } as never, 4)
+  assert.equal(access?.notes, { webhook: '{}' })
+})
+
 test.run()

@@ -38,12 +38,23 @@ const checkout = suite('installs from a checkout')
 checkout.after(cleanUp)
 const test = (await registryAnswers(temporaryDirectory())) ? checkout : checkout.skip
 
-/** A user with this version of npm, a clone, and a global prefix of their own. */
-async function userOf(npmVersion: string) {
-  const [home, prefix] = [temporaryDirectory(), temporaryDirectory()]
+const installed = new Map<string, string>()
+
+/** Returns a folder with this version of npm, which is installed at its first use. */
+async function toolsOf(npmVersion: string): Promise<string> {
+  const known = installed.get(npmVersion)
+  if (known) return known
   const tools = temporaryDirectory()
   writeFileSync(join(tools, 'package.json'), '{}')
   await npm(tools, 'install', `npm@${npmVersion}`, ...NPM_QUIETLY)
+  installed.set(npmVersion, tools)
+  return tools
+}
+
+/** A user with this version of npm, a clone, and a global prefix of their own. */
+async function userOf(npmVersion: string) {
+  const [home, prefix] = [temporaryDirectory(), temporaryDirectory()]
+  const tools = await toolsOf(npmVersion)
   const clone = writeFiles(join(home, 'clone'), CLONE)
   await succeed(clone, ['sh', '-c', COMMIT])
   const env = {

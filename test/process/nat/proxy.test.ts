@@ -35,6 +35,8 @@ import { outputOf } from '../objects/s3-programs.ts'
 const inLab = natLabAllowed() ? test : test.skip
 const withPrograms = areInstalled('rclone', 'restic') ? inLab : test.skip
 const FILES = [9e6, 3e6, 1000].map((size) => randomBytes(size))
+/** It is several times what a page sends ahead, and what a node fetches ahead. */
+const FILM_BYTES = 20e6
 let lab: NatLab
 let laptop: NatHost
 let apps: AppNode[]
@@ -119,7 +121,7 @@ inLab('it finds the nodes again in another network', async () => {
 })
 
 ;(hasBrowser ? inLab : test.skip)(
-  'Chromium uses the chat, and uploads 200 MB in the dashboard',
+  'Chromium uses the chat, and uploads a film in the dashboard',
   async () => {
     await apps[0]?.raft('deploy', chatProject(), '--host', '127.0.0.1')
     const { page } = await openPage(await laptop.door(PROXY_PORTS.apps))
@@ -140,7 +142,7 @@ inLab('it finds the nodes again in another network', async () => {
     await page.getByRole('link', { name: `.localhost:${appsPort}/` }).waitFor()
     assert.is((await http(await laptop.door(Number(appsPort)), '/')).status, 200)
     assert.is(await page.getByText('Ask them too').count(), 0)
-    const [file, bytes] = [join(temporaryDirectory(), 'film'), randomBytes(200e6)]
+    const [file, bytes] = [join(temporaryDirectory(), 'film'), randomBytes(FILM_BYTES)]
     writeFileSync(file, bytes)
     await page.getByRole('link', { name: 'Buckets' }).click()
     await page.getByRole('button', { name: 'photos' }).click()

@@ -5,8 +5,7 @@ import { pipeline } from 'node:stream/promises'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Dice } from '../../../node/testing/dice.ts'
 
-export const DELIVERIES = ['whole', 'split', 'slow'] as const
-export type Delivery = (typeof DELIVERIES)[number]
+export type Delivery = 'whole' | 'split' | 'slow'
 
 type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 

@@ -1,8 +1,9 @@
 /**
  * The integrity test: values go into a real cluster through each way in, and must come out of each
  * way out as they were sent. A round is one node with one kind of delivery. In it every writer and
- * every reader carries all sizes up to 64 KiB; the larger sizes, and which writer and reader are
- * paired, change by the round. `TEST_SEED=7` draws other values and cuts.
+ * every reader carries all sizes up to 64 KiB. In three rounds, and so in each cluster, it also
+ * meets every larger threshold: from below in one cluster, and from above in the other.
+ * `TEST_SEED=7` draws other values, cuts and pairs of a writer and a reader.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,13 +36,25 @@ import { type ProxyUrls, startProxy } from '../../support/process/proxy.ts'
 import { addUser, asAdmin, type Credentials, endpointOf } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
 import { rounds } from '../../support/short-run.ts'
-import { DELIVERIES, type Delivery, relayTo } from './delivery.ts'
+import { type Delivery, relayTo } from './delivery.ts'
 import { HttpClient } from './http.ts'
 import { S3_READERS, S3_WRITERS, type S3Client, signed } from './s3-ways.ts'
-import { drawObjects, drawValues, randomBytes } from './values.ts'
+import { drawObjects, drawValues, LARGE_GROUPS, randomBytes } from './values.ts'
 import { type Clients, FUNCTION, type Item, READERS, WRITERS } from './ways.ts'
 
-const ROLES = ['leader', 'follower'] as const
+/**
+ * The rounds of keys. Each delivery meets both roles, with and without TLS, and each role meets
+ * both clusters. The short run has only the first round with TLS.
+ */
+const KEY_ROUNDS = [
+  { role: 'leader', delivery: 'split', hasTls: false },
+  { role: 'follower', delivery: 'whole', hasTls: false },
+  { role: 'follower', delivery: 'slow', hasTls: false },
+  { role: 'follower', delivery: 'split', hasTls: true },
+  { role: 'leader', delivery: 'whole', hasTls: true },
+  { role: 'leader', delivery: 'slow', hasTls: true },
+  { role: 'proxy', delivery: 'split', hasTls: true },
+] as const
 /** The rounds of the S3 port. A slow delivery sends its requests whole. */
 const OBJECT_ROUNDS = [
   { role: 'leader', delivery: 'split', hasTls: true },
@@ -54,7 +67,6 @@ const OBJECT_ROUNDS = [
 ] as const
 /** No request is retried, so the load must not cause an election. */
 const CALM = ['--heartbeat', '200ms', '--election', `${2 * patience()}s`]
-const NODES = rounds('nodes in each cluster', { short: 2, long: 3 })
 const HAND_OVERS = rounds('hand-overs', { short: 4, long: 12 })
 /** With TLS, the function is called through the port of `--https`. */
 const APP_DOMAIN = 'node.example'
@@ -83,6 +95,8 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     return [`--tls-${part}`, fileWith('file.pem', pem)]
   })
   const functions = ['--functions', '127.0.0.1:0', '--functions-unconfined']
+  // A third node adds only that the leader sends the same buffers twice, which one cluster covers.
+  const size = isTls ? 2 : 3
   const args = [
     '--no-lan',
     ...CALM,
@@ -93,7 +107,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     'localhost',
     ...(isTls ? [...tls, '--https', '127.0.0.1:0', '--http-port', '0'] : []),
   ]
-  const nodes = startCluster(NODES, { runtime, args: ['--expect', `${NODES}`, ...args] })
+  const nodes = startCluster(size, { runtime, args: ['--expect', `${size}`, ...args] })
   const urls = await Promise.all(nodes.map((node) => node.url()))
   for (const node of nodes) await functionsUrl(node)
   const env = nodes[0]?.options.env ?? {}
@@ -231,15 +245,18 @@ async function checkPair(
 async function checkRound(
   admin: Client,
   clients: Clients,
-  shift: number,
+  round: number,
   draw: (group: number) => Buffer[],
 ) {
   const [writers, readers] = [Object.entries(WRITERS), Object.entries(READERS)]
-  for (let pair = 0; pair < Math.max(writers.length, readers.length); pair++) {
-    const [wayIn, write] = writers[(pair + shift) % writers.length] as (typeof writers)[0]
+  // The writers rotate by whole groups, so that each of them gets the next group in each round.
+  const places = LARGE_GROUPS * Math.ceil(writers.length / LARGE_GROUPS)
+  for (let pair = 0; pair < Math.max(places, readers.length); pair++) {
+    const place = (pair + SEED + LARGE_GROUPS * round) % places
+    const [wayIn, write] = writers[place % writers.length] as (typeof writers)[0]
     const [wayOut, read] = readers[pair % readers.length] as (typeof readers)[0]
     const prefix = `values/${pair}/`
-    const items = draw(pair + 2 * shift).map((value, at) => ({ key: `${prefix}${at}`, value }))
+    const items = draw(pair + round).map((value, at) => ({ key: `${prefix}${at}`, value }))
     const from = ((await admin.list('', { from: prefix, limit: 1 })).revision as number) + 1
     await checkPair(wayIn, wayOut, items, async () => {
       await inTime(write(clients, items))
@@ -309,9 +326,7 @@ async function checkHandOver(admin: Client, { http, dice }: Clients): Promise<vo
 /** Adds the tests of one runtime to the suite. */
 export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
   const thresholdMax = 1024 * rounds('KiB as the largest threshold', { short: 16, long: 1536 })
-  const all = DELIVERIES.flatMap((delivery) => ROLES.map((role) => ({ role: `${role}`, delivery })))
-  all.push({ role: 'proxy', delivery: 'split' })
-  const count = rounds('rounds of each cluster', { short: 1, long: all.length })
+  const count = rounds('rounds of keys', { short: 1, long: KEY_ROUNDS.length })
   const objectRounds = OBJECT_ROUNDS.slice(
     0,
     rounds('rounds of S3', { short: 1, long: OBJECT_ROUNDS.length }),
@@ -331,25 +346,24 @@ export function addIntegrityTests(test: Test, runtime: RuntimeName): void {
   for (const isTls of [false, true].slice(-rounds('clusters', { short: 1, long: 2 }))) {
     const name = `${runtime} ${isTls ? 'with' : 'without'} TLS`
     const inRound = async (
-      round: number,
-      use: (admin: Client, clients: Clients, dice: Dice) => Promise<void>,
+      how: { role: string; delivery: Delivery; dice: Dice },
+      use: (admin: Client, clients: Clients) => Promise<void>,
     ) => {
-      const dice = new Dice(SEED * 100 + round)
-      const how = { ...(all[round % all.length] as (typeof all)[0]), dice }
       const opened = await clusterWith(isTls)
-      return withClients(opened, how, (clients) => use(opened.admin, clients, dice))
+      return withClients(opened, how, (clients) => use(opened.admin, clients))
     }
     test(`${name}: a large PUT behind the first bytes of a connection`, () =>
-      inRound(0, checkHandOver))
-    // The only round of the short run is a split delivery at a follower.
-    const first = isTls ? all.length + 3 : 1
-    for (let round = first; round < first + count; round++) {
-      const { role, delivery } = all[round % all.length] as (typeof all)[0]
-      test(`${name}, at the ${role}, delivery ${delivery}`, () =>
-        inRound(round, (admin, clients, dice) => {
-          const draw = (group: number) => drawValues(dice, thresholdMax, group)
-          return checkRound(admin, clients, SEED + round, draw)
-        }))
+      inRound({ role: 'leader', delivery: 'whole', dice: new Dice(SEED * 100) }, checkHandOver))
+    const keyRounds = [...KEY_ROUNDS.entries()].filter(([, { hasTls }]) => hasTls === isTls)
+    for (const [round, { role, delivery }] of keyRounds.slice(0, count)) {
+      test(`${name}, at the ${role}, delivery ${delivery}`, () => {
+        const dice = new Dice(SEED * 100 + round + 1)
+        const side = SEED + Number(isTls)
+        const draw = (group: number) => drawValues(dice, thresholdMax, { group, side })
+        return inRound({ role, delivery, dice }, (admin, clients) =>
+          checkRound(admin, clients, round, draw),
+        )
+      })
     }
     for (const [round, { role, delivery, hasTls }] of objectRounds.entries()) {
       if (hasTls !== isTls) continue

@@ -25,7 +25,7 @@ const THRESHOLDS = [
   64 * KIB,
 ]
 /**
- * These take most of the test's time, so a batch has only one group of them, with two sizes for
+ * These take most of the test's time, so a batch has only one group of them, with one size for
  * each.
  */
 const LARGE_THRESHOLDS = [
@@ -36,6 +36,7 @@ const LARGE_THRESHOLDS = [
   // A page of a list and a client's frame, and the largest value.
   [1024 * KIB, VALUE_BYTES_MAX],
 ]
+export const LARGE_GROUPS = LARGE_THRESHOLDS.length
 /** Most thresholds count a value together with its key and headers, which take less than this. */
 const OVERHEAD_BYTES_MAX = 200
 
@@ -56,13 +57,20 @@ const SPECIAL = [
 ]
 const CHARACTERS = [...'az09 éß€語🙂'].map((character) => Buffer.from(character))
 
+/** Selects the large values of a batch. Both numbers wrap around. */
+export interface Large {
+  readonly group: number
+  /** A size below a threshold becomes one above it, and vice versa, when this grows by one. */
+  readonly side: number
+}
+
 /**
  * Returns the special values, and values around each threshold up to `thresholdMax`, in random
- * order. `group` selects the large ones.
+ * order.
  */
-export function drawValues(dice: Dice, thresholdMax: number, group: number): Buffer[] {
+export function drawValues(dice: Dice, thresholdMax: number, { group, side }: Large): Buffer[] {
   const isWanted = (bytes: number) => bytes <= thresholdMax
-  const large = LARGE_THRESHOLDS[group % LARGE_THRESHOLDS.length] ?? []
+  const large = LARGE_THRESHOLDS[group % LARGE_GROUPS] ?? []
   const sizes = [
     ...THRESHOLDS.filter(isWanted).flatMap((bytes) => {
       const below = bytes - dice.between(2, Math.min(bytes, OVERHEAD_BYTES_MAX))
@@ -70,7 +78,9 @@ export function drawValues(dice: Dice, thresholdMax: number, group: number): Buf
     }),
     ...large
       .filter(isWanted)
-      .flatMap((bytes) => [bytes - OVERHEAD_BYTES_MAX, Math.min(bytes + 1, VALUE_BYTES_MAX)]),
+      .map((bytes, at) =>
+        (side + at) % 2 ? bytes - OVERHEAD_BYTES_MAX : Math.min(bytes + 1, VALUE_BYTES_MAX),
+      ),
   ]
   const sized = sizes.map((size) => dice.pick([randomBytes, randomText])(dice, size))
   return dice.shuffle([...SPECIAL, ...sized])
@@ -99,6 +109,10 @@ export function randomBytes(dice: Dice, size: number): Buffer {
 /** JSON carries valid UTF-8 as text, and everything else as base64. */
 function randomText(dice: Dice, size: number): Buffer {
   const text = Buffer.alloc(size, '.')
-  for (let at = 0; at + 4 <= size; ) for (const byte of dice.pick(CHARACTERS)) text[at++] = byte
+  const rolls = randomBytes(dice, size)
+  for (let at = 0; at + 4 <= size; ) {
+    const character = CHARACTERS[(rolls[at] as number) % CHARACTERS.length] as Buffer
+    for (let index = 0; index < character.length; index++) text[at++] = character[index] as number
+  }
   return text
 }

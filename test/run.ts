@@ -72,7 +72,8 @@ async function runAll(
       TEST_SEED: String(plan.seed),
       TEST_NAME: options.test,
       TEST_REVERSE: options.reverse ? 'true' : undefined,
-      TEST_INSTALLED: plan.packed ? installed : undefined,
+      TEST_INSTALLED: plan.packed ? installed?.folder : undefined,
+      TEST_PACKED: installed?.file,
     }
     if (interruptedBy !== null) return
     const finished = await runFile(plan, { script: bundleOf(plan.path), isIsolated, env })

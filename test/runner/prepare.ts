@@ -29,14 +29,13 @@ export function buildIfStale(): void {
   if (build.status !== 0) throw new Error('the build failed')
 }
 
-/** Installs the package for the `// packed` files, and returns the folder. */
-export async function installPackage(scratch: string): Promise<string> {
+/** Installs the package for the `// packed` files, and returns the folder and the packed file. */
+export async function installPackage(scratch: string): Promise<{ folder: string; file: string }> {
   console.log('packing and installing')
   const folder = join(scratch, 'installed')
   mkdirSync(folder)
   const { install } = await import('../support/process/installed.ts')
-  await install(folder)
-  return folder
+  return { folder, file: await install(folder) }
 }
 
 /** A test file cannot build a release itself, because its network has no route to the registry. */

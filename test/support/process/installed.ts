@@ -1,6 +1,6 @@
 /** Packs the product and installs it without scripts, as a user would. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { CLI, Running } from './harness.ts'
 
@@ -31,15 +31,22 @@ export function npm(folder: string, ...args: readonly string[]): Promise<string>
 
 /**
  * Returns the path of the packed file. It does not build: dist/ is built, and other tests use it.
+ * Packing takes many seconds, so the runner's file is copied if the run has one.
  */
 export async function pack(folder: string): Promise<string> {
-  return join(folder, await npm(folder, 'pack', PACKAGE))
+  const shared = process.env.TEST_PACKED
+  if (shared === undefined) return join(folder, await npm(folder, 'pack', PACKAGE))
+  const file = join(folder, basename(shared))
+  copyFileSync(shared, file)
+  return file
 }
 
-/** Into an empty folder, with `others` beside it. */
-export async function install(folder: string, others: readonly string[] = []): Promise<void> {
+/** Into an empty folder, with `others` beside it. Returns the path of the packed file. */
+export async function install(folder: string, others: readonly string[] = []): Promise<string> {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-  await npm(folder, 'install', await pack(folder), ...others, ...NPM_QUIETLY)
+  const file = await pack(folder)
+  await npm(folder, 'install', file, ...others, ...NPM_QUIETLY)
+  return file
 }
 
 /** Where it does not, this prints the reason to skip. */

@@ -32,7 +32,9 @@ export type Release = keyof typeof RELEASES
 export const RELEASED_LEVEL = Math.max(...Object.values(RELEASES).map((one) => one.featureLevel))
 
 const ALL = Object.keys(RELEASES) as Release[]
-/** The gate upgrades every release, but runs the other tests of mixed clusters only with these. */
+export const LAST_RELEASE = ALL.at(-1) as Release
+export const EARLIER_RELEASES = ALL.slice(0, -1)
+/** The gate runs mixed clusters only with these. */
 export const FIRST_AND_LAST = ALL.filter((_, at) => at === 0 || at === ALL.length - 1)
 export const BETWEEN = ALL.slice(1, -1)
 

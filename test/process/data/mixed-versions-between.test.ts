@@ -7,7 +7,7 @@ import { BETWEEN } from '../../support/release.ts'
 import { addMixedClusterTests } from './mixed-versions.ts'
 
 const mixed = suite('mixed versions')
-mixed.after.each(cleanUp)
+mixed.after(cleanUp)
 
 for (const release of BETWEEN) addMixedClusterTests(mixed, release)
 

@@ -1,22 +1,21 @@
 // timeout: 800 s
 // long
 /**
- * Each release is upgraded to this build under writes, and the first and the last work beside it.
- * mixed-versions-between.test.ts runs the others beside it.
+ * The first and the last release work beside this build. mixed-versions-between.test.ts runs the
+ * others beside it.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { cleanUp, type NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
-import { FIRST_AND_LAST, haveRelease, RELEASES, type Release } from '../../support/release.ts'
-import { addMixedClusterTests, addRollingUpgradeTest, clusterOf } from './mixed-versions.ts'
+import { FIRST_AND_LAST, haveRelease } from '../../support/release.ts'
+import { addMixedClusterTests, clusterOf } from './mixed-versions.ts'
 import { commandOf, dataOf, lead, nodeOf, outputOf } from './versions.ts'
 
 const mixed = suite('mixed versions')
-mixed.after.each(cleanUp)
+mixed.after(cleanUp)
 
 for (const release of FIRST_AND_LAST) addMixedClusterTests(mixed, release)
-for (const release of Object.keys(RELEASES) as Release[]) addRollingUpgradeTest(mixed, release)
 
 const test = haveRelease('0.1.0') ? mixed : mixed.skip
 

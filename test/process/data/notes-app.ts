@@ -22,8 +22,8 @@ export default {
 }`
 
 /** Returns the folder of a new copy of the project. */
-export function notesApp(): string {
-  return projectOf('stateful', CODE, {
+export function notesApp(name = 'stateful'): string {
+  return projectOf(name, CODE, {
     durable_objects: { bindings: [{ name: 'BOOKS', class_name: 'Book' }] },
     migrations: [{ tag: 'v1', new_sqlite_classes: ['Book'] }],
   })

@@ -8,6 +8,7 @@ import {
   DEADLINE_MS,
   eventually,
   leaderOf,
+  NODE,
   type NodeOptions,
   NodeProcess,
   Running,
@@ -23,8 +24,17 @@ export function nodeOf(version: Version, options: NodeOptions): NodeProcess {
 }
 
 /** Runs one command to its end. `said`: all that it printed. */
-export async function commandOf(version: Version, args: readonly string[], input = '') {
-  const running = new Running({ command: [process.execPath, cliOf(version), ...args], stdin: true })
+export async function commandOf(
+  version: Version,
+  args: readonly string[],
+  input = '',
+  env: NodeJS.ProcessEnv = {},
+) {
+  const running = new Running({
+    command: [...NODE, cliOf(version), ...args],
+    env,
+    stdin: true,
+  })
   running.child.stdin?.on('error', () => {}).end(input)
   const { code } = await running.ended()
   return { code, stdout: running.stdout.trim(), said: running.stdout + running.stderr }
@@ -35,8 +45,9 @@ export async function outputOf(
   version: Version,
   args: readonly string[],
   input = '',
+  env: NodeJS.ProcessEnv = {},
 ): Promise<string> {
-  const { code, stdout, said } = await commandOf(version, args, input)
+  const { code, stdout, said } = await commandOf(version, args, input, env)
   assert.is(code, 0, `${version}: ${args.join(' ')}: ${said}`)
   return stdout
 }

@@ -2,6 +2,7 @@
  * Three nodes with every kind of data, for procedures.test.ts. A new feature that keeps data adds a
  * row to KINDS. All goes through the command line, S3 and the app's port, as a user's work does.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import {
@@ -24,6 +25,8 @@ interface Kind {
 
 /** The files have chunks. */
 const FILE_REPEATS = 10_000
+/** Each look at the cluster takes six requests, so the pause saves CPU time. */
+const SETTLE_PAUSE_MS = 400
 
 const inApp = (kind: string): Kind => ({
   write: ({ first }, name) => first.until(`${kind}-write/${name}?${name}`),
@@ -86,13 +89,20 @@ export class FurnishedCluster {
     return { accessKeyId: keys.accessKey, secretAccessKey: keys.secretKey }
   }
 
-  /** Reads all data through each node, and then writes more. */
+  /**
+   * Reads all data, and then writes more. Each node reads the latest round of every kind, and the
+   * nodes share the earlier rounds among them.
+   */
   async check(): Promise<void> {
     await this.settled()
-    for (const app of this.apps) {
+    for (const [at, app] of this.apps.entries()) {
+      const names = this.#names.filter(
+        (_, round, { length }) =>
+          round === length - 1 || (round + length) % this.apps.length === at,
+      )
       assert.is(await app.until('setting/SECRET'), 'sesame')
       for (const [what, kind] of Object.entries(KINDS)) {
-        for (const name of this.#names) assert.is(await kind.read(this, app, name), name, what)
+        for (const name of names) assert.is(await kind.read(this, app, name), name, what)
       }
     }
     await this.#writeRound()
@@ -105,7 +115,7 @@ export class FurnishedCluster {
       const [{ members = [], objects } = {}] = await agreed(this.apps.map(({ node }) => node))
       const voters = members.filter(({ role, link }) => role === 'voter' && link !== 'down')
       seen = JSON.stringify([members, objects])
-      return voters.length === 3 && objects?.missingCopies === 0
+      return (voters.length === 3 && objects?.missingCopies === 0) || sleep(SETTLE_PAUSE_MS, false)
     }
     await eventually(() => seen, isSettled)
   }

@@ -6,20 +6,24 @@
  * on.
  */
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { randomTopic } from '../../../options/topic.ts'
-import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { CLI, cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { type Credentials, endpointOf, raw } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
-import { AppNode, STATEFUL_APP } from '../functions/workerd/app-cluster.ts'
+import { type AppNode, STATEFUL_APP } from '../functions/workerd/app-cluster.ts'
 import { FurnishedCluster } from './furnished-cluster.ts'
-import { nodeOf } from './versions.ts'
 
 const idOf = async ({ node }: AppNode) => `${(await node.status()).memberId}`
 /** An invitation begins with the topic. */
 const topicOf = ({ node }: AppNode) => node.options.topic?.split('.')[0] as string
+
+/** Each attempt is a process, so the pause saves CPU time. */
+const repeatUntilDone = (app: AppNode, command: readonly string[]) =>
+  eventually(command.join(' '), async () => (await app.attempt(command)).code === 0 || sleep(1000))
 
 /** Starts the first node of a new cluster, and lets the others join with their old directories. */
 async function rebuild(cluster: FurnishedCluster, topic: string): Promise<void> {
@@ -31,11 +35,8 @@ async function rebuild(cluster: FurnishedCluster, topic: string): Promise<void> 
     await app.raft('rejoin')
     cluster.apps.push(app.with({ topic: invitation }))
   }
-  await Promise.all(cluster.apps.map(({ node }) => node.ready()))
-  await eventually(
-    'all chunks',
-    async () => (await cluster.first.attempt(['files', 'check'])).code === 0,
-  )
+  await cluster.settled()
+  await repeatUntilDone(cluster.first, ['files', 'check'])
   await cluster.first.raft('files', 'resume-collection', '--yes')
 }
 
@@ -108,7 +109,7 @@ const PROCEDURES: Record<string, (cluster: FurnishedCluster) => Promise<unknown>
     const dead = cluster.apps.shift() as AppNode
     const command = ['members', 'replace', await idOf(dead), '--with', next]
     await dead.killAll()
-    await eventually('the stand-by', async () => (await cluster.first.attempt(command)).code === 0)
+    await repeatUntilDone(cluster.first, command)
   },
 
   async recover(cluster) {
@@ -138,11 +139,10 @@ withRelease('upgrade', async () => {
     topic: randomTopic(),
     cli: releaseCli('0.3.0'),
   })
-  for (const [at, { node, url }] of cluster.apps.entries()) {
-    await node.stop()
-    cluster.apps[at] = new AppNode(nodeOf('present', node.options), url)
-    await cluster.check()
-  }
+  // All nodes are upgraded at once, because the tests in upgrade/ cover the rolling upgrade.
+  await Promise.all(cluster.apps.map(({ node }) => node.stop()))
+  cluster.apps = cluster.apps.map((app) => app.with({ cli: CLI }))
+  await cluster.check()
   await eventually(
     'the level',
     async () => (await cluster.first.node.status()).featureLevel === FEATURE_LEVEL,

@@ -7,8 +7,6 @@ const MORE = 'more memory, and raise any --memory'
 const MIB = 1024 * 1024
 /** At least this share of `max-state` is room for data. */
 const DATA_SHARE = 3 / 4
-/** With a `max-state` beyond this share of its memory, a member cannot install a snapshot. */
-const RISKED_SHARE = 1 / 2
 
 function roomOf({ memory }: MemberStatus): number {
   return memory?.stateBytesMax ?? Number.POSITIVE_INFINITY
@@ -54,21 +52,6 @@ function isBeyondRoom({ state, members }: NodeStatus): boolean {
   return members.some((one) => one.memberId === state?.limitedBy && roomOf(one) < state.bytesMax)
 }
 
-/** A cluster that ran beyond its room before may go on doing so, as far as it can survive. */
-function stopgapSteps(status: NodeStatus): Step[] {
-  if (status.state === null || !isBeyondRoom(status)) return []
-  const voters = status.members.filter(({ role }) => role === 'voter')
-  const memoryBytes = Math.min(...voters.flatMap(({ memory }) => memory?.bytes ?? []))
-  const size = Math.floor((RISKED_SHARE * memoryBytes) / MIB)
-  if (DATA_SHARE * size * MIB <= status.state.bytesMax) return []
-  return [
-    step(
-      'If that must wait, spend the safety margin of the memory, until you set max-state=auto again',
-      `raft-p2p config set max-state=${size}MiB`,
-    ),
-  ]
-}
-
 function limitingName({ state, members }: NodeStatus): string | undefined {
   return members.find(({ memberId }) => memberId === state?.limitedBy)?.name
 }
@@ -91,6 +74,6 @@ export function fullStateAdvice(
   return {
     members: name === undefined ? [] : [name],
     problem: `The state takes ${sizeText(state.bytes)} of the ${sizeText(state.bytesMax)} ${origin}. At that limit, writes that would grow it are refused.`,
-    steps: [raiseStateStep(status, 'Delete keys or files'), ...stopgapSteps(status)],
+    steps: [raiseStateStep(status, 'Delete keys or files')],
   }
 }

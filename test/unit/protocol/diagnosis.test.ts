@@ -252,7 +252,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a limit that began beyond the room is reached': [
     { state: { bytes: 1.6e8, bytesMax: 1.6e8, limitedBy: 3 },
       n3: { ...raises('quota'), memory: { bytes: 2 ** 29, stateBytesMax: 1.2e8 } } },
-    'degraded 3 quota(n3) memory-low(n3)', 'max-state=256MiB'],
+    'degraded 3 quota(n3) memory-low(n3)', 'give n3 more memory'],
   'no room for metadata': [
     stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
     'degraded 3 objects-state-full()'],

@@ -146,6 +146,14 @@ async function lookUp(
       `the functions ${firsts.map(({ user }) => user).join(', ')} each have a database ${wanted}: choose one with --function`,
     )
   if (matches[0] !== undefined) return matches[0]
+  // The advice below would deploy the project's default environment, which may be another function.
+  const own = [...new Set(all.filter(({ user }) => user === wanted).map((one) => one.declared))]
+  if (own.length > 0)
+    throw new CommandError(
+      'not-found',
+      `a database is required, but ${wanted} is a function`,
+      `Name its database, ${own.join(' or ')}, and add --function ${pastable(wanted)}`,
+    )
   throw new CommandError(
     'not-found',
     `no deployed function ${owner === null ? '' : `named ${owner} `}has the database ${wanted}`,

@@ -70,6 +70,8 @@ withReleases('apps that 0.5.0 has joined keep their data, and are warned', async
   const output = await warnings('d1', 'execute', 'blog', 'SELECT 1', '--function', 'blog-staging')
   assert.match(output, 'affects each of: blog, blog-staging')
   assert.match(output, warning)
+  const mistaken = await app.attempt(['d1', 'execute', 'blog-staging', 'SELECT 1'])
+  assert.match(mistaken.stderr, /Name its database, blog, and add --function blog-staging\n$/)
   await app.raft('points', 'take', 'joined')
   assert.is(await warnings('deploy', project, ...STAGING, '--share-with', 'none'), '')
   assert.match(await notes('blog-staging'), 'no such table')

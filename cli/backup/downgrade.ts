@@ -21,6 +21,7 @@ export const downgrade: Run = async (invocation) => {
     `The newest backup that it reads is ${id}, of ${timeText(atMs)}. With 0.4.0, run:`,
     `  raft-p2p backup restore ${targetWords(invocation)} --at ${id} --data restored`,
     'Then give the restored cluster a new target, because 0.4.0 cannot prune later backups.',
+    'It says "no manifest" of those, and advises to delete them. They are whole, so keep them.',
   ])
 }
 

@@ -116,9 +116,9 @@ withRelease(
     for (const action of ['prune', 'run', 'verify'])
       assert.match(await site.run(`backup ${action} T`, 1), 'has backups of format 2')
     site.command = present
-    const restore = /raft-p2p (backup restore .* --at 3 --data)/.exec(
-      await site.run('backup downgrade T'),
-    )
+    const advice = await site.run('backup downgrade T')
+    assert.match(advice, /"no manifest".*They are whole/)
+    const restore = /raft-p2p (backup restore .* --at 3 --data)/.exec(advice)
     site.command = released
     await site.run(`${restore?.[1]} ${temporaryDirectory()}`)
     assert.match(await site.run('backup prune T --keep 1d:1d', 1), 'is no manifest')

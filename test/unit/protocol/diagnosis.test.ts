@@ -252,7 +252,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a limit that began beyond the room is reached': [
     { state: { bytes: 1.6e8, bytesMax: 1.6e8, limitedBy: 3 },
       n3: { ...raises('quota'), memory: { bytes: 2 ** 29, stateBytesMax: 1.2e8 } } },
-    'degraded 3 quota(n3) memory-low(n3)', 'give n3 more memory'],
+    'degraded 3 quota(n3) memory-low(n3)'],
   'no room for metadata': [
     stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
     'degraded 3 objects-state-full()'],
@@ -277,6 +277,12 @@ for (const [name, [situation, expected, command]] of Object.entries(TABLE)) {
     if (command !== undefined) assert.match(`${commandsOf(situation).join('\n')}\n`, `${command}\n`)
   })
 }
+
+diagnosis('no command raises a limit that is beyond the room already', () => {
+  const [situation = {}] = TABLE['a limit that began beyond the room is reached'] ?? []
+  assert.match(JSON.stringify(diagnose(statusOf(situation))), 'give n3 more memory')
+  assert.not.match(commandsOf(situation).join('\n'), 'max-state')
+})
 
 /** The situations of the table, and each alarm on a node that has no reports yet. */
 const ALL_SITUATIONS = [

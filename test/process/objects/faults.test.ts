@@ -123,7 +123,9 @@ onSmallDisk('a full disk gets 507, and leaves the old object whole and no chunk 
   } finally {
     rmSync(filler, { force: true })
   }
-  await eventually('room again', async () => (await nodes[0].status()).objects?.room?.bytes)
+  // A little room was left all along, so only a large figure shows that the reports are new.
+  const isRoomy = async () => ((await nodes[0].status()).objects?.room?.bytes ?? 0) > roomBytes / 2
+  await eventually('room again', isRoomy)
   await put('later', body)
   await remove('later')
   await untilOnlyGoodCopies()

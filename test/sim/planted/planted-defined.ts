@@ -31,7 +31,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
   {
     name: 'a snapshot forgets the feature level',
     file: 'node/state/applied-state.ts',
-    find: '...(this.#featureLevel > 1 && { featureLevel: this.#featureLevel }),',
+    find: '...(featureLevel > 1 && { featureLevel }),',
     replace: '',
     breaks: 'docs/operating/upgrades.md',
     check: 'read-back',

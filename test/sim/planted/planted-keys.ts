@@ -118,8 +118,8 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'renewals: every restart renews a kept lease',
     file: 'node/state/kv/leases.ts',
-    find: '{ ...lease, isKept: false }',
-    replace: 'lease',
+    find: '{ ...lease, isKept: false }, timeMs',
+    replace: 'lease, timeMs',
     breaks: 'rule 62',
     check: 'ends-on-time',
     seed: 3,

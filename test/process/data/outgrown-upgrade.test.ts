@@ -82,11 +82,10 @@ withRelease('with 130 MB on 512 MiB, a site, a database and locks go on', async 
   assert.is(await limit(), first)
   assert.is(await fill(app, 'more', 30).catch(({ code }) => code), 'quota')
 
-  const remedy = await eventually(
-    'a remedy',
-    async () => /^ +raft-p2p (config set .*)$/m.exec(await app.raft('status'))?.[1],
-  )
-  await outputOf('present', remedy.split(' '))
+  const remedy = /Delete keys or files, or give \S+ more memory/
+  await eventually('a remedy', async () => remedy.test((await app.attempt(['status'])).stdout))
+  group.limit(1024 * MIB)
+  await eventually('a higher limit', async () => (await limit()) > first)
   await fill(app, 'more', 30)
   assert.is(group.kills, 0)
 })

@@ -15,7 +15,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
-export const FEATURE_LEVEL = 5
+export const FEATURE_LEVEL = 6
 /** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 

@@ -21,6 +21,7 @@ interface StepDown {
  * stored forms of a released level are frozen, so a step may name them literally.
  */
 const STEPS: Readonly<Record<number, StepDown>> = {
+  6: {},
   // Segments of points and marks of members may stay, because a restore drops points and members.
   5: {
     record(record) {

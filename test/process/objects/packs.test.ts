@@ -126,7 +126,7 @@ mixed(
     await old.stop()
     await cluster.add({ data: `${old.options.data}` })
     for (const node of cluster.nodes)
-      await until('level 5', async () => (await node.status()).featureLevel === 5)
+      await until('level 5', async () => (await node.status()).featureLevel >= 5)
     await putMany(cluster, 10, (at) => `new${at}`)
     await cluster.readAll(cluster.n(3))
     await deleteAll(cluster, 'old')

@@ -1,5 +1,4 @@
 /** `backup init`, and the same preparation of a target for `backup schedule`. */
-import { randomBytes } from 'node:crypto'
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
@@ -35,6 +34,7 @@ import {
   storedOf,
 } from './given.ts'
 import { isAgreed } from './losses.ts'
+import { newBackupKey } from './new-key.ts'
 
 export const KEEP_OUTSIDE =
   "Keep the cluster's topic outside the cluster, with the keys of this target. Under another topic a restored cluster has other S3 keys and role tokens."
@@ -108,7 +108,7 @@ export async function findTarget(
   const prepare = async (): Promise<RepositoryAccess> => {
     // A key is made only for a new target, so a mistyped name of the key file is an error.
     if (repository === null && file !== null && !existsSync(file)) {
-      writeWhole(file, `${randomBytes(32).toString('hex')}\n`)
+      writeWhole(file, `${newBackupKey()}\n`)
       warn(
         invocation.io,
         `${file} has a new key. Keep a copy outside the cluster: without it no backup can be read`,

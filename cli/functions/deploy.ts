@@ -34,6 +34,7 @@ import { checkCron } from './project/cron.ts'
 import { namesModule } from './project/entry.ts'
 import { type Plan, planOf } from './project/plan.ts'
 import { type Code, codeFor, type Project, projectOf } from './project/project.ts'
+import { checkTokens } from './published-tokens.ts'
 import { type Choices, checkRelease, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'
 
@@ -77,6 +78,7 @@ export const deploy: Run = async (invocation) => {
     const project = withOrigin(projectOf(plan, code, present.bindings, kept), plan)
     const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
     printWarnings(invocation, project)
+    printWarnings(invocation, { warnings: await checkTokens(access, plan, code) })
     for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
     const deleted = deletedClasses(present, project)
     if (switchFlag(invocation, 'dry-run'))

@@ -3,18 +3,18 @@
  * manifest that maps each URL path to its blob.
  */
 
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { extname, join } from 'node:path'
-import ignore from 'ignore'
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { extname, join, relative } from 'node:path'
 import { lookup } from 'mime-types'
-import { withLineFeeds } from '../../../base/text/line-ends.ts'
-import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import type { AssetFile, Manifest } from '../../../functions/bindings/asset-manifest.ts'
 import { idOfBlob } from '../../../functions/store/blobs.ts'
 import type { Upload } from '../../../functions/store/uploads.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import { headerRules, redirectRules } from './asset-rules.ts'
-import { secretAt } from './secret-files.ts'
+import { refuseForeignGuard } from './foreign-guards.ts'
+import { IGNORE_FILE, IgnoreList } from './ignore-list.ts'
+import { decidingText } from './project-text.ts'
+import { type Secret, secretAt } from './secret-files.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
 
 const MIB = 1024 * 1024
@@ -26,7 +26,7 @@ const FILES_MAX = 20_000
  * memory.
  */
 const TOTAL_BYTES_MAX = 128 * MIB
-const IGNORE_FILE = '.assetsignore'
+const NAMES_SHOWN_MAX = 20
 /**
  * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold
  * secrets, which wrangler would publish with `"directory": "."`.
@@ -48,11 +48,17 @@ export interface AssetFiles {
   readonly warnings: readonly string[]
 }
 
-/** Decides on a file or folder. `isWanted` says that a `!` line in .assetsignore names it. */
-type IsLeftOut = (name: string, isWanted: boolean) => boolean
+/** The rules of a site, which take the place of the usual exclusions. */
+export interface SiteRules {
+  /** Whether a file is no asset by convention, so that nobody needs to be told. */
+  readonly isExpected: (name: string) => boolean
+  readonly reasonsAgainst: (name: string) => readonly Secret[]
+  /** Of the files that remain, it returns those that are withheld after all. */
+  readonly withheldOf: (names: readonly string[]) => ReadonlyMap<string, Secret>
+}
 
-/** `isLeftOut` takes the place of the usual exclusions. Throws UsageError. */
-export function assetFilesIn(directory: string, touch: Touch, isLeftOut?: IsLeftOut): AssetFiles {
+/** Throws CommandError. */
+export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules): AssetFiles {
   touch(directory)
   if (!isFolder(directory)) {
     throw new UsageError(
@@ -60,28 +66,19 @@ export function assetFilesIn(directory: string, touch: Touch, isLeftOut?: IsLeft
       'Build the site first',
     )
   }
+  const own = site ? null : secretAt(realpathSync(directory))
+  if (own !== null)
+    throw new UsageError(`"assets.directory" must hold assets, but ${directory} is ${own.what}`)
   const special = (name: string): [text: string, path: string] => {
     const path = join(directory, name)
     touch(path)
-    return [existsSync(path) ? withLineFeeds(readTextFile(path, INPUT_BYTES_MAX.config)) : '', path]
-  }
-  const ignored = ignore()
-    .add(isLeftOut ? [] : NEVER_SERVED)
-    .add(special(IGNORE_FILE)[0])
-  const isIgnored = (name: string): boolean => {
-    if (ignored.ignores(name)) return true
-    const path = join(directory, name)
-    if (isLeftOut === undefined || name.endsWith('/')) return false
-    // A symbolic link may lead nowhere, or to itself.
-    if (!existsSync(path)) return true
-    const listed = ignored.test(isFolder(path) ? `${name}/` : name)
-    return listed.ignored || isLeftOut(name, listed.unignored)
+    return [decidingText(path), path]
   }
   const warnings: string[] = []
   const files: Record<string, AssetFile> = {}
   const blobs: Upload[] = []
   let totalBytes = 0
-  for (const [name, sizeBytes] of walk(directory, '', isIgnored, touch)) {
+  for (const [name, sizeBytes] of publishedIn(directory, touch, warnings, site)) {
     const path = join(directory, name)
     totalBytes += sizeBytes
     if (sizeBytes > FILE_BYTES_MAX) {
@@ -96,20 +93,85 @@ export function assetFilesIn(directory: string, touch: Touch, isLeftOut?: IsLeft
     if (/^_worker\.js($|\/)/.test(name) && !existsSync(join(directory, IGNORE_FILE))) {
       throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
     }
-    const secret = isLeftOut ? null : secretAt(path)
-    if (secret?.isCertain)
-      warnings.push(`${path} is published, but holds ${secret.what}: list it in ${IGNORE_FILE}`)
     const id = idOfBlob(readFileSync(path))
     files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
     blobs.push({ ...id, bytes: () => unchangedBytes(path, id.hash) })
   }
   // A site without a 404 page does by itself what this rule asks for.
   const [rules, rulesFile] = special('_redirects')
-  const isSinglePage = isLeftOut !== undefined && !('/404.html' in files)
-  const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b/m, '') : rules
-  const redirects = redirectRules(needed, rulesFile, warnings)
+  const isSinglePage = site !== undefined && !('/404.html' in files)
+  const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b!?/m, '') : rules
+  const redirects = redirectRules(needed, rulesFile, Object.keys(files), warnings)
   const headers = headerRules(...special('_headers'), warnings)
   return { manifest: { files, redirects, headers }, blobs, warnings }
+}
+
+/** Returns the size of each file that is published, by its name. Throws CommandError. */
+function publishedIn(
+  directory: string,
+  touch: Touch,
+  warnings: string[],
+  site?: SiteRules,
+): Map<string, number> {
+  const list = new IgnoreList(directory, touch, site ? [] : NEVER_SERVED)
+  const left = new Map<string, Secret>()
+  const isIgnored = (name: string): boolean => {
+    const path = join(directory, name)
+    const listed = existsSync(path) && isFolder(path) ? `${name}/` : name
+    if (list.ignores(name) || list.ignores(listed)) return true
+    refuseForeignGuard(path)
+    // A symbolic link may lead nowhere, or to itself.
+    if (!existsSync(path) || site?.isExpected(name)) return true
+    const reason = site
+      ? strongest(site.reasonsAgainst(name).filter((one) => !list.asksFor(listed, one)))
+      : reasonAgainstAsset(path, list.names(listed), warnings)
+    if (reason !== undefined) left.set(name, reason)
+    return reason !== undefined
+  }
+  const sizes = new Map<string, number>()
+  for (const [name, sizeBytes] of walk(directory, '', isIgnored, touch)) {
+    // The caller refuses so many files, so the rest need not be read.
+    if (sizes.set(name, sizeBytes).size > FILES_MAX) return sizes
+  }
+  for (const [name, reason] of site?.withheldOf([...sizes.keys()]) ?? []) {
+    left.set(name, reason)
+    sizes.delete(name)
+  }
+  list.refuseSlips([...sizes.keys()])
+  warnings.push(...reportOf(left, directory))
+  return sizes
+}
+
+function strongest(reasons: readonly Secret[]): Secret | undefined {
+  return reasons.find(({ certainty }) => certainty === 'certain') ?? reasons[0]
+}
+
+/**
+ * A wrangler file names its assets on purpose. So a mere suspicion withholds nothing, and a line
+ * with the file's name publishes anything.
+ */
+function reasonAgainstAsset(
+  path: string,
+  isNamed: boolean,
+  warnings: string[],
+): Secret | undefined {
+  const secret = secretAt(path)
+  if (secret === null) return undefined
+  if (secret.certainty !== 'possible' && !isNamed) return { ...secret, certainty: 'likely' }
+  if (secret.certainty === 'certain' || !isNamed)
+    warnings.push(`${path} is published, but holds ${secret.what}: list it in ${IGNORE_FILE}`)
+  return undefined
+}
+
+function reportOf(left: ReadonlyMap<string, Secret>, folder: string): string[] {
+  const ignoreFile = relative('', join(folder, IGNORE_FILE))
+  return [true, false].flatMap((isCertain) => {
+    const all = [...left].filter(([, reason]) => (reason.certainty === 'certain') === isCertain)
+    const names = all.slice(0, NAMES_SHOWN_MAX).map(([name, { what }]) => `${name} (${what})`)
+    if (all.length > names.length) names.push(`and ${all.length - names.length} more`)
+    const unless = isCertain ? '' : `, unless ${ignoreFile} has a line !NAME`
+    return all.length === 0 ? [] : `left out${unless}: ${names.join(', ')}`
+  })
 }
 
 /** Follows symbolic links, as wrangler does. */
@@ -125,9 +187,7 @@ function* walk(
     touch(join(directory, name))
     const stat = statSync(join(directory, name), { throwIfNoEntry: false })
     if (stat?.isFile()) yield [name, stat.size]
-    else if (stat?.isDirectory() && !isIgnored(`${name}/`)) {
-      yield* walk(directory, `${name}/`, isIgnored, touch)
-    }
+    else if (stat?.isDirectory()) yield* walk(directory, `${name}/`, isIgnored, touch)
   }
 }
 

@@ -11,6 +11,7 @@ import { decodeSource } from '../../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import type { Rules } from './module-rules.ts'
+import { UTF16_SOURCES } from './project-text.ts'
 import type { Touch } from './wrangler-file.ts'
 
 /**
@@ -93,7 +94,12 @@ export async function compile(job: Job, forEngine: BuildOptions): Promise<Compil
     loader: { '.js': 'jsx', '.mjs': 'jsx', '.cjs': 'jsx' },
     sourcesContent: false,
     logLevel: 'silent',
-    plugins: [sourceFiles(job), ...(own.plugins ?? []), ...(forEngine.plugins ?? [])],
+    plugins: [
+      sourceFiles(job),
+      ...(own.plugins ?? []),
+      ...(forEngine.plugins ?? []),
+      UTF16_SOURCES,
+    ],
   } satisfies BuildOptions
   const built = await Promise.resolve()
     .then(() => esbuild.build(options))

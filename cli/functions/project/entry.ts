@@ -3,11 +3,12 @@
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { ownerOf } from '../../../base/file-owner.ts'
-import { INPUT_BYTES_MAX, readFileBytes } from '../../../base/text/read.ts'
+import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
 import { CommandError, UsageError } from '../../command.ts'
 import type { Server } from '../servers/server.ts'
 import type { Job } from './compile.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
+import { sourceText } from './project-text.ts'
 import { recognise } from './recognise.ts'
 import { pagesProjectAt, projectAround } from './site/find-site.ts'
 import { nameOfFolder, type Site, type Translation } from './translation.ts'
@@ -199,7 +200,7 @@ function mainInScripts(root: string, touch: Touch): string | null {
 function looksLikeWorker(path: string): boolean {
   const stat = statSync(path, { throwIfNoEntry: false })
   if (!stat?.isFile() || stat.size > INPUT_BYTES_MAX.module) return false
-  const text = Buffer.from(readFileBytes(path, INPUT_BYTES_MAX.module)).toString()
+  const text = sourceText(path)
   return /\bexport\s+default\b|\baddEventListener\(\s*['"]fetch/.test(text)
 }
 

@@ -3,9 +3,9 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseEnv } from 'node:util'
-import { withLineFeeds } from '../../../base/text/line-ends.ts'
-import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
+import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
 import type { Variables } from '../../../functions/store/record.ts'
+import { projectText } from './project-text.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
 
 /** Matches a line `NAME=value`, with the further lines of a quoted value. */
@@ -26,7 +26,7 @@ export function localVariables(
   const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
   for (const path of paths) touch(path)
   const file = paths.find((path) => existsSync(path) && !isFolder(path))
-  return file ? variablesIn(readTextFile(file, INPUT_BYTES_MAX.secret)) : {}
+  return file ? variablesIn(projectText(file, INPUT_BYTES_MAX.secret)) : {}
 }
 
 /**
@@ -34,6 +34,6 @@ export function localVariables(
  * indented comment for a part of a name.
  */
 function variablesIn(text: string): Variables {
-  const assignments = withLineFeeds(text).match(ASSIGNMENT) ?? []
+  const assignments = text.match(ASSIGNMENT) ?? []
   return Object.assign({}, ...assignments.map((one) => parseEnv(`${one.trim()}\n`)))
 }

@@ -3,13 +3,12 @@
  * keys their meaning.
  */
 
-import { existsSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse, TomlError } from 'smol-toml'
 import { parseJsonText } from '../../../base/text/json-text.ts'
-import { withLineFeeds } from '../../../base/text/line-ends.ts'
-import { INPUT_BYTES_MAX, readTextFile } from '../../../base/text/read.ts'
 import { UsageError } from '../../command.ts'
+import { isPresent, projectText } from './project-text.ts'
 
 /** In wrangler's order of precedence. */
 export const WRANGLER_NAMES = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
@@ -29,16 +28,16 @@ export function isFolder(path: string): boolean {
 export function hasWranglerFile(folder: string, touch: Touch): boolean {
   const paths = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
   for (const path of paths) touch(path)
-  return paths.some((path) => existsSync(path))
+  return paths.some(isPresent)
 }
 
 export function wranglerFileIn(folder: string, touch: Touch): string {
   const [redirect = '', ...usual] = [REDIRECT, ...WRANGLER_NAMES].map((name) => join(folder, name))
   for (const path of [redirect, ...usual]) touch(path)
-  if (existsSync(redirect)) {
+  if (isPresent(redirect)) {
     return join(dirname(redirect), tableOf(redirect).required('configPath', TEXT))
   }
-  const found = usual.find((path) => existsSync(path))
+  const found = usual.find(isPresent)
   if (found !== undefined) return found
   throw new UsageError(
     `${folder} has no wrangler.jsonc, wrangler.json or wrangler.toml, and no index.html`,
@@ -47,7 +46,7 @@ export function wranglerFileIn(folder: string, touch: Touch): string {
 }
 
 export function tableOf(file: string): Table {
-  const text = withLineFeeds(readTextFile(file, INPUT_BYTES_MAX.config))
+  const text = projectText(file)
   try {
     return new Table(file, '', /\.toml$/i.test(file) ? parse(text) : parseJsonText(text, file))
   } catch (error) {

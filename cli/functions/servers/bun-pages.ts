@@ -5,6 +5,7 @@ import { basename, dirname, extname, join, resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { contentType } from 'mime-types'
 import type { Job } from '../project/compile.ts'
+import { sourceText } from '../project/project-text.ts'
 import { isFile } from './manifests.ts'
 
 const REFERENCE =
@@ -19,7 +20,7 @@ export function bunPages(job: Job): Plugin {
     setup({ onLoad }) {
       onLoad({ filter: /\.html$/, namespace: 'file' }, async ({ path, with: { type } }) => {
         if (type !== undefined) return null
-        let html = readFileSync(path, 'utf8')
+        let html = sourceText(path)
         const parts = new Map<string, Uint8Array>()
         for (const [whole, tag = '', name = ''] of [...html.matchAll(REFERENCE)]) {
           const file = join(dirname(path), name)

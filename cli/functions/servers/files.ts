@@ -1,12 +1,12 @@
 /** Chooses the files that a deployed server can read, such as its views and static files. */
 
-import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
-import ignore from 'ignore'
 import { UsageError } from '../../command.ts'
+import { IGNORE_FILE, IgnoreList } from '../project/ignore-list.ts'
 import { secretAt } from '../project/secret-files.ts'
 import type { Touch } from '../project/wrangler-file.ts'
-import { isFile, upwardsFrom } from './manifests.ts'
+import { upwardsFrom } from './manifests.ts'
 import type { Server } from './server.ts'
 import type { Sources } from './sources.ts'
 
@@ -24,7 +24,6 @@ interface Found {
 }
 
 const FILES_MAX = 5000
-const IGNORE_FILE = '.assetsignore'
 const UNNEEDED = `.* !.well-known node_modules package-lock.json pnpm-lock.yaml *.lock bun.lockb
   *.log *.node *.env /wrangler.*`.split(/\s+/)
 /** Matches a part of a path in a string. */
@@ -70,23 +69,25 @@ function namedIn(code: string, { root, sources }: Search): string[] {
 
 /** Returns null if the files below `starts` exceed a limit. */
 function collect({ root, server, roomBytes, touch }: Search, starts: string[]): Found | null {
-  const rules = join(root, IGNORE_FILE)
-  touch(rules)
-  const ignored = ignore()
-    .add([...UNNEEDED, ...(server.runtime === 'Deno' ? ['/vendor'] : [])])
-    .add(isFile(rules) ? readFileSync(rules, 'utf8') : '')
+  const ignored = new IgnoreList(root, touch, [
+    ...UNNEEDED,
+    ...(server.runtime === 'Deno' ? ['/vendor'] : []),
+  ])
+  const nameOf = (path: string): string => relative(root, path).replace(/^.*node_modules\//, '')
   const found: Found = { files: new Set(), notes: [] }
   let bytes = 0
   const visit = (path: string, above: readonly string[]): boolean => {
     if (!existsSync(path) || found.files.has(path)) return true
     const [stat, real] = [statSync(path), realpathSync(path)]
-    const name = relative(root, path).replace(/^.*node_modules\//, '')
+    const name = nameOf(path)
     const asRule = stat.isDirectory() ? `${name}/` : name
     if (name.startsWith('..') || (name !== '' && ignored.ignores(asRule))) return true
     touch(path)
     const secret = secretAt(real)
-    if (secret !== null && (secret.isCertain || !ignored.test(asRule).unignored))
-      found.notes.push(`${name} is not deployed, because it holds ${secret.what}`)
+    if (secret !== null && !ignored.asksFor(asRule, secret))
+      found.notes.push(
+        `${name} is not deployed, because it holds ${secret.what}${secret.certainty === 'certain' ? '' : `. To deploy it, add the line !${name} to ${IGNORE_FILE}`}`,
+      )
     else if (stat.isFile()) {
       found.files.add(path)
       bytes += stat.size
@@ -95,5 +96,7 @@ function collect({ root, server, roomBytes, touch }: Search, starts: string[]): 
     }
     return bytes <= roomBytes && found.files.size <= FILES_MAX
   }
-  return starts.every((path) => visit(path, [])) ? found : null
+  if (!starts.every((path) => visit(path, []))) return null
+  ignored.refuseSlips([...found.files].map(nameOf))
+  return found
 }

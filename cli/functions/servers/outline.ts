@@ -1,7 +1,7 @@
 /** Reads a program's own code, without its packages and without running it. */
-import { readFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
+import { sourceText, UTF16_SOURCES } from '../project/project-text.ts'
 import type { Touch } from '../project/wrangler-file.ts'
 import { importMapIn } from './deno-imports.ts'
 
@@ -29,7 +29,7 @@ export async function outlineOf(main: string, root: string, touch: Touch): Promi
       supported: { 'template-literal': false },
       legalComments: 'none',
       logLevel: 'silent',
-      plugins: [ownCode(importMapIn(root, touch))],
+      plugins: [ownCode(importMapIn(root, touch)), UTF16_SOURCES],
     })
     for (const path of Object.keys(metafile.inputs)) touch(resolve(dirname(main), path))
     const [{ imports = [], exports = [], entryPoint = '' } = {}] = Object.values(metafile.outputs)
@@ -40,7 +40,7 @@ export async function outlineOf(main: string, root: string, touch: Touch): Promi
     }
   } catch {
     // The real build reports the mistake.
-    const code = readFileSync(main, 'utf8')
+    const code = sourceText(main)
     const imports = code.match(/(?<=(from |require\()['"])[^'"]+/g) ?? []
     return { code, imports, exports: /\bexport\s+default\b/.test(code) ? ['default'] : [] }
   }

@@ -1,10 +1,11 @@
 /** Recognises a Pages project or a static site that no wrangler file describes. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { ownerOf } from '../../../../base/file-owner.ts'
 import { pastable } from '../../../../options/data-flag.ts'
 import { UsageError } from '../../../command.ts'
+import { sourceText } from '../project-text.ts'
 import { packageIn, type Translation } from '../translation.ts'
 import { hasWranglerFile, isFolder, type Touch } from '../wrangler-file.ts'
 import { handlersIn } from './pages-functions.ts'
@@ -12,7 +13,7 @@ import { handlersIn } from './pages-functions.ts'
 /** The usual outputs of a build, in the order of preference. */
 const BUILT = `.vercel/output/static .svelte-kit/cloudflare .output/public dist build/client build
   out _site`.split(/\s+/)
-const USUAL_OUTPUTS = [...BUILT, '.', 'public', 'static']
+export const USUAL_OUTPUTS = [...BUILT, '.', 'public', 'static']
 const BUNDLER = /\b(vite|parcel|react-scripts|vue-cli-service|ng|rsbuild) build\b/
 /** A browser cannot run these scripts, unless the page brings Babel along. */
 const UNBUILT_PAGE =
@@ -136,14 +137,14 @@ function keysIn(script: string): Translation['keys'] {
 function isUnbuilt(folder: string, touch: Touch): boolean {
   const page = join(folder, 'index.html')
   if (BUNDLER.test(`${scriptsIn(folder, touch).build}`)) return true
-  return existsSync(page) && UNBUILT_PAGE.test(readFileSync(page, 'utf8'))
+  return existsSync(page) && UNBUILT_PAGE.test(sourceText(page))
 }
 
 function configuredOutput(project: string): string | undefined {
   const file = ['ts', 'js', 'mts', 'mjs']
     .map((extension) => join(project, `vite.config.${extension}`))
     .find((path) => existsSync(path))
-  return file && /\boutDir:\s*["']([^"']+)/.exec(readFileSync(file, 'utf8'))?.[1]
+  return file && /\boutDir:\s*["']([^"']+)/.exec(sourceText(file))?.[1]
 }
 
 /** The sources of a site were given in place of the result of its build. */

@@ -3,13 +3,14 @@
  * follow those of `wrangler pages dev`, whose compiler comes only with all of wrangler.
  */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Plugin } from 'esbuild'
 import { UsageError } from '../../../command.ts'
 import { type Compiled, compile, mainModule } from '../compile.ts'
 import { literal } from '../module-rules.ts'
+import { sourceText } from '../project-text.ts'
 import type { Touch } from '../wrangler-file.ts'
 import type { Route } from './pages-runtime.ts'
 
@@ -30,16 +31,31 @@ const RESERVED = /[^\w./~-]/u
 export async function handlersIn(folder: string, touch: Touch): Promise<Handler[]> {
   const handlers: Handler[] = []
   for (const file of sourcesIn(folder, touch)) {
-    if (!readFileSync(file, 'utf8').includes('onRequest')) continue
     const segments = relative(folder, file).replace(SOURCE, '').split('/')
     const isMiddleware = /^_middleware_?$/.test(`${segments.at(-1)}`)
+    if (!isMiddleware && !sourceText(file).includes('onRequest')) continue
     if (isMiddleware || segments.at(-1) === 'index') segments.pop()
-    for (const exported of (await alone(file, folder, touch)).exports) {
+    const compiled = await alone(file, folder, touch)
+    if (isMiddleware) checkMiddleware(file, compiled)
+    for (const exported of compiled.exports) {
       const method = EXPORT.exec(exported)?.[1]?.toUpperCase()
       if (method !== undefined) handlers.push({ file, exported, segments, method, isMiddleware })
     }
   }
   return handlers.sort(bySpecificity)
+}
+
+/** Middleware often guards files, which are public if it does not run (rule 68). */
+function checkMiddleware(file: string, { exports, code }: Compiled): void {
+  if (exports.some((one) => EXPORT.test(one))) return
+  const found = /^export \*/m.test(code) ? ['*'] : exports
+  if (found.length === 0 && !/\bonRequest/i.test(code)) return
+  const line = sourceText(file)
+    .split('\n')
+    .findIndex((one) => /\bexports?\b|\bonRequest/i.test(one))
+  throw new UsageError(
+    `${relative('', file)}:${line + 1}: middleware must export onRequest, but this exports ${found.join(', ') || 'nothing'}`,
+  )
 }
 
 export function mainTextOf(handlers: readonly Handler[]): string {

@@ -1,12 +1,13 @@
 /** Finds what the code of a Pages project imports and uses. */
 
 import { createHmac, randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { compile, type Job } from '../compile.ts'
 import { bindingNamesOf, type Config } from '../config.ts'
 import { ruleModules } from '../module-rules.ts'
+import { sourceText } from '../project-text.ts'
 import { isFolder } from '../wrangler-file.ts'
 
 export interface Imports {
@@ -39,7 +40,7 @@ export async function importsOf(job: Job): Promise<Imports> {
 export function unboundWarnings({ modules }: Imports, config: Config): string[] {
   const used = modules
     .filter((path) => !path.includes('/node_modules/') && existsSync(path))
-    .flatMap((path) => [...readFileSync(path, 'utf8').matchAll(USE_OF_A_BINDING)])
+    .flatMap((path) => [...sourceText(path).matchAll(USE_OF_A_BINDING)])
     .map(([, called, usual]) => `${called ?? usual}`)
   const bound = [...bindingNamesOf(config), 'kv']
   const names = [...new Set(used)].filter((name) => !bound.includes(name))

@@ -1,6 +1,5 @@
 /** Expresses how Pages serves files in the rules that the assets of a Worker have. */
 
-import { existsSync } from 'node:fs'
 import type {
   HeaderRule,
   Manifest,
@@ -9,6 +8,7 @@ import type {
 import { RULE_LIMITS } from '../../../../functions/bindings/asset-manifest.ts'
 import { assetAt } from '../../../../functions/bindings/asset-paths.ts'
 import { globOf, match, patternOfRule } from '../../../../functions/bindings/url-patterns.ts'
+import { isPresent, refuseMisnamed } from '../project-text.ts'
 import { type Kind, oneOf, TEXTS, tableOf } from '../wrangler-file.ts'
 
 const PATHS: Kind<string[]> = {
@@ -29,11 +29,18 @@ const DEFAULT_HEADERS: HeaderRule['set'] = [
  * Throws UsageError.
  */
 export function workerFirstOf(file: string, included: readonly string[]): string[] {
-  if (!existsSync(file)) return fitted(included, [])
+  if (!isPresent(file)) {
+    refuseMisnamed(file)
+    return fitted(included, [])
+  }
   const table = tableOf(file)
   table.required('version', oneOf(1))
   const include = table.required('include', PATHS)
   if (include.length === 0) throw table.error('include', 'must have a path, but is empty')
+  // Such a path matches no request, so the code would not guard the files that it was meant for.
+  const slip = include.find((path) => /\s$|\\|,\s*\//.test(path))
+  if (slip !== undefined)
+    throw table.error('include', `must have paths as in a URL, but has ${JSON.stringify(slip)}`)
   const exclude = table.get('exclude', PATHS) ?? []
   const count = include.length + exclude.length
   if (count <= ROUTES_MAX) return fitted(include, exclude)

@@ -2,15 +2,19 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, realpathSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { idOfBlob } from '../../../../functions/store/blobs.ts'
 import { UsageError } from '../../../command.ts'
 import type { AssetFiles } from '../asset-files.ts'
 import { type Job, mainModule } from '../compile.ts'
 import type { Config } from '../config.ts'
+import { refuseForeignGuard } from '../foreign-guards.ts'
+import { IgnoreList } from '../ignore-list.ts'
+import { isPresent, projectText, refuseMisnamed } from '../project-text.ts'
 import type { Site } from '../translation.ts'
-import { isFolder } from '../wrangler-file.ts'
+import { hasWranglerFile, isFolder, type Touch, tableOf, WRANGLER_NAMES } from '../wrangler-file.ts'
+import { projectAround, USUAL_OUTPUTS } from './find-site.ts'
 import { handlersIn, includeOf, mainTextOf } from './pages-functions.ts'
 import { importsOf, unboundWarnings } from './pages-imports.ts'
 import { withPagesRules, workerFirstOf } from './pages-rules.ts'
@@ -55,6 +59,7 @@ export async function sitePlanOf(
   touch(directory)
   if (!isFolder(directory))
     throw new UsageError(`there is no folder ${relative('', directory)}`, 'Build the site first')
+  if (output !== null) checkProject(output, touch)
   const server = functions === null ? null : await serverOf(directory, functions, given, request)
   const imports = server && (await importsOf(server.job))
   // In a static site, a folder `functions` with its own package is for another platform.
@@ -97,6 +102,22 @@ export async function sitePlanOf(
   const warnings = [...assetFiles.warnings, ...(imports ? unboundWarnings(imports, config) : [])]
   const job = server && imports && withPlugin(server.job, imports.plugin)
   return { config, job, assetFiles, recognised, warnings }
+}
+
+/**
+ * These files tell a site from a server or a Worker, whose folder is not for the public. Others
+ * restrict access on another platform. Throws CommandError.
+ */
+function checkProject(output: string, touch: Touch): void {
+  const manifest = join(output, 'package.json')
+  const isListed = new IgnoreList(output, touch).ignores('package.json')
+  if (!isListed && isPresent(manifest) && projectText(manifest).trim() !== '') tableOf(manifest)
+  for (const name of hasWranglerFile(output, touch) ? [] : WRANGLER_NAMES)
+    refuseMisnamed(join(output, name))
+  const project = USUAL_OUTPUTS.includes(basename(output))
+    ? dirname(output)
+    : projectAround(output, touch)
+  if (project !== output) refuseForeignGuard(join(project, 'netlify.toml'))
 }
 
 function withPlugin({ options, ...job }: Job, plugin: Plugin): Job {

@@ -1,0 +1,133 @@
+// timeout: 300 s
+// long
+/** No kind of deploy publishes the output of a command that gives out a secret (rule 68). */
+import { execFileSync } from 'node:child_process'
+import { cpSync, readdirSync, readFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { planOf } from '../../../../cli/functions/project/plan.ts'
+import { projectFiles } from '../../../../cli/functions/servers/files.ts'
+import { Sources } from '../../../../cli/functions/servers/sources.ts'
+import { freePort } from '../../../support/free-port.ts'
+import { cleanUp, http, raft, temporaryDirectory } from '../../../support/process/harness.ts'
+import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+import { type AppNode, startApps } from '../workerd/app-cluster.ts'
+
+const S3 = 'bucket access photos'
+const PRINTING = [
+  ...['invite', 'token --role admin', 'dashboard', S3, 'user token ada --yes'].flatMap((line) => [
+    line,
+    `${line} --json`,
+  ]),
+  ...['token --role read', 'user add bob --roaming', 'export'],
+  ...[`${S3} --format aws`, `${S3} --format env`],
+]
+const KINDS: Record<string, ProjectFiles> = {
+  site: {},
+  assets: { 'wrangler.json': { name: 'a', assets: { directory: '.' } } },
+  server: { 'server.js': 'require("node:http").createServer().listen(3000)' },
+}
+const HARMLESS = {
+  'index.html': '<meta name="verification" content="rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ">',
+  'app.js': 'connect({ accessToken: "rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ" })',
+  'keys.json': { keys: [{ kty: 'EC', x: 'rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ' }] },
+  'a.sha256': 'ab'.repeat(32),
+  'manual.txt': 'aws_secret_access_key = YOUR_KEY\nRAFT_P2P_TOKEN=...',
+  'manual.txt.gz': gzipSync('raft-p2p token --role admin'),
+}
+
+let app: AppNode
+const outputs = new Map<string, Buffer>()
+const backups = temporaryDirectory()
+
+test.before(async () => {
+  app = (await startApps([{ args: ['--s3', '127.0.0.1:0'] }]))[0] as AppNode
+  const [folder, data] = [temporaryDirectory(), `${app.node.options.data}`]
+  const keep = (what: string, path: string) => outputs.set(what, readFileSync(path))
+  await app.raft('bucket', 'create', 'photos')
+  await app.raft('user', 'add', 'ada')
+  for (const line of PRINTING) outputs.set(line, Buffer.from(await app.raft(...line.split(' '))))
+  const env = { RAFT_P2P_DATA_ROOT: folder }
+  for (const line of [['topic'], ['wal', 'dump', data]])
+    outputs.set(`${line[0]}`, Buffer.from((await raft(line, { env })).stdout))
+  writeFiles(folder, { own: 'a secret of our own' })
+  const own = await app.raft(
+    ...S3.split(' '),
+    '--user',
+    'eve',
+    '--secret-file',
+    join(folder, 'own'),
+  )
+  outputs.set('an own S3 secret', Buffer.from(own))
+  await raft(['context', 'add', 'home', '--topic', 'a phrase of our own'], { env })
+  keep('contexts', join(folder, 'raft-p2p/contexts.json'))
+  await app.raft('snapshot', 'save', join(folder, 'snapshot'))
+  await app.raft('backup', 'init', backups, '--key-file', join(folder, 'key'))
+  for (const name of ['snapshot', 'key']) keep(name, join(folder, name))
+  const log = join('wal', `${readdirSync(join(data, 'wal')).sort()[0]}`)
+  for (const name of ['identity.json', 'endpoint.json']) keep(name, join(data, name))
+  outputs.set('log', readFileSync(join(data, log)).subarray(0, 100_000))
+})
+test.after(cleanUp)
+
+async function publishedOf(path: string): Promise<string[]> {
+  const request = { path, name: 'a', environment: null, mode: 'production', touch() {} } as const
+  const { server, assetFiles } = await planOf(request)
+  const search = { root: path, sources: new Sources(), roomBytes: 1e7, touch() {} }
+  return server
+    ? projectFiles({ ...search, server }, new Set()).map((one) => relative(path, one))
+    : Object.keys(assetFiles?.manifest.files ?? {}).map((one) => one.slice(1))
+}
+
+test('each output is left out, under any name, in UTF-16 and in an archive', async () => {
+  const files: Record<string, Buffer> = {}
+  for (const [what, bytes] of outputs) {
+    const stem = what.replaceAll(/\W+/g, '-')
+    const text = `\ufeff${bytes.toString('latin1').replaceAll(/\r?\n/g, '\r\n')}`
+    const folder = writeFiles(temporaryDirectory(), { a: 'harmless', b: bytes })
+    Object.assign(files, {
+      [`${stem}-1`]: bytes,
+      [`${stem}-2.html`]: bytes,
+      [`${stem}-3.txt`]: Buffer.from(text, 'utf16le'),
+      [`${stem}-4.gz`]: gzipSync(bytes),
+      [`${stem}-5.tgz`]: execFileSync('tar', ['-czf', '-', '-C', folder, 'a', 'b']),
+    })
+  }
+  for (const [kind, own] of Object.entries(KINDS)) {
+    const folder = writeFiles(temporaryDirectory(), { ...files, ...HARMLESS, ...own })
+    cpSync(backups, join(folder, 'old'), { recursive: true })
+    // A pattern that is meant for other files asks for no secret.
+    writeFiles(folder, { '.assetsignore': '!*.txt\n!*.html' })
+    const published = (await publishedOf(folder)).filter((name) => !(name in own))
+    assert.equal(published.sort(), Object.keys(HARMLESS).sort(), kind)
+  }
+})
+
+test('a deployed site serves neither a snapshot nor a token, and says so', async () => {
+  const files = { a: outputs.get('snapshot'), b: outputs.get('token --role admin') } as ProjectFiles
+  const folder = writeFiles(temporaryDirectory(), { ...files, 'index.html': 'home' })
+  const port = await freePort()
+  const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--port', `${port}`])
+  assert.is(code, 0, stderr)
+  assert.match(stderr, /a \(a cluster's snapshot\).*b \(probably a token\)/s)
+  for (const path of ['/a', '/b'])
+    assert.is((await http(`http://127.0.0.1:${port}`, path)).text, 'home')
+})
+
+test("the cluster's own tokens are found within other text", async () => {
+  const [admin, read] = ['admin', 'read'].map((role) =>
+    `${outputs.get(`token --role ${role}`)}`.trim(),
+  )
+  const deploy = async (files: ProjectFiles) => {
+    const folder = writeFiles(temporaryDirectory(), { 'index.html': '', ...files })
+    const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--dry-run'])
+    return `${code === 0 ? 'accepted' : 'refused'} ${stderr}`
+  }
+  assert.match(await deploy({ 'a.js': `use("${admin}")` }), /^refused.*a\.js .* the admin token/)
+  assert.match(await deploy({ 'a.md': `Try ${read}.` }), /^refused.*a\.md .* the read token/)
+  assert.match(await deploy({ 'a.js': `use("${read}")` }), /^accepted.*a\.js .* the read token/)
+})
+
+test.run()

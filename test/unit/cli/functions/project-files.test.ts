@@ -1,0 +1,211 @@
+/**
+ * The files that decide what is public, in other encodings and with one slip. Each is understood,
+ * or the deploy stops and names it (rule 68).
+ */
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { planOf } from '../../../../cli/functions/project/plan.ts'
+import { projectFiles } from '../../../../cli/functions/servers/files.ts'
+import { Sources } from '../../../../cli/functions/servers/sources.ts'
+import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'rp2p-')))
+test.after(() => rmSync(root, { recursive: true, force: true }))
+
+const SERVER = 'require("node:http").createServer().listen(3000)\n'
+const HANDLER = 'export const onRequest = () => new Response()\n'
+const FILES = { 'index.html': '', 'privé/notes.txt': '', '[id].txt': '' }
+const KINDS = {
+  site: FILES,
+  assets: { ...FILES, 'wrangler.json': { name: 'a', assets: { directory: '.' } } },
+  server: { ...FILES, 'server.js': SERVER },
+}
+const wide = (text: string): Buffer => Buffer.from(text, 'utf16le')
+const ENCODINGS: Record<string, (text: string) => Uint8Array | string> = {
+  'a BOM': (text) => `\ufeff${text}`,
+  CRLF: (text) => text.replaceAll('\n', '\r\n'),
+  CR: (text) => text.replaceAll('\n', '\r'),
+  PowerShell: (text) => wide(`\ufeff${text.replaceAll('\n', '\r\n')}`),
+  'UTF-16BE': (text) => wide(`\ufeff${text}`).swap16(),
+  'UTF-16 without a BOM': wide,
+  'Windows-1252': (text) => Buffer.from(text, 'latin1'),
+}
+
+const folderOf = (files: ProjectFiles): string =>
+  writeFiles(join(mkdtempSync(join(root, 'a')), 'shop'), files)
+
+/** Returns what a deploy of the folder would publish, and how. */
+async function outcomeIn(path: string) {
+  const plan = await planOf({ path, name: null, environment: null, mode: 'production', touch() {} })
+  const { server } = plan
+  const search = { root: path, sources: new Sources(), roomBytes: 1e6, touch() {} }
+  const read = server ? projectFiles({ ...search, server }, new Set()) : []
+  const { files = {}, ...rules } = plan.assetFiles?.manifest ?? {}
+  return {
+    names: [...Object.keys(files), ...read.map((one) => one.slice(path.length))].sort(),
+    rules: rules as Partial<NonNullable<typeof plan.assetFiles>['manifest']>,
+    guarded: plan.config?.assets?.runWorkerFirst,
+    kind: plan.recognised?.replace(/ in \S+\/$/, ''),
+    warnings: plan.warnings.map((one) => one.replaceAll(/\S*\/shop\//g, '')),
+  }
+}
+
+const outcomeOf = (files: ProjectFiles) => outcomeIn(folderOf(files))
+const refusalIn = (path: string): Promise<string> =>
+  outcomeIn(path).then(
+    () => 'accepted',
+    (error) => `${error.message}\n${error.hint}`,
+  )
+const refusalOf = (files: ProjectFiles) => refusalIn(folderOf(files))
+
+test('each project file means the same in every encoding', async () => {
+  const cases: (readonly [ProjectFiles, name: string, text: string])[] = [
+    ...Object.values(KINDS).map((kind) => [kind, '.assetsignore', '# ours\nprivé/\n'] as const),
+    [FILES, '_headers', '# all\n/*\n  X-Frame-Options: DENY\n'],
+    [FILES, '_redirects', '# moved\n/privé/* / 302\n'],
+    [{ ...FILES, 'functions/a.js': HANDLER }, '_routes.json', '{"version":1,\n"include":["/*"]}'],
+    [FILES, 'functions/_middleware.js', HANDLER],
+    [FILES, 'server.js', SERVER],
+    [{ ...FILES, 'lib/odd.js': SERVER }, 'package.json', '{\n"main":"lib/odd.js"}'],
+    [FILES, 'wrangler.toml', 'name = "a"\n[assets]\ndirectory = "privé"\n'],
+  ]
+  for (const [files, name, text] of cases) {
+    const wanted = await outcomeOf({ ...files, [name]: text })
+    assert.not.equal(wanted, await outcomeOf(files), `${name} has an effect`)
+    for (const [encoding, encode] of Object.entries(ENCODINGS))
+      assert.equal(
+        await outcomeOf({ ...files, [name]: encode(text) }),
+        wanted,
+        `${name}, ${encoding}`,
+      )
+  }
+})
+
+test('a slip in .assetsignore stops the deploy, and the advised lines work', async () => {
+  const slips = [
+    ...[
+      'privé\\notes.txt',
+      '.\\privé',
+      './privé/',
+      '  privé',
+      'privé\t',
+      'privé # ours',
+      '"privé"',
+    ],
+    ...['- privé', 'privé,', 'shop/privé', '\ufeffprivé', 'privé/notes.txt/', 'priv\u201a'],
+    ...['[id].txt', 'privé, index.html', '*.{bak,txt}'],
+  ]
+  for (const [kind, files] of Object.entries(KINDS)) {
+    for (const slip of kind === 'site' ? slips : slips.slice(0, 2)) {
+      const refusal = await refusalOf({ ...files, '.assetsignore': `*.bak\n${slip}\n` })
+      const [, name, meant = '', wanted] =
+        /\.assetsignore:2: .* match (\S+),.*\n.*?: (.*)\n.*: (.*)/.exec(refusal) ?? []
+      assert.ok(name, `${kind}, ${slip}: ${refusal}`)
+      const isPublished = async (list: string) =>
+        (await outcomeOf({ ...files, '.assetsignore': list })).names.includes(`/${name}`)
+      assert.is(await isPublished(meant.replaceAll(' ', '\n')), false, slip)
+      if (!slip.includes('*')) assert.is(await isPublished(`*.bak\n${slip}\n${wanted}`), true, slip)
+    }
+    const decomposed = await outcomeOf({ ...files, '.assetsignore': 'privé'.normalize('NFD') })
+    assert.not.match(decomposed.names.join(), 'notes')
+    const harmless = 'gone.txt\nold\\ notes\n\\#a\nmy index.html\n*.[ch]\n!index.html\n'
+    assert.is(await refusalOf({ ...files, '.assetsignore': harmless }), 'accepted')
+  }
+})
+
+test('a file that cannot be read, or is in the wrong place, never counts as absent', async () => {
+  const pages = { ...FILES, 'functions/a.js': HANDLER }
+  const cases: (readonly [ProjectFiles, string])[] = [
+    ...Object.values(KINDS).map((kind) => [kind, '.assetsignore'] as const),
+    ...['_headers', '_redirects', 'package.json', 'wrangler.toml'].map(
+      (one) => [FILES, one] as const,
+    ),
+    [pages, '_routes.json'],
+  ]
+  for (const [files, name] of cases) {
+    const mixed = Buffer.concat([Buffer.from('# a\n'), wide('privé\r\n')])
+    assert.match(await refusalOf({ ...files, [name]: mixed }), `${name}:2 has a NUL`)
+    const [link, folder] = [folderOf(files), folderOf(files)]
+    symlinkSync('gone', join(link, name))
+    mkdirSync(join(folder, name))
+    for (const path of [link, folder]) assert.match(await refusalIn(path), `${name}: E`)
+    if (name === 'package.json') continue
+    assert.match(await refusalOf({ ...files, [`${name}.txt`]: '' }), `its name must be ${name}`)
+  }
+  assert.match(await refusalOf({ ...FILES, '.assetignore': '' }), 'must be .assetsignore')
+  assert.match(
+    await refusalOf({ ...FILES, 'package.json': '{\n"main": a}' }),
+    /package.json.*line 2/,
+  )
+  for (const files of Object.values(KINDS))
+    assert.match(
+      await refusalOf({ ...files, 'privé/.assetsignore': '\n*.txt' }),
+      ':2 lists privé/notes',
+    )
+  const above = { 'wrangler.json': { name: 'a', assets: { directory: 'www' } }, 'www/a.txt': '' }
+  assert.match(await refusalOf({ ...above, '.assetsignore': 'www/a.txt' }), ':1 lists a.txt')
+  assert.is(await refusalOf({ ...above, '.assetsignore': 'www' }), 'accepted')
+})
+
+test('a guard that would have no effect stops the deploy, and its password is not shown', async () => {
+  const guards = [
+    ['_headers', '/*\n  Basic-Auth: ada:hunter2'],
+    ['_headers', '/*\n  basic-auth ada:hunter2'],
+    ['_headers', '\n/* Basic-Auth: ada:hunter2'],
+    ['_headers', '\nBasic-Auth: ada:hunter2'],
+    ['_redirects', '\n/privé/* 200! Role=admin'],
+    ['_redirects', '\n/privé/* /login 401'],
+    ['_redirects', '\n/privé/* /404.html 404!'],
+    ['_redirects', '\n/privé/notes.txt /404.html 404'],
+    ['_redirects', '\nprivé/* /login 302'],
+    ['netlify.toml', '[headers.values]\nBasic-Auth = "ada:hunter2"'],
+    ['privé/.htaccess', '\nAuthType Basic\nRequire valid-user'],
+    ['functions/_middleware.js', '\nexport const onrequest = () => new Response()'],
+    ['functions/_middleware.js', '\nconst onRequest = () => new Response()\nonRequest()'],
+    ['functions/_middleware.js', '\nexport default () => new Response()'],
+  ] as const
+  for (const [name, text] of guards) {
+    const refusal = await refusalOf({ ...FILES, [name]: text })
+    assert.match(refusal, `${name}:2`, text)
+    assert.not.match(refusal, 'hunter2')
+  }
+  const routes = { '_routes.json': { version: 1, include: ['/privé/* '] }, '_worker.js': '' }
+  assert.match(await refusalOf({ ...FILES, ...routes }), '_routes.json: "include"')
+  const harmless = {
+    _headers: '/*\n  Access-Control-Allow-Headers: Authorization\n  # Basic-Auth: a:b',
+    _redirects: '/privé/* /404.html 404\n/* /index.html 200\n/ /de 302 Language=de\n/a /b 301!',
+    '.htaccess': '<FilesMatch "\\.bak$">\nRequire all denied\n</FilesMatch>',
+    'functions/_middleware.js': '// export const onRequest = check',
+  }
+  assert.is((await outcomeOf({ ...FILES, ...harmless })).rules.redirects?.[0]?.status, 301)
+})
+
+test('a line of _headers that is probably a slip gets a warning', async () => {
+  const around = (line: string) => ({
+    ...FILES,
+    _headers: `/*\n  Content-Security-Policy: script-src\n${line}\n  X-Frame-Options: DENY\n`,
+  })
+  for (const [line, isSentEverywhere] of [
+    ['    https://cdn.example.com', true],
+    ["  https://a.example.com/js/ 'self';", true],
+    ['  data: blob:', true],
+    ['  X-Title: Müller', true],
+    ['  X-A: 1 # why', true],
+    ['  https://example.com/*', false],
+    ['/a X-A: 1', false],
+    ['admin/*', false],
+  ] as const) {
+    const { rules, warnings } = await outcomeOf(around(line))
+    const set = rules.headers?.[0]?.set ?? []
+    assert.match(warnings.join(), '_headers:3 ', line)
+    assert.is(set.join().includes('x-frame-options'), isSentEverywhere, line)
+    assert.not.match(set.join(), 'ü')
+  }
+  const indented = '  /a\n    X-A: 1\n  https://example.com/*\n    X-A: 2\n/b\nX-A: 3'
+  assert.equal((await outcomeOf({ ...FILES, _headers: indented })).warnings, [])
+})
+
+test.run()

@@ -78,6 +78,7 @@ import { type ConfigurationRecord, type Member, peerIdOf } from './raft/types.ts
 import { REMOVED } from './runtime/admission.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
 import type { Gauges } from './runtime/monitors/member-reports.ts'
+import { replacedText } from './runtime/monitors/own-successor.ts'
 import { Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 import { KvMachine } from './state/kv/kv.ts'
@@ -238,7 +239,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
     const { record } = this.#identity
     checkInvite(directory.path, record, options.topic)
-    if (record.removed) throw new StartError('removed', REMOVED)
+    if (record.removed)
+      throw new StartError('removed', record.successor ? replacedText(record.successor) : REMOVED)
     this.#memory = memoryGauge(options.memoryBytes)
     checkStoredData(directory.path, record.featureLevel ?? 1, this.#memory(), log)
     const bootId = toHex(randomBytes(8))

@@ -74,6 +74,7 @@ import { describeLostQuorum, LostQuorumNews } from './monitors/lost-quorum.ts'
 import { MemberReports } from './monitors/member-reports.ts'
 import { shortageText } from './monitors/memory-shortage.ts'
 import { OwnCopy } from './monitors/own-copy.ts'
+import { OwnSuccessor } from './monitors/own-successor.ts'
 import { QuorumMonitor } from './monitors/quorum-monitor.ts'
 import { ReachMonitor } from './monitors/reach-monitor.ts'
 import { OpenRequests } from './open-requests.ts'
@@ -107,6 +108,7 @@ export class Runtime implements Service, TransportEvents {
   readonly #quorum: QuorumMonitor
   readonly #quorumNews: LostQuorumNews
   readonly #copy: OwnCopy
+  readonly #successor: OwnSuccessor
   readonly #reports: MemberReports | null
   readonly #budget: MemoryBudget | undefined
   readonly #placement = new LeaderPlacement()
@@ -165,6 +167,7 @@ export class Runtime implements Service, TransportEvents {
       nowMs: parts.nowMs,
       send: (to, frames) => this.#sender.send(to, frames),
     })
+    this.#successor = new OwnSuccessor({ node: parts, peers: this.#peers })
     this.#reports = this.#makeReports()
     this.#budget =
       parts.memory &&
@@ -286,7 +289,7 @@ export class Runtime implements Service, TransportEvents {
     if (this.#closed) return
     this.#founding.tick(elapsedMs)
     this.#replica?.raft.roundTrip(this.#peers.rttMsMax)
-    this.#replica?.tick()
+    if (this.#replica !== null && this.#successor.tick(this.#replica)) this.#replica.tick()
     this.#snapshots?.tick()
     this.#loader?.tick()
     this.#admission.tick()
@@ -365,6 +368,7 @@ export class Runtime implements Service, TransportEvents {
    */
   discoverySwept(pendingDials: number): void {
     this.#founding.discoverySwept(pendingDials)
+    this.#successor.discoverySwept(pendingDials)
   }
 
   linkUp(link: Link): void {
@@ -456,6 +460,7 @@ export class Runtime implements Service, TransportEvents {
     this.#alarms.refusals.refused(info, this.#parts.nowMs())
     this.#reach?.refused(info)
     this.#copy.refused(info)
+    this.#successor.refused(info)
   }
 
   oversized({ frame, bytes }: Parameters<TransportEvents['oversized']>[0]): void {

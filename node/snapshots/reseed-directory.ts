@@ -68,7 +68,7 @@ export async function reseed(parts: ReseedParts, old: OldState): Promise<NewClus
   // The founding pledge is kept, because a pledge is never withdrawn. It has no effect: a bound
   // node never forms a cluster again.
   const bound = { clusterId, foundingSet: [nodeKey], how: 'joined' } as const
-  const { isCopy: _, ...kept } = identity
+  const { isCopy: _, successor: _successor, ...kept } = identity
   writeIdentity(disk, work, {
     ...kept,
     founding: { ...identity.founding, seq: identity.founding.seq + 1, bound },

@@ -1,0 +1,105 @@
+/**
+ * Stops the only voter of a cluster for good when it meets the cluster that has replaced its own
+ * (rule 64). No lost quorum would stop it.
+ *
+ * Example: n1 votes, and n2 is its stand-by. n1 loses its power, and the operator runs `recover` on
+ * n2. When a service starts n1 again, both would take writes, and `rejoin` would drop those of n1.
+ */
+
+import { succeeds } from '../../founding/succession.ts'
+import { peerIdOf } from '../../raft/types.ts'
+import type { Replica } from '../../replica/replica.ts'
+import type { Refusal } from '../../transport/transport.ts'
+import type { RuntimeParts } from '../parts.ts'
+import type { PeerBook } from '../peer-book.ts'
+
+/** For at most this long after its start, the only voter looks for the others before it leads. */
+const LOOKING_MS = 2000
+/** A dead link to the node that has been recovered ends within this time. */
+const SIGHTING_MS = 15_000
+const SIGHTINGS_MAX = 128
+
+export interface OwnSuccessorParts {
+  readonly node: Pick<RuntimeParts, 'identity' | 'fatal' | 'log' | 'nowMs'>
+  readonly peers: Pick<PeerBook, 'linkTo'>
+}
+
+/** The error message of such a node, when it meets its successor and at every later start. */
+export function replacedText(successor: string): string {
+  return (
+    `A recovery or restore has replaced the cluster of this node with ${successor}, so this node takes no writes any more. ` +
+    '`raft-p2p rejoin` archives its data; its next start then enters that cluster. To go on with the data of this node instead, ' +
+    'run `raft-p2p recover` here, and `raft-p2p rejoin` on the other machines.'
+  )
+}
+
+export class OwnSuccessor {
+  readonly #parts: OwnSuccessorParts
+  /** The successors that nodes have shown, by node key, and when each was first judged. */
+  readonly #sightings = new Map<string, { readonly clusterId: string; judgedMs?: number }>()
+  #lookingSinceMs: number | null = null
+  #hasLooked = false
+  #isReplaced = false
+
+  constructor(parts: OwnSuccessorParts) {
+    this.#parts = parts
+  }
+
+  refused({ reason, nodeKey, clusterId }: Refusal): void {
+    const own = this.#parts.node.identity.record.clusterId
+    if (reason !== 'wrong-cluster' || nodeKey === null || clusterId === null || own === null) return
+    if (this.#sightings.size < SIGHTINGS_MAX && succeeds(clusterId, own))
+      this.#sightings.set(nodeKey, { clusterId })
+  }
+
+  /** Reports that discovery has searched, and how many found addresses are still being dialled. */
+  discoverySwept(pendingDials: number): void {
+    this.#hasLooked ||= pendingDials === 0
+  }
+
+  /** Returns false while the replica must not tick, so that it does not elect itself. */
+  tick(replica: Replica): boolean {
+    if (this.#isReplaced) return false
+    const { tracker, self } = replica.raft
+    const { incoming, outgoing } = tracker.quorum
+    const nowMs = this.#parts.node.nowMs()
+    this.#lookingSinceMs ??= nowMs
+    if (incoming.length !== 1 || incoming[0] !== self || outgoing.length > 0) {
+      this.#sightings.clear()
+      return true
+    }
+    for (const [nodeKey, sighting] of this.#sightings) {
+      sighting.judgedMs ??= nowMs
+      if (this.#believes(replica, nodeKey)) return this.#stop(sighting.clusterId)
+      if (nowMs > sighting.judgedMs + SIGHTING_MS) this.#sightings.delete(nodeKey)
+    }
+    this.#hasLooked ||=
+      replica.raft.role === 'leader' ||
+      nowMs >= this.#lookingSinceMs + LOOKING_MS ||
+      tracker.peers.every((peer) => this.#parts.peers.linkTo(peer) !== null)
+    return this.#hasLooked
+  }
+
+  /**
+   * A member that is still linked has only had a copy of its directory recovered. Any other node
+   * counts only while the topic alone makes it an administrator (rule 56).
+   */
+  #believes({ raft }: Replica, nodeKey: string): boolean {
+    const member = raft.tracker.configuration.members.find((one) => one.nodeKey === nodeKey)
+    if (member !== undefined) return this.#parts.peers.linkTo(peerIdOf(member)) === null
+    return (raft.log.configuration?.record.access?.epoch ?? 0) === 0
+  }
+
+  #stop(successor: string): false {
+    const { identity, fatal, log } = this.#parts.node
+    this.#isReplaced = true
+    try {
+      // Earlier versions know only `removed`, and so refuse to start too.
+      identity.update({ removed: true, leaving: false, successor })
+    } catch (error) {
+      log('warn', 'identity.not-updated', { reason: (error as Error).message })
+    }
+    fatal('removed', replacedText(successor))
+    return false
+  }
+}

@@ -98,12 +98,21 @@ export function shareBytesOf(layout: Layout, percent: number): number {
   return (capacity * percent) / 100
 }
 
-/** What a point outside `removable` keeps does not count, since no removal would free it. */
+/**
+ * A delete of more than the share is the one that most needs an undo. So among the points that
+ * exceed the share alone, the newest and the largest stay until a shortage. What a point that stays
+ * keeps does not count, since no removal would free it.
+ */
 export function beyondShare(
-  removable: readonly Point[],
+  unused: readonly Point[],
   holdings: readonly Holding[],
   shareBytes: number,
 ): Point[] {
+  const large = unused
+    .map((point) => ({ point, ...sumOf(holdings.filter(({ points }) => points.has(point))) }))
+    .filter(({ point, bytes }) => point.stored && bytes > shareBytes)
+  const spared = [large.at(-1)?.point, large.toSorted((a, b) => a.bytes - b.bytes).at(-1)?.point]
+  const removable = unused.filter((one) => !spared.includes(one))
   const all = new Set(removable)
   const counted = holdings.filter(({ points }) => [...points].every((one) => all.has(one)))
   const excessBytes = sumOf(counted).bytes - shareBytes

@@ -113,7 +113,12 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly shell: Omit<ShellSpec, 'load'> & { readonly read: (line: LineReader) => Given }
   readonly run: Action<Given>
   /** Says what `run` would destroy. It gives the command `--dry-run`, `--yes` and the question. */
-  readonly plan?: (client: ShellClient, given: Given) => Promise<Plan>
+  readonly plan?: (client: ShellClient, given: Given) => Promise<ClientPlan>
+}
+
+export interface ClientPlan extends Plan {
+  /** Carries out this plan and no more. It takes the place of the command's `run`. */
+  readonly run?: Work
 }
 
 /** Builds the declaration of a command whose `run` is shared by the command line and the shell. */
@@ -124,7 +129,7 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
       const planned = view.confirm && (await plan?.(client, given))
       if (planned && !planned.isMinor && !(await view.confirm?.(planned.what)))
         throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')
-      return run(client, given, view)
+      return planned?.run ? planned.run(client, view) : run(client, given, view)
     }
   }
   return {
@@ -136,13 +141,9 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
       return async (invocation) => {
         const given = await read(invocation)
         return withClient(invocation, role, async (client, view) => {
-          if (
-            plan &&
-            needsPlan(invocation) &&
-            !(await mayProceed(invocation, await plan(client, given)))
-          )
-            return EXIT.ok
-          return run(client, given, view)
+          const planned = needsPlan(invocation) ? await plan?.(client, given) : undefined
+          if (planned && !(await mayProceed(invocation, planned))) return EXIT.ok
+          return planned?.run ? planned.run(client, view) : run(client, given, view)
         })
       }
     },

@@ -124,6 +124,8 @@ export interface FileInfo {
   readonly modifiedMs: number
   /** In a listing, it marks an object that anybody may read. */
   readonly isPublic?: true
+  /** Only a listing with `listsVersions` has it, from 0.6.0 on. It is new after each change. */
+  readonly version?: number
 }
 
 /** An object of which some chunks have no reachable copy. */
@@ -160,6 +162,7 @@ export interface FileRequests extends PointRequests {
       readonly prefix: string
       readonly delimiter: string
       readonly after: string
+      readonly listsVersions?: boolean
     },
     {
       readonly files: readonly FileInfo[]
@@ -167,8 +170,19 @@ export interface FileRequests extends PointRequests {
       readonly next: string | null
     },
   ]
-  /** It takes at most 1,000 keys, and an absent one is no error. */
-  remove: [{ readonly bucket: string; readonly keys: readonly string[] }, null]
+  /**
+   * It takes at most 1,000 keys, and an absent one is no error. With `versions`, which has one for
+   * each key, an object of another version stays, and the answer lists its key. Nodes before 0.6.0
+   * ignore that, and answer null.
+   */
+  remove: [
+    {
+      readonly bucket: string
+      readonly keys: readonly string[]
+      readonly versions?: readonly number[]
+    },
+    readonly string[] | null,
+  ]
   /**
    * `copies` counts the chunks by the members that hold them. An inline object has no chunks: it is
    * in the state of every member.

@@ -86,7 +86,8 @@ export interface PointRequests {
   reviveBucket: [{ readonly bucket: string }, null]
   /**
    * Restores objects from a point. For each key, the request's body has the length of the object's
-   * row in that point as u32, and then the row.
+   * row in that point as u32, and then the row. `versions` has the version that each object must
+   * have, or 0 if it must be absent; one with another is `kept`. Nodes before 0.6.0 ignore that.
    */
   reviveFiles: [
     {
@@ -94,15 +95,22 @@ export interface PointRequests {
       readonly keys: readonly string[]
       readonly isDryRun: boolean
       readonly isMissingOnly: boolean
+      readonly versions?: readonly number[]
     },
-    readonly Revival[],
+    readonly (Revival | 'kept')[],
   ]
   /**
    * Begins the upload of an object of a backup, whose row is the request's body. `write` and
-   * `commit` follow, as after `create`. A node of 0.4.0 lacks it.
+   * `commit` follow, as after `create`. `version` is a condition as in `reviveFiles`. A node of 0.4.0
+   * lacks the request.
    */
   importFile: [
-    { readonly bucket: string; readonly key: string; readonly isMissingOnly: boolean },
+    {
+      readonly bucket: string
+      readonly key: string
+      readonly isMissingOnly: boolean
+      readonly version?: number
+    },
     null,
   ]
   /** Lists a page of the chunks without a reachable copy. */

@@ -46,6 +46,7 @@ import { printLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { keepClasses } from './kept-classes.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
+import { requireAsPlanned } from './losses.ts'
 import { checkName } from './names.ts'
 import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
@@ -209,6 +210,7 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
         return EXIT.ok
     }
     const record = await addVersion(access, name, async (present) => {
+      if (word === 'unset' && wasSecret && needsPlan(invocation)) requireAsPlanned(before, present)
       const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
       if (isUnsigned)
         throw new CommandError(
@@ -297,16 +299,18 @@ async function removeFunction(
 ): Promise<number> {
   const { client } = access
   checkStillKept(await presentOf(access, name), NO_BINDINGS, await othersOf(access, name))
-  if (needsPlan(invocation)) {
-    const present = await presentOf(access, name)
+  const planned = needsPlan(invocation) ? await presentOf(access, name) : null
+  if (planned) {
     const what = [
       `This removes ${name} with all its versions, settings and secrets. Its stored data stays.`,
-      `  ${summaryOf(present)}`,
+      `  ${summaryOf(planned)}`,
     ]
     if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
   }
   await exclusively(access, name, async () => {
     const present = await presentOf(access, name)
+    if (planned) requireAsPlanned(planned, present)
+    checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
     if (present.stopped?.is === 'restoring' && !isPaused(present.stopped))
       warn(
         invocation.io,

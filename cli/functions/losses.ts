@@ -1,8 +1,22 @@
-/** What a deploy takes away from the present version of its function. */
+/** What a command takes away from the present version of a function. */
 
 import type { FunctionRecord } from '../../functions/store/record.ts'
+import { CommandError } from '../command.ts'
 import { withData } from './project/classes.ts'
 import type { Project } from './project/project.ts'
+
+/** Throws if another command has stored a version since the plan that the user has confirmed. */
+export function requireAsPlanned(
+  planned: FunctionRecord | null,
+  present: FunctionRecord | null,
+): void {
+  if (planned?.version === present?.version && planned?.deployedAt === present?.deployedAt) return
+  throw new CommandError(
+    'compare-failed',
+    `another command has changed ${(present ?? planned)?.name} since the plan, so nothing was changed`,
+    'Run the command again, to see the present plan',
+  )
+}
 
 export function deletedClasses({ bindings }: FunctionRecord, { stored }: Project): string[] {
   const remaining = stored.bindings.workerd?.classes.map(({ storageKey }) => storageKey) ?? []

@@ -5,11 +5,20 @@
 
 import pc from 'picocolors'
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
-import type { BytesLike, Consistency, Expected, KvItem, WatchEvent } from '../../client/client.ts'
+import type {
+  BytesLike,
+  Consistency,
+  Expected,
+  KvItem,
+  Step,
+  WatchEvent,
+} from '../../client/client.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
-import type { Plan } from '../output/confirm.ts'
+import { KEY_BYTES_MAX } from '../../protocol/protocol.ts'
+import type { ClientPlan } from '../declaration.ts'
 import { tellingOutages } from '../output/outages.ts'
-import type { Action, ShellClient, View } from '../output/types.ts'
+import type { PlannedVersions } from '../output/planned.ts'
+import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
 /**
@@ -107,7 +116,7 @@ export const del: Action<WriteArguments> = async (client, { key, isPrefix }, vie
 export async function planDeletion(
   client: ShellClient,
   { key, isPrefix }: WriteArguments,
-): Promise<Plan> {
+): Promise<ClientPlan> {
   const name = wordFor(encodeUtf8(key))
   if (!isPrefix) {
     const deleted = (await client.getItem(key)) !== null
@@ -116,15 +125,58 @@ export async function planDeletion(
   }
   checkPrefix(key)
   const examples: string[] = []
-  let deleted = 0
-  for await (const item of client.listBytes(key, { keysOnly: true }))
-    if (deleted++ < EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)
+  // Most commands of this file need no plan, and start faster without the module.
+  const planned = new (await import('../output/planned.ts')).PlannedVersions()
+  for await (const item of client.listBytes(key, { keysOnly: true })) {
+    planned.set(item.key, item.revision)
+    if (planned.size <= EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)
+  }
+  const deleted = planned.size
   if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
   const what = [
     `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
     ...examples,
   ]
-  return { what, value: { deleted }, isMinor: deleted === 0 }
+  const run: Work = (_, view) => deletePlanned(client, key, planned, view)
+  return { what, value: { deleted }, isMinor: deleted === 0, run }
+}
+
+/** A range delete would also take the keys that were written while the question was open. */
+async function deletePlanned(
+  client: ShellClient,
+  prefix: BytesLike,
+  planned: PlannedVersions,
+  view: View,
+): Promise<number> {
+  const { signal } = view
+  const result = { deleted: 0, revision: 0 }
+  const remove = async ({ key, revision, lease }: KvItem): Promise<void> => {
+    if (!planned.admits(key, revision)) return
+    // The delete of a lock's claim is refused, whereas that of a range passes over it.
+    const step: Step =
+      lease > 0 && key.length < KEY_BYTES_MAX
+        ? ['deleteRange', { from: key, to: Buffer.concat([key, Uint8Array.of(0)]) }]
+        : ['delete', key]
+    const outcome = await client.txn(
+      {
+        if: [[key, 'revision', '=', revision]],
+        do: [step],
+        else: [['get', key]],
+      },
+      { signal },
+    )
+    if (outcome.succeeded) result.deleted += Number(outcome.revision > 0)
+    else if (outcome.results[0] !== null) planned.keep(key)
+    result.revision = Math.max(result.revision, outcome.revision)
+  }
+  for (let after: Uint8Array | undefined, hasMore = true; hasMore; ) {
+    const { items, more } = await client.listBytes(prefix, { keysOnly: true, after, signal })
+    await Promise.all(items.map(remove))
+    ;[after, hasMore] = [items.at(-1)?.key, more]
+  }
+  await printDeleted({ ...result, ...planned.json }, view)
+  for (const line of planned.lines) view.remark(line)
+  return EXIT.ok
 }
 
 /** An empty variable in a script must not delete everything. */
@@ -136,10 +188,17 @@ function checkPrefix(prefix: BytesLike): void {
 const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
   checkPrefix(prefix)
   const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
-  if (view.json) await view.print(jsonLine({ deleted, revision }))
-  else if (view.isShell) await view.print(success(view, `Deleted ${deleted} keys`))
-  else await view.print(`OK ${deleted}\n`)
+  await printDeleted({ deleted, revision }, view)
   return EXIT.ok
+}
+
+function printDeleted(
+  result: { readonly deleted: number; readonly revision: number },
+  view: View,
+): Promise<void> {
+  if (view.json) return view.print(jsonLine(result))
+  const { deleted } = result
+  return view.print(view.isShell ? success(view, `Deleted ${deleted} keys`) : `OK ${deleted}\n`)
 }
 
 /** What `cas` compares and writes. */

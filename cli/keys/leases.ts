@@ -1,10 +1,10 @@
 /** The actions of `lease`, for the command line and the shell. */
 
-import { EXIT, UsageError } from '../../base/command-error.ts'
+import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import type { Plan } from '../output/confirm.ts'
-import type { Action, ShellClient, View } from '../output/types.ts'
+import type { ClientPlan } from '../declaration.ts'
+import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { jsonLine, success } from './keys.ts'
 
 export const grant: Action<number> = async (client, ttlMs, view) => {
@@ -25,15 +25,32 @@ export const keepalive: Action<number> = async (client, lease, view) => {
   return done(view, { lease, ttlMs }, `Lease ${lease} lives for another ${ttlMs} ms`)
 }
 
-export async function planRevocation(client: ShellClient, lease: number): Promise<Plan> {
-  // A named user may end its own lease, but need not have the right to list leases.
+export async function planRevocation(client: ShellClient, lease: number): Promise<ClientPlan> {
+  const keys = await keysOf(client, lease)
+  if (keys === null) return { what: [`There is no lease ${lease}.`], isMinor: true }
+  const count = keys === undefined ? '' : `: ${keys}`
+  const what = [`This ends the lease ${lease}, and deletes its keys${count}.`]
+  const run: Work = async (_, view) => {
+    const now = await keysOf(client, lease)
+    if ((now ?? 0) <= (keys ?? 0)) return revoke(client, lease, view)
+    throw new CommandError(
+      'compare-failed',
+      `the lease ${lease} has ${now} keys by now instead of ${keys}, so nothing was changed`,
+      'Run the command again',
+    )
+  }
+  return { what, value: { lease, keys }, isMinor: keys === 0, run }
+}
+
+/**
+ * Returns null if there is no such lease. A named user may end its own lease without the right to
+ * list leases, and then gets undefined.
+ */
+async function keysOf(client: ShellClient, lease: number): Promise<number | null | undefined> {
   const page = await client.leases({ after: Math.max(0, lease - 1) }).catch((error) => {
     if (error?.code !== 'unauthorised') throw error
   })
-  const keys = page?.leases.find((one) => one.lease === lease)?.keys
-  if (page && keys === undefined) return { what: [`There is no lease ${lease}.`], isMinor: true }
-  const what = [`This ends the lease ${lease}, and deletes its keys${page ? `: ${keys}` : ''}.`]
-  return { what, value: { lease, keys }, isMinor: keys === 0 }
+  return page ? (page.leases.find((one) => one.lease === lease)?.keys ?? null) : undefined
 }
 
 export const revoke: Action<number> = async (client, lease, view) => {

@@ -15,11 +15,12 @@ import {
   UsageError,
 } from '../command.ts'
 import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
+import { PlannedVersions } from '../output/planned.ts'
 import { withProgress } from '../output/progress.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
-import { ask, pagesOf, withFiles } from './requests.ts'
+import { ask, pagesOf, versionOf, withFiles } from './requests.ts'
 
 const RECURSIVE = 'Remove all objects of a bucket or folder with --recursive'
 
@@ -89,18 +90,27 @@ const removeFolder: Run = async (invocation) => {
       `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
     )
   }
-  if (isAsked(invocation) || switchFlag(invocation, 'dry-run')) {
-    const plan = await withFiles(invocation, 'write', (client) => planRemoval(client, path))
+  const planned =
+    isAsked(invocation) || switchFlag(invocation, 'dry-run') ? new PlannedVersions() : null
+  if (planned) {
+    const plan = await withFiles(invocation, 'write', (client) =>
+      planRemoval(client, path, planned),
+    )
     if (!(await mayProceed(invocation, plan))) return EXIT.ok
   }
+  const outcome = planned ?? new PlannedVersions()
   let removed = 0
   await withFiles(invocation, 'write', (client) =>
     withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {
-      for await (const { files } of pagesOf(client, path, '')) {
+      for await (const page of pagesOf(client, path, '', true)) {
+        const files = page.files.filter((one) => planned?.admits(one.key, versionOf(one)) ?? true)
         if (files.length === 0) continue
-        const keys = files.map(({ key }) => key)
-        await ask(client, 'remove', { bucket: path.bucket, keys }, { isRepeatable: true })
-        removed += files.length
+        // The versions also keep a repeated or delayed request from removing a newer upload.
+        const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
+        const request = { bucket: path.bucket, keys, versions }
+        const kept = (await ask(client, 'remove', request, { isRepeatable: true })) ?? []
+        for (const key of kept) outcome.keep(key)
+        removed += files.length - kept.length
         advance(files.length)
       }
     }).catch((error) => {
@@ -108,16 +118,24 @@ const removeFolder: Run = async (invocation) => {
       throw error
     }),
   )
-  return report(invocation, { bucket: path.bucket, prefix: path.key, removed }, [
+  return report(invocation, { bucket: path.bucket, prefix: path.key, removed, ...outcome.json }, [
     `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
+    ...outcome.lines,
   ])
 }
 
-async function planRemoval(client: Client, path: ObjectPath): Promise<Plan> {
+async function planRemoval(
+  client: Client,
+  path: ObjectPath,
+  planned: PlannedVersions,
+): Promise<Plan> {
   let [removed, bytes] = [0, 0]
-  for await (const { files } of pagesOf(client, path, '')) {
+  for await (const { files } of pagesOf(client, path, '', true)) {
     removed += files.length
-    for (const { size } of files) bytes += size
+    for (const file of files) {
+      bytes += file.size
+      planned.set(file.key, versionOf(file))
+    }
   }
   const what = [
     `This removes ${counted(removed, 'object')} with ${sizeText(bytes)} from ${pathText(path)}`,

@@ -66,6 +66,11 @@ export function withoutDoubt(error: unknown): unknown {
   return new CommandError(code, code === 'timeout' ? 'no answer in time' : message)
 }
 
+/** A node before 0.6.0 lists no versions. The time of the last write then stands in for one. */
+export function versionOf({ version, modifiedMs }: FileInfo): number {
+  return version ?? modifiedMs
+}
+
 export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileInfo[]> {
   const all: FileInfo[] = []
   for await (const { files } of pagesOf(client, prefix, '')) all.push(...files)
@@ -80,6 +85,7 @@ export async function* pagesOf(
   client: Client,
   { bucket, key: prefix }: ObjectPath,
   delimiter: string,
+  listsVersions = false,
 ): AsyncGenerator<FileRequests['list'][1]> {
   for (let after: string | null = ''; after !== null; ) {
     const page: FileRequests['list'][1] = await ask(client, 'list', {
@@ -87,6 +93,7 @@ export async function* pagesOf(
       prefix,
       delimiter,
       after,
+      listsVersions,
     })
     yield page
     after = page.next

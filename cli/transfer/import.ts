@@ -16,6 +16,7 @@ import {
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
+import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { keysIn, type NumberedKey } from './key-file.ts'
 import { importPlan, keysText } from './key-lines.ts'
@@ -32,27 +33,36 @@ export const importKeys: Run = async (invocation) => {
   // Connects before reading the input, so that a wrong address or token does not waste a long
   // stream that cannot be read again.
   return withClient(invocation, 'write', async (client) => {
-    const isPlanned = needsPlan(invocation)
-    const { total, ttlLine, existing } = await check(invocation, input, isPlanned ? client : null)
+    const planned = needsPlan(invocation) ? new PlannedVersions() : null
+    const { total, ttlLine, existing } = await check(invocation, input, client, planned)
     if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
       const what = `${input.name}, line ${ttlLine}: this cluster has no ttlMs yet. Nothing was imported`
       throw new CommandError('unsupported', what, 'Upgrade all its nodes, or remove that field')
     }
-    if (isPlanned && !(await mayProceed(invocation, importPlan(file, total, existing))))
+    if (planned && !(await mayProceed(invocation, importPlan(file, total, existing))))
       return EXIT.ok
     const task = { label: 'importing', unit: 'keys', total } as const
     const keys = await withProgress(invocation, task, (advance) =>
-      putAll(invocation, client, input, advance),
+      putAll(invocation, client, input, planned, advance),
     )
-    return report(invocation, { file, keys }, [`OK ${file}  (${keysText(keys)})`])
+    return report(invocation, { file, keys, ...planned?.json }, [
+      `OK ${file}  (${keysText(keys)})`,
+      ...(planned?.lines ?? []),
+    ])
   })
 }
 
 /**
  * Validates the whole input. Returns the number of keys, and the line number of the first key with
- * a time to live, or null. With a `client` it also counts the keys that exist.
+ * a time to live, or null. With `planned` it also counts the keys that exist, and notes their
+ * revisions there.
  */
-function check(invocation: Invocation, input: TwiceRead, client: Client | null) {
+function check(
+  invocation: Invocation,
+  input: TwiceRead,
+  client: Client,
+  planned: PlannedVersions | null,
+) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {
     let [total, existing] = [0, 0]
@@ -61,9 +71,13 @@ function check(invocation: Invocation, input: TwiceRead, client: Client | null) 
       for await (const batch of batchesOf(keysIn(input.first(advance), input.name))) {
         total += batch.length
         ttlLine ??= batch.find(({ ttlMs }) => ttlMs > 0)?.line ?? null
-        if (client === null) continue
-        const found = await Promise.all(batch.map(({ key }) => client.getItem(key).then(Boolean)))
-        existing += found.filter(Boolean).length
+        if (planned === null) continue
+        const note = async ({ key }: NumberedKey): Promise<void> => {
+          const item = await client.getItem(key)
+          planned.set(key, item?.revision ?? ABSENT)
+          if (item !== null) existing++
+        }
+        await Promise.all(batch.map(note))
       }
     } catch (error) {
       const { code, message, hint } = failureOf(error)
@@ -84,16 +98,13 @@ async function putAll(
   invocation: Invocation,
   client: Client,
   input: TwiceRead,
+  planned: PlannedVersions | null,
   advance: Advance,
 ): Promise<number> {
   let done = 0
   for await (const batch of batchesOf(keysIn(input.again(), input.name))) {
-    const ends = await Promise.allSettled(
-      batch.map(({ key, value, mediaType, ttlMs }) =>
-        client.put(key, value, { mediaType, ttlMs: ttlMs || undefined }),
-      ),
-    )
-    done += ends.filter(({ status }) => status === 'fulfilled').length
+    const ends = await Promise.allSettled(batch.map((one) => put(client, one, planned)))
+    done += ends.filter((end) => end.status === 'fulfilled' && end.value).length
     for (const [at, end] of ends.entries()) {
       if (end.status === 'fulfilled') continue
       const { code, message, hint, retriable, maybeApplied } = failureOf(end.reason)
@@ -106,6 +117,24 @@ async function putAll(
     advance(batch.length)
   }
   return done
+}
+
+/** Returns false if the key has changed since the plan, and stays. */
+async function put(
+  client: Client,
+  { key, value, mediaType, ttlMs }: NumberedKey,
+  planned: PlannedVersions | null,
+): Promise<boolean> {
+  const options = { mediaType, ttlMs: ttlMs || undefined }
+  if (planned === null) return client.put(key, value, options).then(() => true)
+  const { succeeded, revision } = await client.txn({
+    if: [[key, 'revision', '=', planned.versionOf(key) ?? ABSENT]],
+    do: [['put', key, value, options]],
+  })
+  // A later line may have the key again.
+  if (succeeded) planned.set(key, revision)
+  else planned.keep(key)
+  return succeeded
 }
 
 /** No batch has a key twice: a retry may reorder its puts, and the last line of a key must win. */

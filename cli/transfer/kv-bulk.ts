@@ -4,7 +4,7 @@ import { inParallel } from '../../base/in-parallel.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
-import { infoOf, KvNamespace } from '../../functions/bindings/kv-namespace.ts'
+import { infoOf, prefixesOfNamespace, putSteps } from '../../functions/bindings/kv-namespace.ts'
 import { checkKey } from '../../functions/bindings/kv-values.ts'
 import { accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
@@ -20,6 +20,7 @@ import {
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
+import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { withProgress } from '../output/progress.ts'
 import { importPlan, keysText } from './key-lines.ts'
 
@@ -58,12 +59,15 @@ export const importBulk: Run = async (invocation) => {
   const entries = entriesIn(text, file)
   return withClient(invocation, binding === null ? 'write' : 'admin', async (client) => {
     const namespace = id ?? (await boundAs(client, `${binding}`))
-    const kv = new KvNamespace(namespace, () => client)
-    if (needsPlan(invocation)) {
+    const prefixes = prefixesOfNamespace(namespace)
+    const planned = needsPlan(invocation) ? new PlannedVersions() : null
+    if (planned) {
       const living = entries.filter((one) => optionsOf(one) !== null)
       let existing = 0
       await inParallel(living, PUTS_MAX, async ({ key }) => {
-        if ((await kv.get(key)) !== null) existing++
+        const item = await client.getItem(prefixes[0] + key)
+        planned.set(key, item?.revision ?? ABSENT)
+        if (item !== null) existing++
       })
       if (!(await mayProceed(invocation, importPlan(file, living.length, existing)))) return EXIT.ok
     }
@@ -71,25 +75,34 @@ export const importBulk: Run = async (invocation) => {
     const put = async (entry: BulkEntry): Promise<void> => {
       const options = optionsOf(entry)
       if (options === null) return void expired++
-      await kv
-        .put(entry.key, Buffer.from(entry.value, entry.base64 ? 'base64' : 'utf8'), options)
+      const { key } = entry
+      const bytes = Buffer.from(entry.value, entry.base64 ? 'base64' : 'utf8')
+      const { succeeded } = await client
+        .txn({
+          if: planned
+            ? [[prefixes[0] + key, 'revision', '=', planned.versionOf(key) ?? ABSENT]]
+            : [],
+          do: putSteps(prefixes, key, bytes, options),
+        })
         .catch((error) => {
           const failure = new CommandError(
-            error.code ? failureOf(error).code : 'too-large',
+            failureOf(error).code,
             `${file}, key ${entry.key}: ${error.message}`,
             'It is safe to import again',
           )
           throw Object.assign(failure, { maybeApplied: failureOf(error).maybeApplied })
         })
-      if (keys++ === 0) markDone(invocation, 'a part of the import')
+      if (!succeeded) planned?.keep(key)
+      else if (keys++ === 0) markDone(invocation, 'a part of the import')
     }
     await withProgress(
       invocation,
       { label: 'importing', unit: 'keys', total: entries.length },
       (advance) => inParallel(entries, PUTS_MAX, (one) => put(one).then(() => advance(1))),
     )
-    return report(invocation, { file, namespace, keys, expired }, [
+    return report(invocation, { file, namespace, keys, expired, ...planned?.json }, [
       `OK ${file}  (${keysText(keys)} in the namespace ${namespace}${expired > 0 ? `; ${expired} had expired` : ''})`,
+      ...(planned?.lines ?? []),
     ])
   })
 }

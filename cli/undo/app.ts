@@ -24,11 +24,12 @@ import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/a
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
+import { type DatabaseFile, databaseFileOf } from '../../objects/databases/format.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
-import type { Revival } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
 import { sharingWarnings } from '../functions/database-ids.ts'
+import { requireAsPlanned } from '../functions/losses.ts'
 import {
   checkStillKept,
   missingKeeperNote,
@@ -38,8 +39,9 @@ import {
 } from '../functions/shared-data.ts'
 import { StillRunningError, untilStopped } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
+import { ABSENT } from '../output/planned.ts'
 import type { Pass } from './differences.ts'
-import { undoFiles } from './files.ts'
+import { type AppFiles, undoFiles } from './files.ts'
 import { undoKeys } from './keys.ts'
 import { NoPointError } from './safety-point.ts'
 import type { Source } from './sources.ts'
@@ -62,6 +64,8 @@ export class AppUndo {
   #isWritten = false
   /** Whether the function runs, and with the code that it had then. */
   #hasOldCode = false
+  /** The record that the plan has found. It is undefined once this undo may have stored one. */
+  #planned: FunctionRecord | null | undefined
   readonly #access: Access
   readonly #old: FunctionRecord
   readonly #name: string
@@ -80,6 +84,7 @@ export class AppUndo {
     const present = await recordAt(access, to)
     const codeOf = (one: FunctionRecord): string =>
       JSON.stringify([one.code, one.bundle, one.bindings])
+    undo.#planned = present
     undo.#hasOldCode = present !== null && !present.stopped && codeOf(present) === codeOf(undo.#old)
     if (from !== to && present !== null && !present.stopped)
       throw new CommandError('not-empty', `a copy needs a free name, but the function ${to} exists`)
@@ -131,16 +136,22 @@ export class AppUndo {
     tally.isOpaque = !this.#hasOldCode
     if (!this.#old.bindings.workerd) return
     const whole = (name: string): ObjectPath => ({ bucket: bucketOf(name), key: '' })
-    const note = (kind: Revival | 'removed', key: string): void => {
-      tally.note(kind, key, key.startsWith(R2_PREFIX))
-      tally.isOpaque ||= kind !== 'same' && isDatabaseFile(key)
+    const note: AppFiles['note'] = (kind, key, version) => {
+      tally.note(kind, key, !isInternal(key))
+      if (kind === 'same' || !isDatabaseFile(key)) return
+      tally.isOpaque = true
+      const file = version === ABSENT ? null : databaseFileOf(key)
+      if (file && isNewer(file, tally.databases.get(file.folder)))
+        tally.databases.set(file.folder, file)
     }
-    await undoFiles(pass, whole(from), whole(to), note)
-    if (from === to && !pass.isDryRun) await undoLateMerges(pass, whole(to))
+    await undoFiles(pass, whole(from), whole(to), { isInternal, note })
+    if (from === to && pass.planned) await undoLateMerges(pass, whole(to))
     // A copy must not write to the data of the original, so it gets its own of what that shares.
     for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
       const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
-      await undoFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, note)
+      // The pass above has removed what an earlier run has copied here, so no plan applies.
+      const files = { isInternal: () => true, note }
+      await undoFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
     }
   }
 
@@ -166,6 +177,7 @@ export class AppUndo {
       const store = async (draft: Draft): Promise<FunctionRecord> => {
         const wasStopped = this.mayBeStopped
         this.mayBeStopped = true
+        this.#planned = undefined
         const record = await writeVersion(access, name, () => draft, signal).catch((error) => {
           this.mayBeStopped = wasStopped || failureOf(error).maybeApplied
           throw error
@@ -176,10 +188,12 @@ export class AppUndo {
       const present = await recordAt(access, name)
       // Only the answer to the last write was lost, and the function may have new data by now.
       if (this.#isWritten && present && present.stopped?.is !== 'restoring') return present
+      if (this.#planned !== undefined) requireAsPlanned(this.#planned, present)
       const draft = this.#draftOver(present)
       const before = present?.stopped
-      if (present === null || before?.is === 'copy') await secure()
-      else if (before === undefined || before.isWhole) {
+      // An interrupted undo needs a point too, for what others have written to its keys and objects.
+      if (present === null || before?.is === 'copy' || (before && !before.isWhole)) await secure()
+      else {
         // The function stops before the point, so that this has its last acknowledged write.
         await store({ ...present, stopped: { ...restoring, isWhole: true } })
         await untilStopped(access, name)
@@ -224,6 +238,15 @@ export class AppUndo {
   }
 }
 
+/** A merge or a snapshot stores no later position of the log, whereas a write or a start does. */
+export function isNewer(file: DatabaseFile, other: DatabaseFile | undefined): boolean {
+  return other === undefined || (file.session - other.session || file.end - other.end) > 0
+}
+
+function isInternal(key: string): boolean {
+  return !key.startsWith(R2_PREFIX)
+}
+
 /**
  * A node may still be merging a log of the stopped function. A pass that meets such a merge halfway
  * leaves a gap in that log, so the passes go on until one changes no database.
@@ -233,9 +256,10 @@ async function undoLateMerges(pass: Pass, path: ObjectPath): Promise<void> {
   if (pass.tally.refusal || pass.tally.damaged.length > 0) return
   for (let [count, hasChanged] = [0, true]; hasChanged && count < LATE_PASSES_MAX; count++) {
     hasChanged = false
-    await undoFiles(pass, path, path, (kind, key) => {
+    const note: AppFiles['note'] = (kind, key) => {
       hasChanged ||= kind !== 'same' && isDatabaseFile(key)
-    })
+    }
+    await undoFiles(pass, path, path, { isInternal, note })
   }
 }
 

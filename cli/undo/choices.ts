@@ -11,6 +11,7 @@ import type { Wanted } from './wanted.ts'
 
 /** Each comparison reads a snapshot, so the list ends after this time. */
 const LISTING_MS = 30_000
+const EARLIER_MAX = 10
 
 export interface Choices {
   /** Whether the undo must change nothing. */
@@ -67,6 +68,21 @@ export async function choicesOf(
       `To go back to a ${noun} entirely, name it with --at.`,
     ],
   }
+}
+
+/** No comparison can tell whether the default was taken before the mistake, so the user must. */
+export async function earlierLines(wanted: Wanted, source: Source): Promise<string[]> {
+  const { noun } = source
+  const earlier: Source[] = []
+  for await (const one of source.earlier()) if (earlier.unshift(one) === EARLIER_MAX) break
+  const before = earlier.at(-1)
+  if (before === undefined) return []
+  const rows = [...earlier, source].map(({ id, atMs, reason }) => [`${id}`, timeText(atMs), reason])
+  return [
+    `If the mistake is older than ${noun} ${source.id}, this undo keeps it, and only drops newer work.`,
+    ...alignedLines([noun.toUpperCase(), 'TAKEN', 'NOTE'], rows).map((line) => `  ${line}`),
+    `To compare an earlier one: ${wanted.commandAt(before.id, { 'dry-run': true })}`,
+  ]
 }
 
 function rowOf({ id, atMs, reason }: Source, counts: Counts | string): string[] {

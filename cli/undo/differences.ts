@@ -1,8 +1,10 @@
 /** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
+import type { DatabaseFile } from '../../objects/databases/format.ts'
 import type { Revival } from '../../protocol/points.ts'
 import { failureOf } from '../command.ts'
+import { PlannedVersions } from '../output/planned.ts'
 import type { Source } from './sources.ts'
 
 const EXAMPLES_MAX = 5
@@ -21,6 +23,12 @@ export class Tally {
   /** The error of a write that has found no room. */
   refusal: unknown = null
   readonly examples: string[] = []
+  /** What a dry run has found to differ, without the files that workerd keeps for an app. */
+  readonly versions = new PlannedVersions()
+  /** For each database of an app that differs, its newest file. */
+  readonly databases = new Map<string, DatabaseFile>()
+  /** The least by which the state grows. */
+  growthBytes = 0
   readonly #advance: (count: number) => void
 
   constructor(advance: (count: number) => void) {
@@ -32,7 +40,7 @@ export class Tally {
   }
 
   /** Throws the error unless it is for lack of room, which the rest of the pass may make. */
-  readonly defer = (error: unknown): void => {
+  readonly defer = (error: unknown): undefined => {
     if (!['quota', 'disk-full'].includes(failureOf(error).code)) throw error
     this.refusal = error
   }
@@ -53,7 +61,8 @@ export interface Pass {
   readonly client: Client
   readonly source: Source
   readonly tally: Tally
-  readonly isDryRun: boolean
+  /** What the pass may change. A dry run has none. */
+  readonly planned: PlannedVersions | null
   /** Whether a dry run reads the data that it would send, to find damage. */
   readonly readsData?: boolean
   readonly isMissingOnly: boolean

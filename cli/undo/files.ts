@@ -2,98 +2,198 @@
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { persistently, SLOW } from '../../node/backup/cluster-calls.ts'
-import { KEYS } from '../../objects/catalog/records.ts'
+import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
-import { encodeMessage, type FileRequests } from '../../protocol/objects.ts'
+import { encodeMessage, type FileInfo, type FileRequests } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
 import type { ObjectPath } from '../objects/paths.ts'
+import { versionOf } from '../objects/requests.ts'
+import { ABSENT } from '../output/planned.ts'
 import { insist } from './calls.ts'
 import { below, type Entry, merged, type Pass } from './differences.ts'
 import { chunksOf, type OldFile, uploadAll } from './uploads.ts'
 
 const BATCH = { keys: 200, bytes: 200_000 }
+/** The least that an object's row takes of the state, without its key and data. */
+const ROW_BYTES = 100
+
+type Kind = Revival | 'removed'
+
+/** How the files in the bucket of an app are counted. */
+export interface AppFiles {
+  /**
+   * Whether the key is one of the files that workerd keeps. They are only whole together, and
+   * nothing writes them while the app is stopped, so they go back whatever the plan has found.
+   */
+  isInternal(key: string): boolean
+  note(kind: Kind, key: string, version: number): void
+}
 
 /**
  * Makes the objects at `to` what those at `from` were. A bucket that is gone returns with its
- * settings. `note` counts each key in place of the pass's tally.
+ * settings.
  */
 export async function undoFiles(
   pass: Pass,
   from: ObjectPath,
   to: ObjectPath,
-  note = (kind: Revival | 'removed', key: string) => pass.tally.note(kind, `${to.bucket}/${key}`),
+  app?: AppFiles,
 ): Promise<void> {
-  const { client, source, isDryRun, isMissingOnly, signal } = pass
+  const { client, source, planned, isMissingOnly } = pass
   const [{ bucket }, { state }] = [to, source]
   const exists = (await insist(client, 'buckets', {})).some(({ name }) => name === bucket)
-  const row = exists || isDryRun ? null : await state.value('catalog', KEYS.bucket(from.bucket))
+  const row = exists || !planned ? null : await state.value('catalog', KEYS.bucket(from.bucket))
   if (row !== null) {
     // A copy must not be public because its original was.
     const body = from.bucket === bucket ? row : encodeMessage({})
     await persistently(() => askFiles(client, 'reviveBucket', { bucket }, { body }))
   }
-  let [files, removed, bytes]: [OldFile[], string[], number] = [[], [], 0]
-  const flush = async (): Promise<void> => {
-    if (!isDryRun && removed.length > 0)
-      await persistently(() => askFiles(client, 'remove', { bucket, keys: removed }), { signal })
-    for (const key of removed) note('removed', key)
-    const kinds = await revive({ ...pass, isDryRun: true }, bucket, files)
-    await write(
-      pass,
-      bucket,
-      files.filter((_, at) => kinds[at] !== 'same'),
-    )
-    for (const [at, [key]] of files.entries()) note(kinds[at] ?? 'same', key)
-    ;[files, removed, bytes] = [[], [], 0]
-  }
+  let batch = new Batch(pass, bucket, app)
   const prefix = KEYS.object(from.bucket, from.key)
-  for await (const [rest, old] of merged(
+  for await (const [rest, old, now] of merged(
     below(prefix, state.items('catalog', prefix)),
     present(client, to, exists && !isMissingOnly),
   )) {
-    const key = to.key + Buffer.from(rest).toString()
-    if (old === null) removed.push(key)
-    else files.push([key, old.value])
-    bytes += old?.value.length ?? 0
-    if (files.length + removed.length >= BATCH.keys || bytes >= BATCH.bytes) await flush()
+    batch.add(to.key + Buffer.from(rest).toString(), old?.value ?? null, now)
+    if (!batch.isFull) continue
+    await batch.run()
+    batch = new Batch(pass, bucket, app)
   }
-  await flush()
+  await batch.run()
 }
 
-async function write(pass: Pass, bucket: string, files: readonly OldFile[]): Promise<void> {
-  const { readChunk } = pass.source
-  const large = files.filter(([, row]) => readChunk && chunksOf(row).length > 0)
-  const rest = files.filter((one) => !large.includes(one))
-  if (!pass.isDryRun) await revive(pass, bucket, rest).catch(pass.tally.defer)
-  if (readChunk && (!pass.isDryRun || pass.readsData))
-    await uploadAll(pass, bucket, large, readChunk)
+/** The files of one bucket that are compared and written together. */
+class Batch {
+  readonly #pass: Pass
+  readonly #bucket: string
+  readonly #app: AppFiles | undefined
+  readonly #olds: OldFile[] = []
+  /** The files that the source lacks. */
+  readonly #extras: Pick<OldFile, 'key' | 'version'>[] = []
+  /** By how much the state grows at least, if the key differs. */
+  readonly #growths = new Map<string, number>()
+  #bytes = 0
+
+  constructor(pass: Pass, bucket: string, app: AppFiles | undefined) {
+    this.#pass = pass
+    this.#bucket = bucket
+    this.#app = app
+  }
+
+  get isFull(): boolean {
+    return this.#growths.size >= BATCH.keys || this.#bytes >= BATCH.bytes
+  }
+
+  add(key: string, row: Uint8Array | null, now: FileInfo | null): void {
+    const version = now === null ? ABSENT : versionOf(now)
+    if (row === null) this.#extras.push({ key, version })
+    else this.#olds.push({ key, row, version })
+    this.#bytes += row?.length ?? 0
+    // The data of a small file may be in the state now, and may go to the disks when it returns.
+    const freedBytes = now && now.size <= INLINE_BYTES_MAX ? now.size : 0
+    const rows = Number(row !== null) - Number(now !== null)
+    this.#growths.set(key, rows * (ROW_BYTES + key.length) - freedBytes)
+  }
+
+  async run(): Promise<void> {
+    const extras = this.#extras.filter((one) => this.#isPlanned(one))
+    const stayed = await this.#remove(extras)
+    for (const one of extras) this.#note(stayed.includes(one.key) ? 'kept' : 'removed', one)
+    const kinds = await this.#revive(this.#olds, true)
+    const differing = this.#olds.filter((one, at) => kinds[at] !== 'same' && this.#isPlanned(one))
+    const outcomes = await this.#write(differing)
+    for (const [at, one] of this.#olds.entries()) {
+      const kind = kinds[at] ?? 'same'
+      if (kind === 'same') this.#note(kind, one)
+      else if (differing.includes(one)) this.#note(outcomes.kept.has(one) ? 'kept' : kind, one)
+    }
+    // A later pass must not bring back what a user has deleted since this one.
+    for (const { key } of outcomes.written) this.#pass.planned?.set(`${this.#bucket}/${key}`, null)
+  }
+
+  #isPlanned({ key, version }: Pick<OldFile, 'key' | 'version'>): boolean {
+    if (this.#app?.isInternal(key)) return true
+    return this.#pass.planned?.admits(`${this.#bucket}/${key}`, version) ?? true
+  }
+
+  #note(kind: Kind | 'kept', { key, version }: Pick<OldFile, 'key' | 'version'>): void {
+    const [{ tally, planned }, name] = [this.#pass, `${this.#bucket}/${key}`]
+    const isInternal = this.#app?.isInternal(key) === true
+    // A late merge has changed an internal file, and the next pass finds that (app.ts).
+    if (kind === 'kept' && !isInternal) return planned?.keep(name)
+    const found = kind === 'kept' ? 'changed' : kind
+    if (this.#app) this.#app.note(found, key, version)
+    else tally.note(found, name)
+    if (planned !== null || found === 'same') return
+    tally.growthBytes += this.#growths.get(key) ?? 0
+    if (!isInternal) tally.versions.set(name, version)
+  }
+
+  /** Returns the keys that have another version by now. */
+  async #remove(files: readonly Pick<OldFile, 'key' | 'version'>[]): Promise<readonly string[]> {
+    const { client, planned, signal } = this.#pass
+    if (planned === null || files.length === 0) return []
+    const request = { bucket: this.#bucket, ...columnsOf(files) }
+    return (await persistently(() => askFiles(client, 'remove', request), { signal })).head ?? []
+  }
+
+  /** A file that is in neither part of the result has found no room, or is damaged. */
+  async #write(
+    files: readonly OldFile[],
+  ): Promise<{ readonly kept: ReadonlySet<OldFile>; readonly written: readonly OldFile[] }> {
+    const { source, planned, readsData, tally } = this.#pass
+    const { readChunk } = source
+    const large = files.filter(({ row }) => readChunk && chunksOf(row).length > 0)
+    const rest = files.filter((one) => !large.includes(one))
+    const kinds = planned ? await this.#revive(rest, false).catch(tally.defer) : undefined
+    const refused =
+      readChunk && (planned || readsData)
+        ? await uploadAll(this.#pass, this.#bucket, large, readChunk)
+        : []
+    // An earlier attempt of a refused upload may have lost only its answer.
+    const again = await this.#revive(refused, true)
+    const kept = new Set([
+      ...rest.filter((_, at) => kinds?.[at] === 'kept'),
+      ...refused.filter((_, at) => again[at] !== 'same'),
+    ])
+    const isWhole = tally.refusal === null && tally.damaged.length === 0
+    return { kept, written: isWhole ? files : kinds ? rest : [] }
+  }
+
+  async #revive(
+    files: readonly OldFile[],
+    isDryRun: boolean,
+  ): Promise<readonly (Revival | 'kept')[]> {
+    if (files.length === 0) return []
+    const { client, isMissingOnly, signal } = this.#pass
+    const request = { bucket: this.#bucket, ...columnsOf(files), isDryRun, isMissingOnly }
+    const body = files.reduce((rows, { row }) => rows.bytes(row), new ByteWriter()).finish()
+    const send = () => askFiles(client, 'reviveFiles', request, { ...SLOW, body })
+    return (await persistently(send, { signal })).head
+  }
 }
 
-async function revive(
-  { client, isDryRun, isMissingOnly, signal }: Pass,
-  bucket: string,
-  files: readonly OldFile[],
-): Promise<readonly Revival[]> {
-  if (files.length === 0) return []
-  const request = { bucket, keys: files.map(([key]) => key), isDryRun, isMissingOnly }
-  const body = files.reduce((rows, [, row]) => rows.bytes(row), new ByteWriter()).finish()
-  const send = () => askFiles(client, 'reviveFiles', request, { ...SLOW, body })
-  return (await persistently(send, { signal })).head
+function columnsOf(files: readonly Pick<OldFile, 'key' | 'version'>[]): {
+  readonly keys: string[]
+  readonly versions: number[]
+} {
+  return { keys: files.map(({ key }) => key), versions: files.map(({ version }) => version) }
 }
 
 async function* present(
   client: Client,
   { bucket, key: prefix }: ObjectPath,
   isNeeded: boolean,
-): AsyncGenerator<Entry<true>> {
+): AsyncGenerator<Entry<FileInfo>> {
   for (let after = isNeeded ? '' : null; after !== null; ) {
     const page: FileRequests['list'][1] = await insist(client, 'list', {
       bucket,
       prefix,
       delimiter: '',
       after,
+      listsVersions: true,
     })
-    for (const { key } of page.files) yield [Buffer.from(key.slice(prefix.length)), true]
+    for (const file of page.files) yield [Buffer.from(file.key.slice(prefix.length)), file]
     after = page.next
   }
 }

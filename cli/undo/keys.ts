@@ -1,11 +1,13 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
-import type { Client } from '../../client/client.ts'
+import type { Client, Step } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isLasting, JOB_PREFIXES, keyText } from '../../node/backup/user-keys.ts'
+import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
+import { ABSENT } from '../output/planned.ts'
 import { below, merged, type Pass } from './differences.ts'
 
 const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
@@ -15,7 +17,7 @@ const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
  * are. So do those of jobs and functions, unless `to` lies within their prefix.
  */
 export async function undoKeys(pass: Pass, from: string, to: string): Promise<void> {
-  const { client, source, tally, isDryRun, isMissingOnly, signal } = pass
+  const { client, source, tally, planned, isMissingOnly, signal } = pass
   const logTimeMs = await source.logTimeMs()
   const spared = [...JOB_PREFIXES, FUNCTIONS_PREFIX].filter((one) => !to.startsWith(one))
   const ttlOf = ({ lease }: KvItem): number =>
@@ -23,9 +25,7 @@ export async function undoKeys(pass: Pass, from: string, to: string): Promise<vo
   let [writes, bytes]: [(() => Promise<unknown>)[], number] = [[], 0]
   const flush = async (): Promise<void> => {
     signal?.throwIfAborted()
-    const running = isDryRun
-      ? []
-      : writes.map((one) => persistently(one, { signal }).catch(tally.defer))
+    const running = writes.map((one) => one())
     // No write may go on after the pass has failed.
     await Promise.allSettled(running)
     await Promise.all(running)
@@ -39,20 +39,35 @@ export async function undoKeys(pass: Pass, from: string, to: string): Promise<vo
     if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
     const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null
     if (old === null && (now === null || isMissingOnly)) continue
-    const isSame = old && now && (isMissingOnly || isEqual(old, now))
-    tally.note(
-      isSame ? 'same' : old === null ? 'removed' : now === null ? 'added' : 'changed',
-      `${key}`,
-    )
-    if (isSame) continue
+    if (old && now && (isMissingOnly || isEqual(old, now))) {
+      tally.note('same', `${key}`)
+      continue
+    }
+    const kind = old === null ? 'removed' : now === null ? 'added' : 'changed'
+    const revision = now?.revision ?? ABSENT
+    if (planned === null) {
+      tally.note(kind, `${key}`)
+      tally.versions.set(key, revision)
+      tally.growthBytes += (old ? itemBytes({ ...old, key }) : 0) - (now ? itemBytes(now) : 0)
+      continue
+    }
+    if (!planned.admits(key, revision)) continue
     const options = { mediaType: old?.mediaType ?? '', ...(old?.lease && { ttlMs: ttlOf(old) }) }
-    writes.push(() =>
-      old === null
-        ? client.delete(key)
-        : isMissingOnly
-          ? client.txn({ if: [[key, 'absent']], do: [['put', key, old.value, options]] })
-          : client.put(key, old.value, options),
-    )
+    const step: Step = old === null ? ['delete', key] : ['put', key, old.value, options]
+    const write = async (): Promise<void> => {
+      const outcome = await persistently(
+        () =>
+          client.txn({ if: [[key, 'revision', '=', revision]], do: [step], else: [['get', key]] }),
+        { signal },
+      ).catch(tally.defer)
+      // An earlier attempt may have lost only its answer.
+      const found = outcome?.succeeded === false ? outcome.results[0] : old
+      if (found && old ? !isEqual(old, found) : found !== old) return planned.keep(key)
+      // A later pass must not bring back what a user has deleted since this one.
+      if (outcome) planned.set(key, null)
+      tally.note(kind, `${key}`)
+    }
+    writes.push(write)
     bytes += old?.value.length ?? 0
     if (writes.length >= BATCH.keys || bytes >= BATCH.bytes) await flush()
   }

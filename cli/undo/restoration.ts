@@ -8,7 +8,7 @@ import { rollout } from '../functions/rollout.ts'
 import { pathOf } from '../objects/paths.ts'
 import { withProgress } from '../output/progress.ts'
 import { atAnyEnd } from '../signals.ts'
-import { AppUndo } from './app.ts'
+import { AppUndo, isNewer } from './app.ts'
 import { insist } from './calls.ts'
 import { type Counts, type Pass, Tally } from './differences.ts'
 import { undoFiles } from './files.ts'
@@ -57,7 +57,7 @@ export class Restoration {
     const app =
       kind === 'app' ? await persistently(() => AppUndo.of(job.access, source, from, to)) : null
     const restoration = new Restoration(job, source, app)
-    restoration.plan = await restoration.#pass('comparing', { isDryRun: true })
+    restoration.plan = await restoration.#compare()
     return restoration
   }
 
@@ -66,7 +66,8 @@ export class Restoration {
     return id === null ? '' : ` Point ${id} has the state from just before.`
   }
 
-  async run(): Promise<Partial<Counts> & { readonly pointBefore: number | null }> {
+  /** `wasAsked` says that the user has confirmed the plan on a terminal. */
+  async run(wasAsked: boolean): Promise<Partial<Counts> & { readonly pointBefore: number | null }> {
     const { invocation, access, wanted } = this.#job
     const [{ app }, { noun, id }] = [this, this.#source]
     const command = wanted.commandAt(id)
@@ -74,7 +75,9 @@ export class Restoration {
     // files removed for good.
     const isFinal = this.plan.counts.removed > 0 && switchFlag(invocation, 'without-point')
     if ((app !== null || isFinal) && noun === 'backup')
-      this.#requireWhole(await this.#pass('checking', { isDryRun: true, readsData: true }))
+      this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
+    if (app !== null && wasAsked)
+      await this.#requireSameDatabases(wanted.commandAt(id, { yes: true }))
     let isRunning = true
     const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
     const advice = (): string => `${this.wayBack} Finish it with: ${command}`.trim()
@@ -82,8 +85,15 @@ export class Restoration {
       if (isRunning && hasBegun()) warn(invocation.io, `the restore is not finished. ${advice()}`)
     })
     const restoring = { is: 'restoring', point: noun === 'point' ? id : NO_POINT, command } as const
+    let isPlanFinal = wasAsked
+    // No one has confirmed this plan, so what the app writes until it has stopped goes back too.
+    const secureApp = async (): Promise<void> => {
+      if (!isPlanFinal) this.plan = await this.#compare()
+      await this.#secure()
+      isPlanFinal = true
+    }
     const work =
-      app?.run(restoring, this.#secure, this.#write) ?? this.#secure().then(() => this.#write())
+      app?.run(restoring, secureApp, this.#write) ?? this.#secure().then(() => this.#write())
     const record = await work
       .catch((error) => {
         if (!hasBegun()) throw error
@@ -109,7 +119,22 @@ export class Restoration {
         `all is written, but the checks afterwards failed: ${failureOf(error).message}`,
       )
     }
-    return { ...this.#written, pointBefore: this.#pointBefore }
+    return { ...this.#written, ...this.plan.versions.json, pointBefore: this.#pointBefore }
+  }
+
+  #compare(): Promise<Tally> {
+    return this.#pass('comparing', { planned: null })
+  }
+
+  /** A database goes back only as a whole, so the rows that are newer than the plan cannot stay. */
+  async #requireSameDatabases(command: string): Promise<void> {
+    const files = [...(await this.#compare()).databases.values()]
+    if (!files.some((one) => isNewer(one, this.plan.databases.get(one.folder)))) return
+    throw new CommandError(
+      'compare-failed',
+      `${this.#job.wanted.to} has used its databases since the plan, so nothing was changed`,
+      `To go back all the same, with what it writes until it stops: ${command}`,
+    )
   }
 
   readonly #secure = async (): Promise<void> => {
@@ -124,7 +149,7 @@ export class Restoration {
   readonly #write = async (signal = this.#job.access.client.closed): Promise<void> => {
     for (const pauseMs of [...ROOM_PAUSES_MS, null]) {
       const isFirst = this.#passes++ === 0
-      const tally = await this.#pass('restoring', { isDryRun: false, signal })
+      const tally = await this.#pass('restoring', { planned: this.plan.versions, signal })
       if (isFirst) this.#written = tally.counts
       if (tally.refusal === null) return this.#requireWhole(tally)
       if (pauseMs === null) throw tally.refusal
@@ -132,7 +157,7 @@ export class Restoration {
     }
   }
 
-  #pass(label: string, how: Pick<Pass, 'isDryRun' | 'readsData' | 'signal'>): Promise<Tally> {
+  #pass(label: string, how: Pick<Pass, 'planned' | 'readsData' | 'signal'>): Promise<Tally> {
     const { invocation, access, wanted } = this.#job
     const { kind, from, to, isMissingOnly } = wanted
     const task = { label, unit: 'keys', total: this.plan.total || null } as const

@@ -18,11 +18,12 @@ import {
 } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { pathOf } from '../objects/paths.ts'
-import { confirmOnTerminal } from '../output/confirm.ts'
+import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import { ifKnown, insist, withPoints } from './calls.ts'
-import { type Choices, choicesOf } from './choices.ts'
+import { type Choices, choicesOf, earlierLines } from './choices.ts'
 import type { Counts } from './differences.ts'
 import { BEFORE_UNDO, type Job, NO_POINT, Restoration } from './restoration.ts'
+import { requireRoom } from './room.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
 import { type UndoKind, type Wanted, wantedOf } from './wanted.ts'
 import { isMeant } from './when.ts'
@@ -146,9 +147,15 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
       throw new CommandError('not-found', `${why}, so nothing was changed`, advice.join('\n'))
     plan.push('Without --at this undo is refused, because it brings nothing back.', ...advice)
   }
+  if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
+    plan.push(...(await earlierLines(wanted, source)))
+  await requireRoom(job.access.client, restoration.plan.growthBytes)
   if (dryRun) return report(invocation, result, [...plan, 'Nothing was changed.'])
   if (!invocation.json) report(invocation, null, plan)
   await confirmOnTerminal(invocation, invocation.json ? plan : [])
-  const done = await restoration.run()
-  return report(invocation, { ...result, ...done }, [`Restored.${restoration.wayBack}`])
+  const done = await restoration.run(isAsked(invocation))
+  return report(invocation, { ...result, ...done }, [
+    ...restoration.plan.versions.lines,
+    `Restored.${restoration.wayBack}`,
+  ])
 }

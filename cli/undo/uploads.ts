@@ -10,19 +10,28 @@ import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import { failureOf } from '../command.ts'
 import type { Pass } from './differences.ts'
 
-/** The key that an object gets, and its row in the source. */
-export type OldFile = readonly [key: string, row: Uint8Array]
+export interface OldFile {
+  /** The key that the object gets. */
+  readonly key: string
+  /** Its row in the source. */
+  readonly row: Uint8Array
+  /** The version that it replaces. */
+  readonly version: number
+}
 
-/** A dry run only reads the data. A file with a damaged chunk is noted, and the rest goes on. */
-export function uploadAll(
-  { client, tally, isDryRun, isMissingOnly, signal }: Pass,
+/**
+ * Returns the files whose keys have another version by now. A dry run only reads the data. A file
+ * with a damaged chunk is noted, and the rest goes on.
+ */
+export async function uploadAll(
+  { client, tally, planned, isMissingOnly, signal }: Pass,
   bucket: string,
   files: readonly OldFile[],
   readChunk: (name: string) => Promise<Uint8Array>,
-): Promise<void> {
+): Promise<OldFile[]> {
   // A connection carries one upload at a time. Meanwhile the next files' first chunks are read.
   const connection = new Semaphore(1)
-  const upload = async ([key, row]: OldFile): Promise<void> => {
+  const upload = async ({ key, row, version }: OldFile): Promise<void> => {
     const [first = '', ...rest] = chunksOf(row)
     const head = await readChunk(first)
     async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -31,7 +40,7 @@ export function uploadAll(
     }
     const send = async (): Promise<void> => {
       const md5 = createHash('md5')
-      await askFiles(client, 'importFile', { bucket, key, isMissingOnly }, { body: row })
+      await askFiles(client, 'importFile', { bucket, key, isMissingOnly, version }, { body: row })
       for await (const bytes of chunks()) {
         md5.update(bytes)
         for (let at = 0; at < bytes.length; at += FILE_PIECE_BYTES) {
@@ -42,17 +51,19 @@ export function uploadAll(
       signal?.throwIfAborted()
       await askFiles(client, 'commit', { md5: md5.digest('hex') }, SLOW)
     }
-    if (isDryRun) for (const name of rest) await readChunk(name)
+    if (planned === null) for (const name of rest) await readChunk(name)
     else await connection.run(() => persistently(send, { signal }))
   }
-  return inParallel(files, PARALLEL_CHUNKS, (file) =>
+  const refused: OldFile[] = []
+  await inParallel(files, PARALLEL_CHUNKS, (file) =>
     upload(file).catch((error) => {
       const { code } = failureOf(error)
-      if (code === 'bad-file') tally.damaged.push(`${bucket}/${file[0]}`)
-      // With --missing-only, the comparison fails for a file that has been written meanwhile.
-      else if (code !== 'compare-failed') tally.defer(error)
+      if (code === 'bad-file') tally.damaged.push(`${bucket}/${file.key}`)
+      else if (code === 'compare-failed') refused.push(file)
+      else tally.defer(error)
     }),
   )
+  return refused
 }
 
 export function chunksOf(row: Uint8Array): string[] {

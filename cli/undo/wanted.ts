@@ -34,7 +34,7 @@ export function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
   const stray = KEY_FLAGS.find((flag) => target === null && invocation.flags[flag])
   if (stray) throw new UsageError(`--${stray} needs --from TARGET, which is missing`)
   const commandAt: Wanted['commandAt'] = (id, moreFlags) => {
-    const flags = REPEATED_FLAGS.map((flag) => {
+    const flags = [...new Set([...REPEATED_FLAGS, ...Object.keys(moreFlags ?? {})])].map((flag) => {
       const value = moreFlags?.[flag] ?? invocation.flags[flag]
       if (typeof value !== 'string') return value ? ` --${flag}` : ''
       return ` --${flag}${value.startsWith('-') ? '=' : ' '}${pastable(value)}`

@@ -10,7 +10,7 @@
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
-import type { Client } from '../../client/client.ts'
+import type { Client, Step } from '../../client/client.ts'
 import { bytesOfValue, checkKey, checkKeyLength, failure, valueAs } from './kv-values.ts'
 
 interface Info {
@@ -32,6 +32,20 @@ const BULK_KEYS_MAX = 100
 const LIST_KEYS_MAX = 1000
 const METADATA_BYTES_MAX = 1024
 const TTL_SECONDS_MIN = 60
+
+export function putSteps(
+  [values, infos]: readonly [string, string],
+  name: string,
+  bytes: Uint8Array,
+  options?: PutOptions | null,
+): Step[] {
+  const { info, ttlMs } = infoOf(options ?? {})
+  const expiry = ttlMs === null ? {} : { ttlMs }
+  return [
+    ['put', values + name, bytes, expiry],
+    info === '{}' ? ['delete', infos + name] : ['put', infos + name, info, expiry],
+  ]
+}
 
 export function prefixesOfNamespace(id: string): [values: string, infos: string] {
   const name = encodeURIComponent(id).replaceAll('.', '%2E')
@@ -67,17 +81,9 @@ export class KvNamespace {
 
   async put(key: string, value: unknown, options?: PutOptions | null): Promise<void> {
     const name = checkKey('PUT', key)
-    const bytes = await bytesOfValue(value)
-    const { info, ttlMs } = infoOf(options ?? {})
-    const expiry = ttlMs === null ? {} : { ttlMs }
-    const infoKey = this.#infos + name
+    const steps = putSteps([this.#values, this.#infos], name, await bytesOfValue(value), options)
     try {
-      await this.#client().txn({
-        do: [
-          ['put', this.#values + name, bytes, expiry],
-          info === '{}' ? ['delete', infoKey] : ['put', infoKey, info, expiry],
-        ],
-      })
+      await this.#client().txn({ do: steps })
     } catch (error) {
       const { code, message } = error as Error & { readonly code?: string }
       throw code === 'too-large' ? failure('PUT', 413, message) : error

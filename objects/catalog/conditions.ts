@@ -17,6 +17,12 @@ export const isCondition = record({
 })
 export type Condition = Checked<typeof isCondition>
 
+/** Requires this version of an object, or with 0 that there is none. */
+export function versionCondition(version: number | undefined): Condition {
+  if (version === undefined) return {}
+  return version === 0 ? { noneMatch: ['*'] } : { match: ['*'], version }
+}
+
 export function matchesEtag(etags: readonly string[], etag: string): boolean {
   return etags.includes('*') || etags.includes(etag)
 }

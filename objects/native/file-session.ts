@@ -29,6 +29,7 @@ import {
 import { isMediaType } from '../../protocol/protocol.ts'
 import { levelOf, NO_LEVEL } from '../../protocol/schema.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
+import { versionCondition } from '../catalog/conditions.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import { isPublicObject } from '../catalog/public.ts'
 import {
@@ -42,7 +43,7 @@ import {
 } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
-import { found, invalid, ObjectError } from '../errors.ts'
+import { found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, propose } from '../host.ts'
 import { type PointRequest, PointSession } from '../points/requests.ts'
@@ -100,6 +101,9 @@ const FIELDS = {
   isDryRun: ['true or false', flag],
   isMissingOnly: ['true or false', flag],
   listsSingle: ['true or false', optional(flag)],
+  listsVersions: ['true or false', optional(flag)],
+  version: ['a whole number', optional(integer(0))],
+  versions: ['a list of whole numbers', optional(listOf(integer(0), BATCH_MAX))],
   listsGrants: ['true or false', optional(flag)],
   keepsExisting: ['true or false', optional(flag)],
   quotaBytes: QUOTA,
@@ -117,8 +121,8 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   setPublicPrefix: ['bucket', 'key', 'isPublic'],
   origins: ['bucket', 'origins', 'isAllowed'],
   deleteBucket: ['bucket'],
-  list: ['bucket', 'prefix', 'delimiter', 'after'],
-  remove: ['bucket', 'keys'],
+  list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions'],
+  remove: ['bucket', 'keys', 'versions'],
   where: ['bucket', 'key'],
   create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting'],
   write: [],
@@ -137,13 +141,13 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   holds: [],
   acknowledgeEviction: [],
   planPoints: ['schedule', 'percent'],
-  importFile: ['bucket', 'key', 'isMissingOnly'],
+  importFile: ['bucket', 'key', 'isMissingOnly', 'version'],
   takePoint: ['reason'],
   removePoint: ['blob'],
   holdPoint: ['blob', 'step'],
   readChunk: ['chunk'],
   reviveBucket: ['bucket'],
-  reviveFiles: ['bucket', 'keys', 'isDryRun', 'isMissingOnly'],
+  reviveFiles: ['bucket', 'keys', 'isDryRun', 'isMissingOnly', 'versions'],
   lostChunks: ['after'],
   refillChunk: ['chunk', 'start'],
 }
@@ -244,17 +248,14 @@ export class FileSession {
           const [{ bucket }, settings] = [request, catalog.bucket(request.bucket)]
           return entries.map((one) => ({
             ...infoOf(one.key, one),
+            ...(request.listsVersions && { version: one.version }),
             ...(isPublicObject(catalog, { bucket, key: one.key }, settings) && { isPublic: true }),
           }))
         })
         return { files, prefixes, next: next?.key ?? null }
       }
       case 'remove':
-        return store.change(caller, {
-          type: 'delete',
-          bucket: request.bucket,
-          objects: request.keys.map((key) => ({ key, condition: {} })),
-        })
+        return removeFiles(store, caller, request)
       case 'where': {
         const object = await store.read(caller, 'read', request, (catalog) =>
           found(catalog.object(request.bucket, request.key), 'NoSuchKey'),
@@ -350,7 +351,21 @@ function checked(head: unknown): FileRequest {
     const [required, fits] = FIELDS[name]
     if (!fits(request[name])) throw invalid(`"${name}"`, required, request[name])
   }
+  const { keys, versions } = request as Partial<FileRequests['remove'][0]>
+  if (REQUEST_FIELDS[type].includes('versions') && versions && versions.length !== keys?.length)
+    throw invalid('"versions"', 'a list with one version for each key', versions)
   return request as FileRequest
+}
+
+async function removeFiles(
+  store: ObjectStore,
+  caller: Caller,
+  { bucket, keys, versions }: FileRequests['remove'][0],
+): Promise<FileRequests['remove'][1]> {
+  const objects = keys.map((key, at) => ({ key, condition: versionCondition(versions?.[at]) }))
+  const outcomes = await store.attempt(caller, { type: 'delete', bucket, objects })
+  for (const outcome of outcomes) if (outcome !== 'PreconditionFailed') requireDone(outcome)
+  return versions ? keys.filter((_, at) => outcomes[at] !== 'done') : null
 }
 
 function grantsIn(bucket: string, caller: Caller): BucketInfo['grants'] {

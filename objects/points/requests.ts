@@ -5,6 +5,7 @@ import { ByteReader, orNull } from '../../protocol/bytes.ts'
 import type { PointRequests, Revival } from '../../protocol/points.ts'
 import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
+import { versionCondition } from '../catalog/conditions.ts'
 import type { ObjectPath } from '../catalog/objects.ts'
 import {
   blobOf,
@@ -112,14 +113,18 @@ export class PointSession {
   }
 
   async beginImport(
-    { bucket, key, isMissingOnly }: PointRequests['importFile'][0],
+    { bucket, key, isMissingOnly, version }: PointRequests['importFile'][0],
     row: Uint8Array,
   ): Promise<PiecewiseUpload> {
     requireLevel(this.#store.host)
     const old = objectIn(row, key)
-    const request = putOf({ bucket, key }, old, isMissingOnly)
+    const request = putOf({ bucket, key }, old, isMissingOnly ? 0 : version)
     return new PiecewiseUpload({ key, size: old.size }, ({ bytes }) =>
-      importObject(this.#store, this.#caller, request, { old, bytes }),
+      importObject(this.#store, this.#caller, request, { old, bytes }).catch((error) => {
+        throw isOtherVersion(error)
+          ? new ObjectError('PreconditionFailed', `${key} has changed meanwhile`)
+          : error
+      }),
     )
   }
 
@@ -140,8 +145,11 @@ export class PointSession {
       .settled
   }
 
-  async #reviveAll(request: PointRequests['reviveFiles'][0], rows: ByteReader): Promise<Revival[]> {
-    const { bucket, keys, isDryRun, isMissingOnly } = request
+  async #reviveAll(
+    request: PointRequests['reviveFiles'][0],
+    rows: ByteReader,
+  ): Promise<(Revival | 'kept')[]> {
+    const { bucket, keys, isDryRun, isMissingOnly, versions } = request
     const objects = keys.map(
       (key) =>
         [
@@ -153,21 +161,28 @@ export class PointSession {
         ] as const,
     )
     const workers = new Semaphore(REVIVALS_MAX)
-    const revive = async (key: string, old: StoredObject): Promise<Revival> => {
+    const revive = async (
+      key: string,
+      old: StoredObject,
+      at: number,
+    ): Promise<Revival | 'kept'> => {
       const present = await this.#store.host.read((catalog) => catalog.object(bucket, key))
       if (present !== null && (isMissingOnly || described(present) === described(old)))
         return 'same'
-      if (!isDryRun) await this.#revive({ bucket, key }, old, isMissingOnly)
+      const put = putOf({ bucket, key }, old, isMissingOnly ? 0 : versions?.[at])
+      // A client that sends no versions does not know the answer `kept`.
+      if (!isDryRun && !(await this.#revive(put, old)) && versions) return 'kept'
       return present === null ? 'added' : 'changed'
     }
-    const revivals = objects.map(([key, old]) => workers.run(() => revive(key, old)))
+    const revivals = objects.map(([key, old], at) => workers.run(() => revive(key, old, at)))
     // No write may go on after the answer, also if that is an error.
     await Promise.allSettled(revivals)
     return Promise.all(revivals)
   }
 
-  async #revive(path: ObjectPath, old: StoredObject, isMissingOnly: boolean): Promise<void> {
-    const [content, request] = [isContent.pick(old), putOf(path, old, isMissingOnly)]
+  /** Returns false if the request's condition fails. */
+  async #revive(request: PutRequest, old: StoredObject): Promise<boolean> {
+    const content = isContent.pick(old)
     const extents = old.extents.filter(({ size }) => size > 0)
     if (await this.#store.host.read((catalog) => extents.some((one) => !isAvailable(catalog, one))))
       throw pointGone()
@@ -179,9 +194,13 @@ export class PointSession {
             bytes: [old.inline],
             digest: () => content,
           })
-    await written.catch((error: ObjectError) => {
-      if (error.code !== 'PreconditionFailed') throw error
-    })
+    return written.then(
+      () => true,
+      (error) => {
+        if (!isOtherVersion(error)) throw error
+        return false
+      },
+    )
   }
 }
 
@@ -191,8 +210,16 @@ function objectIn(row: Uint8Array | null, key: string): StoredObject {
   throw invalid('the row of a key', 'that of an object', key)
 }
 
-function putOf(path: ObjectPath, { attributes }: StoredObject, isMissingOnly: boolean): PutRequest {
-  return { ...path, attributes, condition: isMissingOnly ? { noneMatch: ['*'] } : {} }
+function putOf(
+  path: ObjectPath,
+  { attributes }: StoredObject,
+  version: number | undefined,
+): PutRequest {
+  return { ...path, attributes, condition: versionCondition(version) }
+}
+
+function isOtherVersion({ code }: ObjectError): boolean {
+  return code === 'PreconditionFailed' || code === 'NoSuchKey'
 }
 
 function described({ size, etag, modifiedMs, attributes }: StoredObject): string {

@@ -30,7 +30,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
             await askFiles(
               store.client,
               'list',
-              { bucket, delimiter: '/', ...place },
+              { bucket, delimiter: '/', listsVersions: true, ...place },
               { ...(signal && { signal }) },
             )
           ).head

@@ -1,4 +1,4 @@
-/** Asks before it deletes a file or a folder. It deletes only the keys that it has counted. */
+/** Asks before it deletes a file or a folder. It deletes only the versions that it has counted. */
 import { useEffect, useState } from 'preact/hooks'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -26,7 +26,7 @@ export function FileRemoval(props: {
   const fail = (error: unknown): void => setProblem(problemOf(error))
   const list = async (prefix: string): Promise<void> => {
     const all: FileInfo[] = []
-    const page = { bucket, prefix, delimiter: '', after: '' }
+    const page = { bucket, prefix, delimiter: '', after: '', listsVersions: true }
     do {
       const { head } = await askFiles(client, 'list', page, { signal })
       all.push(...head.files)
@@ -35,12 +35,24 @@ export function FileRemoval(props: {
     setFiles(all)
   }
   const remove = async (all: readonly FileInfo[]): Promise<void> => {
+    let kept = 0
     for (let at = 0; at < all.length; at += KEYS_AT_ONCE) {
-      setDeleted(at)
-      const keys = all.slice(at, at + KEYS_AT_ONCE).map(({ key }) => key)
-      await askFiles(client, 'remove', { bucket, keys }, { signal })
+      setDeleted(at - kept)
+      const some = all.slice(at, at + KEYS_AT_ONCE)
+      const versions = some.flatMap(({ version }) => version ?? [])
+      // A node before 0.6.0 lists no versions.
+      const request = {
+        bucket,
+        keys: some.map(({ key }) => key),
+        ...(versions.length === some.length && { versions }),
+      }
+      kept += (await askFiles(client, 'remove', request, { signal })).head?.length ?? 0
     }
-    props.onEnd()
+    if (kept === 0) return props.onEnd()
+    setDeleted(all.length - kept)
+    setProblem(
+      `Changed since this question, and not deleted: ${numberText(kept, kept === 1 ? 'file' : 'files')}.`,
+    )
   }
   useEffect(() => {
     if (isFolder) list(target).catch(fail)

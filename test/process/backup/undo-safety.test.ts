@@ -65,6 +65,47 @@ test('a default that brings nothing back changes nothing, and its advice works',
     assert.match(await cluster.run(`undo keys k/ --at ${at}`, { code: 2 }), 'is ambiguous')
 })
 
+test('a default that changes values lists the earlier points', async () => {
+  const cluster = await DiskCluster.of([{}])
+  for (const value of ['good', 'mistake']) {
+    await cluster.run(`put k/a ${value}`)
+    await scheduled(cluster)
+  }
+  await cluster.run('put k/a newer')
+  const plan = await cluster.run('undo keys k/ --dry-run')
+  assert.match(plan, /older than point 2[\s\S]*1 +\S+Z +scheduled\s+2 +\S+Z +scheduled/)
+  assert.match(await cluster.run(adviceIn(plan)), /From point 1 .* 1 to change/)
+  assert.not.match(await cluster.run('undo keys k/ --at 2 --dry-run'), 'older than')
+})
+
+test('a delete of more than the share can be undone', async () => {
+  const cluster = await DiskCluster.of([{ args: ['--capacity', '20MB'] }])
+  await cluster.putMany(3, 4e6)
+  await cluster.run('points take')
+  await cluster.run('files rm --recursive bucket')
+  await cluster.run('points take')
+  await sleep(12_000)
+  await cluster.run('undo files bucket --at 1')
+  await cluster.readAll()
+})
+
+test('an undo that cannot fit under a lower limit changes nothing', async () => {
+  const cluster = await DiskCluster.of([{}])
+  await asAdmin(cluster.n(1), async (admin) => {
+    await Promise.all(upTo(40).map((at) => admin.put(`k/${at}`, Buffer.alloc(60_000))))
+    await cluster.run('points take')
+    await admin.deleteRange({ prefix: 'k/' })
+    await cluster.run('config set max-state=2MiB')
+    assert.match(
+      await cluster.run('undo keys k/', { code: 1 }),
+      /needs 2\.3 MiB in the state.*Nothing was changed/,
+    )
+    assert.equal([(await admin.list('k/')).items, await idsOf(cluster)], [[], [1]])
+    await cluster.run('config set max-state=4MiB')
+    assert.match(await cluster.run('undo keys k/'), /40 to bring back[\s\S]*Restored/)
+  })
+})
+
 test('a setting names the points that it removes', async () => {
   const cluster = await DiskCluster.of([{ args: ['--capacity', '100MB'] }])
   for (const _ of upTo(3)) await cluster.put('file', 3e6).then(() => scheduled(cluster))

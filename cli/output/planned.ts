@@ -1,0 +1,72 @@
+/** Lets a command change only what its plan has shown, while other clients write (rule 63). */
+import { escapeControls } from '../../base/text/escape.ts'
+import { counted } from '../../diagnosis/objects.ts'
+
+const EXAMPLES_MAX = 5
+
+/** The version of a key or file that does not exist. */
+export const ABSENT = 0
+
+/**
+ * The keys or files that a plan changes, each with the version that it has found. A key's version is
+ * its revision. The caller makes each write conditional on that version, and calls `keep` if the
+ * condition fails.
+ */
+export class PlannedVersions {
+  readonly #versions = new Map<string, number>()
+  readonly #kept = new Set<string>()
+
+  get size(): number {
+    return this.#versions.size
+  }
+
+  /** The number of items that have changed since the plan, and stay. */
+  get keptCount(): number {
+    return this.#kept.size
+  }
+
+  /** The result of a command has this field only if an item was kept. */
+  get json(): { readonly changedSincePlan?: number } {
+    return this.#kept.size === 0 ? {} : { changedSincePlan: this.#kept.size }
+  }
+
+  /** It is empty if nothing was kept. */
+  get lines(): string[] {
+    const { size } = this.#kept
+    if (size === 0) return []
+    const names = [...this.#kept].slice(0, EXAMPLES_MAX)
+    return [
+      `${counted(size, 'item has', 'items have')} changed since the plan, and ${size === 1 ? 'was left as it is' : 'were left as they are'}:`,
+      ...names.map((name) => `  ${escapeControls(Buffer.from(name, 'latin1').toString())}`),
+      ...(size > names.length ? [`  and ${size - names.length} more`] : []),
+    ]
+  }
+
+  /** Null takes the item out of the plan, as after its change. */
+  set(name: Name, version: number | null): void {
+    if (version === null) this.#versions.delete(packed(name))
+    else this.#versions.set(packed(name), version)
+  }
+
+  versionOf(name: Name): number | undefined {
+    return this.#versions.get(packed(name))
+  }
+
+  /** Whether the plan changes the item at this version. If not, the item is reported as kept. */
+  admits(name: Name, version: number): boolean {
+    if (this.versionOf(name) === version) return true
+    this.keep(name)
+    return false
+  }
+
+  keep(name: Name): void {
+    this.#kept.add(packed(name))
+  }
+}
+
+type Name = string | Uint8Array
+
+/** Keys are bytes, and two of them may decode to the same text. */
+function packed(name: Name): string {
+  return Buffer.from(name).toString('latin1')
+}

@@ -1,0 +1,20 @@
+/** Refuses an undo whose result cannot fit into the state, because it would end halfway. */
+import type { Client } from '../../client/client.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { CommandError } from '../command.ts'
+
+/** The limit may have fallen since the point, as when a smaller stand-by has got a vote. */
+export async function requireRoom(client: Client, growthBytes: number): Promise<void> {
+  const { state, members } = await persistently(() => client.status())
+  if (growthBytes <= 0 || state === null || state.bytes + growthBytes <= state.bytesMax) return
+  const smallest = members.find(({ memberId }) => memberId === state.limitedBy)
+  const cause = smallest ? `the memory of ${smallest.name}` : 'max-state'
+  throw new CommandError(
+    'quota',
+    `this undo needs ${sizeText(growthBytes)} in the state, but ${cause} leaves ${sizeText(Math.max(0, state.bytesMax - state.bytes))}. Nothing was changed`,
+    smallest
+      ? `Delete something else, restore a part, or give ${smallest.name} more memory`
+      : 'Delete something else, restore a part, or raise max-state',
+  )
+}

@@ -36,15 +36,16 @@ export const serve: Run = async (invocation) => {
   const spareFolder = join(dataRoot(io.env), APPLICATION_FOLDER, FUNCTIONS_FOLDER)
   const host = new FunctionHost({ connect, spareFolder, urls, tls, log, ...settings })
   try {
-    const url = await host.start({ host: listen.host, port: hasPort ? listen.port : null })
-    io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
-    await new Promise<void>((resolve) => {
-      onEndingSignal(() => resolve())
-      // Stop too when the node that started this process ends, even by kill -9. Its end closes the
-      // IPC channel.
-      process.once('disconnect', resolve)
+    // The end of the node that has started this process closes the IPC channel, even by kill -9.
+    const orphaned = new Promise<void>((resolve) => {
+      process.once('disconnect', () => resolve())
       if (process.send !== undefined && !process.connected) resolve()
     })
+    const started = host.start({ host: listen.host, port: hasPort ? listen.port : null })
+    const url = await Promise.race([started, orphaned])
+    if (url === undefined) return EXIT.ok
+    io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
+    await Promise.race([orphaned, new Promise((resolve) => onEndingSignal(resolve))])
     return EXIT.ok
   } finally {
     await host.close()

@@ -1,8 +1,12 @@
 // long
-/** A function's process ends with its host, also in the middle of a hand-over. */
+/** A host ends with its node, and a function's process with its host. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, ROOT, Running } from '../../support/process/harness.ts'
+import { listenOnLoopback } from '../../../base/streams.ts'
+import { CLI, cleanUp, eventually, ROOT, Running } from '../../support/process/harness.ts'
 import { isRunning } from './workerd/app-cluster.ts'
 
 /** This host retires its process, and dies without taking the caller's connection back. */
@@ -29,6 +33,22 @@ test('a process that has given a connection back to a dying host ends', async ()
   await host.ended()
   assert.match(host.stdout, /^\d+\n$/, host.stderr)
   await eventually('the end of the process', () => !isRunning(Number(host.stdout)), 5000)
+})
+
+test('a host that is still connecting ends with its node', async () => {
+  const silent = createServer((socket) => socket.on('error', () => {}).unref()).unref()
+  const url = `ws://127.0.0.1:${await listenOnLoopback(silent)}`
+  const words = ['serve', '--connect', url, '--token', 'none', '--timeout', '60s']
+  const host = spawn(process.execPath, [CLI, ...words], {
+    stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+  })
+  try {
+    await once(silent, 'connection')
+    host.disconnect()
+    await eventually('the end of the host', () => host.exitCode !== null, 5000)
+  } finally {
+    host.kill('SIGKILL')
+  }
 })
 
 test.run()

@@ -26,7 +26,10 @@ export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): 
   return [
     last,
     cron === undefined ? 'no schedule' : `at ${cron} to ${target}`,
-    ...others.map((one) => `${durationText(one.ageMs)} old in ${one.target}`),
+    ...others.map(
+      (one) =>
+        `${durationText(one.ageMs)} old in ${one.target}${one.isOfRemovedMember ? ', on a removed machine' : ''}`,
+    ),
   ].join('; ')
 }
 

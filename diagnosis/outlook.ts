@@ -67,11 +67,18 @@ function lossText(status: NodeStatus, toleratedFailures: number): string {
 }
 
 function totalLoss({ backup }: NodeStatus): string {
-  const { ageMs = null, target = '', others = [], isBesideData } = backup ?? {}
-  const all = ageMs === null || isBesideData ? others : [...others, { target, ageMs }]
-  const [newest] = all.toSorted((a, b) => a.ageMs - b.ageMs)
-  if (newest === undefined)
-    return `all data is gone: ${isBesideData ? 'the backup is on the same disk' : 'there is no backup'}`
+  const { ageMs = null, target = '', others = [] } = backup ?? {}
+  // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
+  const isRepeated = target === '' && others.some((one) => one.ageMs === ageMs)
+  const all = ageMs === null || isRepeated ? others : [...others, { ...backup, target, ageMs }]
+  const [newest] = all
+    .filter(({ isBesideData, isOfRemovedMember }) => !isBesideData && !isOfRemovedMember)
+    .toSorted((a, b) => a.ageMs - b.ageMs)
+  if (newest === undefined) {
+    if ([backup, ...all].some((one) => one?.isBesideData))
+      return 'all data is gone: the backup is on the same disk'
+    return `all data is gone: ${all.length > 0 ? 'the backup is on a machine that was removed' : 'there is no backup'}`
+  }
   const isDoubtful = newest.target === target && (backup?.damagedFiles || backup?.readFailure)
   const doubt = isDoubtful ? ', but it may not be whole' : ''
   const condition = newest.target.startsWith('/') ? ', provided that its folder survives' : ''

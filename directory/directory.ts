@@ -12,6 +12,7 @@ import { isTemporaryName } from '../base/files/atomic-file.ts'
 import { homeFolder } from '../base/files/home.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
+import { isGenerated, TOPIC_PREFIX } from '../protocol/secure/topic.ts'
 import type { Disk, HostDisk } from './disk.ts'
 import {
   DRILL_FILE,
@@ -385,13 +386,29 @@ export function openProgramFolders(
  * name.
  */
 export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
-  disk.replace(`${directory}/${TOPIC_FILE}`, new TextEncoder().encode(`${topic}\n`))
+  disk.replace(topicPath(directory), new TextEncoder().encode(`${topic}\n`))
 }
 
-/** Returns null when the topic file is missing or larger than 64 KiB. */
+/** Returns null when the topic file is missing, or is plainly damaged. */
 export function readTopic(disk: HostDisk, directory: string): string | null {
-  const bytes = readSmall(disk, `${directory}/${TOPIC_FILE}`)
-  return bytes === null ? null : new TextDecoder().decode(bytes).replace(/\n$/, '')
+  const text = topicFileText(disk, directory)
+  if (text === null) return null
+  const topic = text.replace(/\n$/, '')
+  // Only a generated topic has a checksum. A phrase without its line break was cut off.
+  if (isGenerated(topic)) return topic
+  const isSpoilt =
+    topic.startsWith(TOPIC_PREFIX) || isGenerated(TOPIC_PREFIX + topic.slice(TOPIC_PREFIX.length))
+  return isSpoilt || topic === text || topic === '' ? null : topic
+}
+
+/** Returns what the topic file has, also if that is no topic. */
+export function topicFileText(disk: HostDisk, directory: string): string | null {
+  const bytes = readSmall(disk, topicPath(directory))
+  return bytes === null ? null : new TextDecoder().decode(bytes)
+}
+
+export function topicPath(directory: string): string {
+  return `${directory}/${TOPIC_FILE}`
 }
 
 /**

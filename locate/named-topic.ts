@@ -6,7 +6,7 @@
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
-import { dataRoot, readTopic } from '../directory/directory.ts'
+import { dataRoot, readTopic, topicPath } from '../directory/directory.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { hasDataOf, topicInText } from '../directory/settle-topic.ts'
 import { openStretchCache } from '../directory/topic-cache.ts'
@@ -109,7 +109,7 @@ export class NamedTopic {
   async checkDirectory(path: string): Promise<void> {
     const [{ text }, known] = [parseTopic(await this.here()), readTopic(nodeDisk, path)]
     if (known === null || known === text) return
-    const hint = 'Name either the directory or the topic'
+    const hint = `Name either the directory or the topic. The directory's own is in ${topicPath(path)}`
     throw new CommandError('wrong-cluster', `the data in ${path} belongs to another topic`, hint)
   }
 

@@ -80,6 +80,11 @@ export interface PointRequests {
    * undo sends `renew` while it uses a point, so that the point does not expire.
    */
   holdPoint: [{ readonly blob: string; readonly step: 'begin' | 'taken' | 'renew' }, null]
+  /**
+   * Returns those of the blobs that a file has, or can get back by an undo. A node before 0.6.0
+   * lacks it.
+   */
+  usedBlobs: [{ readonly blobs: readonly string[] }, readonly string[]]
   /** Reads a whole chunk, which is the body of the answer. */
   readChunk: [{ readonly chunk: string }, null]
   /** Creates a bucket unless it exists. The request's body is the bucket's row in a point. */

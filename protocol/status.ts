@@ -206,14 +206,22 @@ export interface PointsStatus {
 }
 
 /** The last backup, and the schedule. */
-export interface BackupStatus {
+/** Why the folder of a backup would not outlast the members. Both are absent for S3. */
+export interface FolderRisks {
+  /** True if the folder is on the same file system as a member's data directory. */
+  readonly isBesideData?: boolean
+  /** True if the folder is on the machine of a removed member. Absent on older nodes. */
+  readonly isOfRemovedMember?: boolean
+}
+
+export interface BackupStatus extends FolderRisks {
   /**
    * The age of the data in the last whole backup on the scheduled target, or without a schedule on
    * any; null before the first.
    */
   readonly ageMs: number | null
   /** That age for each target without a schedule. Absent if there is none, and on older nodes. */
-  readonly others?: readonly { readonly target: string; readonly ageMs: number }[]
+  readonly others?: readonly (FolderRisks & { readonly target: string; readonly ageMs: number })[]
   /** The schedule's cron expression, in UTC. It and the following are absent without a schedule. */
   readonly cron?: string
   /** Where scheduled backups go. */
@@ -228,8 +236,6 @@ export interface BackupStatus {
   readonly failure?: string
   /** The member that has the folder, if the target is one. Absent on older nodes. */
   readonly memberId?: number
-  /** True if this node has that folder, on the same file system as its data directory. */
-  readonly isBesideData?: boolean
   /** True with `--prune off`. */
   readonly isAppendOnly?: boolean
   /** True if the schedule is from before a restore or recovery, and waits for `--take-over`. */

@@ -67,7 +67,11 @@ const ACTIONS: readonly CommandSpec[] = [
   {
     usage: 'backup verify [target]',
     help: 'read all backups, and name what is damaged; exit code 1 if anything is',
-    flags: { ...KEY, ...CLIENT },
+    flags: {
+      ...KEY,
+      repair: 'replace each damaged file of keys and metadata from its second copy',
+      ...CLIENT,
+    },
     isOffline: ({ args }) => args.length > 0,
     load: async () => (await import('./verify.ts')).verify,
   },

@@ -6,6 +6,7 @@ import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { isPassing } from '../../node/backup/cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import type { StateReader } from '../../node/backup/state-reader.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
 import {
@@ -23,6 +24,7 @@ import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { namesKey, openBackup } from './given.ts'
 import { objectsIn } from './reading.ts'
+import { withIntactState } from './salvaging.ts'
 
 /** FAT and some shares round a file's time by this much. */
 const TIME_STEP_MS = 2000
@@ -35,16 +37,37 @@ export const get: Run = async (invocation) => {
     )
   const [path, file] = [pathOf(args.at(-2)), expandHome(args.at(-1) ?? '')]
   const [repository, backup] = await openBackup(invocation, args.slice(0, -2))
-  const state = repository.stateOf(backup)
-  const row = await state.value('catalog', KEYS.object(path.bucket, path.key))
-  const object = row && decodeObject(row)
-  // An empty object whose key ends with a slash only marks a folder.
-  if (object && (object.size > 0 || !isFolder(path) || isStdout(file))) {
-    await extract(invocation, repository, object, file)
-    return reportOutput(invocation, file, { id: backup.id, file, size: object.size }, [
-      `OK ${file}  (${sizeText(object.size)} from backup ${backup.id})`,
-    ])
-  }
+  let wanted: ObjectPath | null = path
+  return withIntactState(
+    invocation,
+    [repository, backup],
+    () => wanted,
+    async (state) => {
+      const row = await state.value('catalog', KEYS.object(path.bucket, path.key))
+      const object = row && decodeObject(row)
+      // An empty object whose key ends with a slash only marks a folder.
+      if (!object || (object.size === 0 && isFolder(path) && !isStdout(file)))
+        return extractAll(
+          invocation,
+          [repository, backup, state],
+          await prefixIn(state, backup, path, file),
+          file,
+        )
+      wanted = null
+      await extract(invocation, repository, object, file)
+      return reportOutput(invocation, file, { id: backup.id, file, size: object.size }, [
+        `OK ${file}  (${sizeText(object.size)} from backup ${backup.id})`,
+      ])
+    },
+  )
+}
+
+async function prefixIn(
+  state: StateReader,
+  backup: StoredBackup,
+  path: ObjectPath,
+  file: string,
+): Promise<ObjectPath> {
   // A part of a name counts as a prefix only for a folder, so that a mistyped key stays an error.
   const isIntoFolder =
     file.endsWith('/') || statSync(file, { throwIfNoEntry: false })?.isDirectory()
@@ -53,8 +76,7 @@ export const get: Run = async (invocation) => {
     ...(isFolder(path) || isIntoFolder ? [path] : []),
   ]
   for (const prefix of isStdout(file) ? [] : prefixes)
-    if (!(await objectsIn(state, prefix).next()).done)
-      return extractAll(invocation, [repository, backup], prefix, file)
+    if (!(await objectsIn(state, prefix).next()).done) return prefix
   throw new CommandError(
     'not-found',
     `backup ${backup.id} has no file ${pathText(path)}`,
@@ -78,7 +100,7 @@ function extract(
 /** It replaces no file, and one that fails does not keep the others from being extracted. */
 async function extractAll(
   invocation: Invocation,
-  [repository, backup]: [Repository, StoredBackup],
+  [repository, backup, state]: [Repository, StoredBackup, StateReader],
   prefix: ObjectPath,
   folder: string,
 ): Promise<number> {
@@ -102,7 +124,7 @@ async function extractAll(
     invocation,
     { label: 'extracting', unit: 'bytes', total: null },
     async (advance) => {
-      for await (const [path, object] of objectsIn(repository.stateOf(backup), prefix)) {
+      for await (const [path, object] of objectsIn(state, prefix)) {
         await extractOne(path.slice(start), object).catch((error: Error) => {
           if (isPassing(error)) throw error
           failed.push({ path, problem: error.message })

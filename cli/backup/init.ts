@@ -12,7 +12,7 @@ import {
   targetAt,
 } from '../../node/backup/repository.ts'
 import type { Schedule, UsedTarget } from '../../node/backup/schedule.ts'
-import { CONFIG_FILE, isSameLocation } from '../../node/backup/target.ts'
+import { CONFIG_FILE, hasConfig, isSameLocation } from '../../node/backup/target.ts'
 import {
   CommandError,
   EXIT,
@@ -76,7 +76,7 @@ export async function findTarget(
   const access = (): RepositoryAccess => accessOf(invocation, given, schedule)
   const file = namesKey(invocation) ? keyFileOf(invocation) : null
   if (file === null) access()
-  const repository = (await target.read(CONFIG_FILE)) && (await Repository.open(access()))
+  const repository = (await hasConfig(target)) ? await Repository.open(access()) : null
   await refuseOwnBucket(client, { location, target })
   const losses: string[] = []
   if (repository === null) await requireUnused(location, target, true)

@@ -49,9 +49,10 @@ async function pruneWith(invocation: Invocation, client: Client): Promise<number
     () => false,
   )
   const only = removed.map(({ name }) => name)
-  const pruned = await exclusively(client, repository, client.closed, async (turn) =>
-    pruneBy(repository, await planPrune(repository, tiersOf(keep), { ...turn, only }), turn),
-  )
+  const pruned = await exclusively(client, repository, client.closed, async (turn) => {
+    const planning = { ...turn, client, damaged, only }
+    return pruneBy(repository, await planPrune(repository, tiersOf(keep), planning), turn)
+  })
   markDone(invocation, 'the target is pruned')
   // A full target has room only now.
   if (!isRemembered) await remember()

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import type { StateReader } from '../../node/backup/state-reader.ts'
-import { CONFIG_FILE } from '../../node/backup/target.ts'
+import { CONFIG_FILES } from '../../node/backup/target.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { isBucketName } from '../../protocol/objects.ts'
@@ -13,6 +13,7 @@ import { timeText } from '../objects/bucket.ts'
 import { type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { alignedLines } from '../output/tables.ts'
 import { namesKey, openBackup, openRepository } from './given.ts'
+import { withIntactState } from './salvaging.ts'
 
 export const list: Run = async (invocation) => {
   const repository = await openRepository(invocation, invocation.args[0])
@@ -66,21 +67,28 @@ export const ls: Run = async (invocation) => {
     second === undefined &&
     !namesKey(invocation) &&
     isBucketName(first.split('/')[0]) &&
-    !existsSync(join(first, CONFIG_FILE))
+    !CONFIG_FILES.some((name) => existsSync(join(first, name)))
   const [target, path] = isPath ? [undefined, first] : invocation.args
   const at = path === undefined ? undefined : pathOf(path)
   const [repository, backup] = await openBackup(invocation, [target])
-  const files = []
-  for await (const [path, { size, etag, modifiedMs }] of objectsIn(repository.stateOf(backup), at))
-    files.push({ path, size, etag, modifiedMs })
-  if (at && files.length === 0)
-    throw new CommandError('not-found', `backup ${backup.id} has no files at ${pathText(at)}`)
-  return reportData(
+  return withIntactState(
     invocation,
-    { id: backup.id, files },
-    files.map(
-      ({ path, size, modifiedMs }) =>
-        `${timeText(modifiedMs)} ${sizeText(size).padStart(9)}  ${escapeControls(path)}`,
-    ),
+    [repository, backup],
+    () => at,
+    async (state) => {
+      const files = []
+      for await (const [path, { size, etag, modifiedMs }] of objectsIn(state, at))
+        files.push({ path, size, etag, modifiedMs })
+      if (at && files.length === 0)
+        throw new CommandError('not-found', `backup ${backup.id} has no files at ${pathText(at)}`)
+      return reportData(
+        invocation,
+        { id: backup.id, files },
+        files.map(
+          ({ path, size, modifiedMs }) =>
+            `${timeText(modifiedMs)} ${sizeText(size).padStart(9)}  ${escapeControls(path)}`,
+        ),
+      )
+    },
   )
 }

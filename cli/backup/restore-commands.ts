@@ -17,6 +17,7 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
         'make a copy with a topic of its own, and without alerts, certificate orders, triggers or backups',
       'objects-dir DIR': "write the data of files here, for join's --objects-dir",
       'state-only': 'leave the data of files to `backup refill`, if it does not fit on one machine',
+      salvage: 'if the keys and metadata are damaged, restore what is intact, and list the rest',
       ...RESTORE_FLAGS,
     },
     load: async () => (await import('./restore.ts')).restore,

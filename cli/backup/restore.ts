@@ -7,21 +7,27 @@ import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { runWhole } from '../../base/pure/slices.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
-import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
+import {
+  nullIfDamaged,
+  PATHS,
+  type Repository,
+  type StoredBackup,
+} from '../../node/backup/repository.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
 import { LogReserve } from '../../node/objects/log-reserve.ts'
 import { MarkedDisk } from '../../node/objects/marked-disk.ts'
 import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
-import type { Catalog } from '../../objects/catalog/catalog.ts'
+import { type Catalog, decodeObject } from '../../objects/catalog/catalog.ts'
 import { BATCH_MAX } from '../../objects/catalog/changes.ts'
 import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
-import { type Chunk, isChunkName } from '../../objects/catalog/records.ts'
+import { type Chunk, chunksOfExtent, isChunkName, KEYS } from '../../objects/catalog/records.ts'
 import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { editFile, readPart } from '../../objects/chunks/file-parts.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
@@ -51,17 +57,31 @@ import {
   topicLine,
   withBackups,
 } from './restore-modes.ts'
+import { gapLines, type SalvagedState, salvaged } from './salvaging.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
-/** A damaged chunk does not keep the rest from being restored, but makes the exit code 1. */
+/**
+ * A damaged chunk does not keep the rest from being restored, nor with `--salvage` does a damaged
+ * state. Either makes the exit code 1.
+ */
 export const restore: Run = async (given) => {
   let lostCount = 0
+  const lost: string[] = []
   const code = await restoreFrom(given, async (invocation, destination) => {
     const [repository, backup] = await openBackup(invocation)
     const { io, json } = invocation
     const { id, atMs, clusterId, missing } = backup
     if (!json) io.stdout.write(`${describe(backup)}\n`)
+    const rest = switchFlag(invocation, 'salvage')
+      ? await salvagedIfDamaged(repository, backup)
+      : null
+    if (rest)
+      lost.push(
+        `Backup ${id} is damaged, so only its intact part is restored.`,
+        ...gapLines(rest.gaps),
+        ...rest.losses,
+      )
     const complete: RestoreSource['complete'] = async (old, made) => {
       const [catalog, { path, objectsDir, isDrill, invites }] = [
         old.applied.changes?.catalog,
@@ -76,15 +96,22 @@ export const restore: Run = async (given) => {
       }
       const folder = objectsDir ?? join(path, OBJECTS_FOLDER)
       const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))
-      if (catalog?.store && !isStateOnly)
-        lostCount = await writeChunks(invocation, [repository, backup], catalog, {
+      if (catalog?.store && !isStateOnly) {
+        const member = old.record.configuration.nextMemberId
+        const chunks = await writeChunks(invocation, [repository, backup], catalog, {
           folder,
-          member: old.record.configuration.nextMemberId,
+          member,
         })
+        lostCount = chunks.size
+        if (lostCount > 0)
+          for (const file of filesWith(catalog, chunks))
+            lost.push(escapeControls(`Damaged: ${file}`))
+      }
       if (invites && objectsDir !== null && catalog?.store && !isStateOnly)
         await markFolder(path, objectsDir, catalog.store.id)
       // After a loss the operator may prefer what the old disks have, so nothing there may go yet.
-      const resumesCollection = invites && lostCount === 0 && !isStateOnly && !hasNewer
+      const resumesCollection =
+        invites && lostCount === 0 && rest === null && !isStateOnly && !hasNewer
       if (hasNewer)
         lines.push(
           `${folder} has the data of files that are not in this backup. It stays until you resume the collection.`,
@@ -105,18 +132,42 @@ export const restore: Run = async (given) => {
       return { state, resumesCollection, lines: [line, ...lines] }
     }
     return {
-      snapshot: { name: `backup ${id}`, chunks: repository.snapshotOf(backup) },
-      what: planOf(invocation, repository),
-      fields: { backup: { id, atMs, clusterId, isWhole: missing.length === 0 } },
+      snapshot: { name: `backup ${id}`, chunks: rest?.chunks() ?? repository.snapshotOf(backup) },
+      what: [...planOf(invocation, repository), ...lost],
+      fields: {
+        backup: { id, atMs, clusterId, isWhole: missing.length === 0 && rest === null },
+        lost,
+      },
       complete,
     }
   })
+  if (switchFlag(given, 'dry-run')) return code
+  for (const line of lost) warn(given.io, line)
   if (lostCount > 0)
     warn(
       given.io,
       `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify ${targetWords(given)}\` names the files`,
     )
-  return lostCount > 0 ? EXIT.error : code
+  return lostCount > 0 || lost.length > 0 ? EXIT.error : code
+}
+
+async function salvagedIfDamaged(
+  repository: Repository,
+  backup: StoredBackup,
+): Promise<SalvagedState | null> {
+  const blobs = await repository.stateOf(backup).blobs().catch(nullIfDamaged)
+  return blobs === null ? salvaged(repository, backup) : null
+}
+
+/** Yields `BUCKET/KEY` of each file that has one of these chunks. */
+function* filesWith(catalog: Catalog, chunks: ReadonlySet<string>): Generator<string> {
+  for (const { key, value } of catalog.table.scan(KEYS.object('', '').slice(0, 1)))
+    if (
+      decodeObject(value)
+        .extents.flatMap(chunksOfExtent)
+        .some(({ name }) => chunks.has(name))
+    )
+      yield key.slice(1)
 }
 
 /**
@@ -170,18 +221,18 @@ function dropPoints(catalog: Catalog): void {
 }
 
 /**
- * Writes the chunks that the folder lacks, and lists the member as their holder. Returns how many
- * are lost.
+ * Writes the chunks that the folder lacks, and lists the member as their holder. Returns the names
+ * of those that are lost.
  */
 async function writeChunks(
   invocation: Invocation,
   [repository, backup]: [Repository, StoredBackup],
   catalog: Catalog,
   { folder, member }: { readonly folder: string; readonly member: number },
-): Promise<number> {
+): Promise<Set<string>> {
   const [files, store] = [new ChunkFiles(folder), `${catalog.store?.id}`]
   const packs = await packsIn(folder, catalog)
-  let lostCount = 0
+  const lost = new Set<string>()
   const write = async ({ name, crc, version }: Chunk): Promise<void> => {
     const path = pathOf({ store, name })
     const isGood = (reading: Promise<Uint8Array | null>): Promise<boolean> =>
@@ -191,7 +242,7 @@ async function writeChunks(
       )
     if (!(await isGood(packs.read(name))) && !(await isGood(files.read(path)))) {
       const bytes = await chunkOrNull(repository, name)
-      if (bytes === null) return void lostCount++
+      if (bytes === null) return void lost.add(name)
       await files.write(path, bytes).catch((error) => {
         throw isDiskFull(error)
           ? new CommandError(
@@ -216,7 +267,7 @@ async function writeChunks(
         write(chunk).then(() => advance(chunk.size)),
       ),
   )
-  return lostCount
+  return lost
 }
 
 function chunkOrNull(repository: Repository, name: string): Promise<Buffer | null> {

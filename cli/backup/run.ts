@@ -30,6 +30,11 @@ async function runWith(invocation: Invocation, client: Client): Promise<number> 
   })
   const backup = await running.run().finally(atAnyEnd(() => running.release()))
   requireWhole(backup)
+  if (running.mendFailure)
+    warn(
+      invocation.io,
+      `the new backup is whole, but older files on the target still lack a second copy: ${running.mendFailure.message}`,
+    )
   const [{ id, atMs, index, stateBytes, chunkBytes }, { sentBytes }] = [backup, running]
   const done = { atMs, location: repository.location, repository: repository.id }
   await persistently(() => client.admin(BACKUP_DONE_OPERATION, done)).catch(({ message }: Error) =>

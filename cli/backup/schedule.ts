@@ -98,7 +98,7 @@ async function shortened(
   after: Settings,
 ): Promise<string[]> {
   if (before?.keep === after.keep && !before.isAppendOnly) return []
-  const planning = { isAlone: false, next: { atMs: Date.now(), clusterId } }
+  const planning = { isAlone: false, next: { atMs: Date.now(), clusterId, tickMs: 0 } }
   const removedBy = async (settings: Settings | null) =>
     settings === null || settings.isAppendOnly
       ? []

@@ -8,10 +8,11 @@ import { counted } from '../../diagnosis/objects.ts'
 import { PARALLEL_CHUNKS } from '../../node/backup/cluster-calls.ts'
 import { PATHS, type Repository } from '../../node/backup/repository.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import { CommandError, EXIT, type Invocation, type Run, report } from '../command.ts'
+import { CommandError, EXIT, type Invocation, type Run, report, switchFlag } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
 import { openRepository } from './given.ts'
 import { objectsIn } from './reading.ts'
+import { TwinCheck } from './twin-check.ts'
 
 interface Damage {
   readonly backup: number
@@ -38,15 +39,19 @@ export const verify: Run = async (invocation) => {
     unreadable.push(error.message)
     return null
   }
+  const twins = new TwinCheck(repository, switchFlag(invocation, 'repair'), problemOf)
+  await twins.checkTarget()
   for (const name of names) {
-    const found = await damageOf(invocation, repository, name, seen, problemOf).catch((error) => {
-      if (error.code === 'version') {
-        newer.push(Number.parseInt(name, 10))
-        return []
-      }
-      const problem = problemOf(error)
-      return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
-    })
+    const found = await damageOf(invocation, repository, name, { seen, twins }, problemOf).catch(
+      (error) => {
+        if (error.code === 'version') {
+          newer.push(Number.parseInt(name, 10))
+          return []
+        }
+        const problem = problemOf(error)
+        return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
+      },
+    )
     // A prune may have removed the backup meanwhile.
     if (found.length === 0 || !(await repository.names()).includes(name)) continue
     for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
@@ -57,11 +62,16 @@ export const verify: Run = async (invocation) => {
   const lost = damaged.filter(({ isFatal }) => isFatal).map(({ backup }) => backup)
   if (lost.length > 0)
     lines.push(
-      `Nothing can be restored from backup ${lost.join(', ')}. Make a new backup now, which also repairs the segments that it shares.`,
+      `Backup ${lost.join(', ')} cannot be restored whole. Make a new backup now, which also repairs the segments that it shares. \`backup restore --salvage\` restores what is intact.`,
     )
   if (damaged.length > lost.length)
     lines.push(
       'All else can be restored. Scheduled runs replace a damaged chunk that the cluster still has; after you delete its file, the next run does.',
+    )
+  if (twins.damaged.length > 0)
+    lines.push(
+      ...twins.damaged,
+      'Each of these has a whole copy, which is read in its place. To replace them, repeat this command with --repair.',
     )
   if (unreadable.length > 0)
     lines.push(
@@ -79,6 +89,12 @@ export const verify: Run = async (invocation) => {
     lines.push(
       `OK ${counted(names.length, 'backup')} and ${counted(seen.size, 'chunk')} are whole.`,
     )
+  if (twins.repaired > 0)
+    lines.push(`Wrote ${counted(twins.repaired, 'file')} anew from a whole copy.`)
+  if (twins.single > 0)
+    lines.push(
+      'An earlier version has stored keys and metadata only once. The next run, or --repair, adds the second copy.',
+    )
   report(
     invocation,
     {
@@ -86,6 +102,8 @@ export const verify: Run = async (invocation) => {
       chunks: seen.size,
       damaged,
       unreadable: unreadable.length,
+      damagedCopies: twins.damaged,
+      repaired: twins.repaired,
       ...(newer.length > 0 && { newer }),
     },
     lines,
@@ -98,10 +116,11 @@ async function damageOf(
   invocation: Invocation,
   repository: Repository,
   name: string,
-  seen: Map<string, string | null>,
+  { seen, twins }: { readonly seen: Map<string, string | null>; readonly twins: TwinCheck },
   problemOf: (error: CommandError) => string | null,
 ): Promise<Omit<Damage, 'backup'>[]> {
   const backup = await repository.backup(name)
+  await twins.checkBackup(backup)
   const chunks = (await repository.stateOf(backup).blobs()).flatMap(chunksOfExtent)
   await withProgress(
     invocation,
@@ -117,13 +136,9 @@ async function damageOf(
       }),
   )
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
-  const indexes = backup.isSegmented ? PATHS.indexes(name) : []
-  // A restore can do without one index, and without the list of blobs.
-  for (const path of [null, ...indexes]) {
-    const reading = path === null ? repository.blobsOf(backup) : repository.read(path)
-    const problem = await reading.then(() => null, problemOf)
-    if (problem !== null) unexplained.add(problem)
-  }
+  // A restore can do without the list of blobs.
+  const problem = await repository.blobsOf(backup).then(() => null, problemOf)
+  if (problem !== null) unexplained.add(problem)
   const found: Omit<Damage, 'backup'>[] = []
   for await (const [file, { extents }] of unexplained.size > 0
     ? objectsIn(repository.stateOf(backup))

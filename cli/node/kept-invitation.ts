@@ -45,5 +45,8 @@ export function storedTopic(root: string, data: string): string | null {
   const [kept, topic] = [keptInvitation(root), readTopic(nodeDisk, data)]
   if (kept === null) return topic
   const { text, clusterId } = parseTopic(kept)
-  return text === topic && clusterId === (identityOf(data)?.clusterId ?? clusterId) ? kept : topic
+  const own = identityOf(data)?.clusterId
+  // The invitation also stands in for a topic file that is lost or damaged.
+  if (topic === null) return clusterId === own ? kept : null
+  return text === topic && clusterId === (own ?? clusterId) ? kept : topic
 }

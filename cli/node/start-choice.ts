@@ -11,6 +11,7 @@ import {
   holdsNode,
   type NodeDirectory,
   readTopic,
+  topicPath,
 } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -54,7 +55,7 @@ export async function chooseNode(wish: Wish): Promise<Choice> {
   const all = listed.filter(({ path }) => !holdsDrill(nodeDisk, path))
   const kept = keptInvitation(root)
   const wanted = wish.topic ?? kept
-  const own = all.filter(({ path }) => isSameTopic(readTopic(nodeDisk, path), wanted))
+  const own = all.filter(({ path }) => isSameTopic(storedTopic(root, path), wanted))
   const [member, ...more] = named === null ? own.filter(isTaken) : []
   // A repeated `start --new` must not leave the cluster behind that it has made.
   if (wish.isNew) return newCluster(wish, member && more.length === 0 ? member : null)
@@ -94,7 +95,10 @@ function newCluster({ topic }: Wish, named: NodeDirectory | null): Choice {
 function memberIn({ path }: NodeDirectory, wish: Wish): Choice {
   const topic = wish.topic ?? storedTopic(dataRoot(wish.env), path)
   if (topic === null)
-    throw new UsageError(`the node in ${path} has no stored topic: give it with --topic-file FILE`)
+    throw new UsageError(
+      `the node in ${path} has no stored topic, because ${topicPath(path)} is missing or damaged: give it with --topic-file FILE`,
+      'On another member, this prints it: raft-p2p invite',
+    )
   return { kind: 'member', topic, data: path }
 }
 

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { BATCH_MAX } from '../../objects/catalog/changes.ts'
 import { ChunkLostError } from '../../protocol/errors.ts'
 import { POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
 
@@ -95,6 +96,31 @@ export function reachableChunk(
     if (isLost(error)) return null
     throw error
   })
+}
+
+/** Returns those of the blobs that a later snapshot may name. A node before 0.6.0 names none. */
+export async function usedBlobs(client: Client, blobs: readonly string[]): Promise<Set<string>> {
+  const used = new Set<string>()
+  for (let at = 0; at < blobs.length; at += BATCH_MAX) {
+    const page = { blobs: blobs.slice(at, at + BATCH_MAX) }
+    const answer = await persistently(() => askFiles(client, 'usedBlobs', page)).catch(
+      nullIfUnknown,
+    )
+    for (const blob of answer?.head ?? []) used.add(blob)
+  }
+  return used
+}
+
+/** Whether a run has a hold, or had one until minutes ago. A node of 0.4.0 does not tell. */
+export async function isBackingUp(client: Client): Promise<boolean> {
+  const answer = await persistently(() => askFiles(client, 'holds', {})).catch(nullIfUnknown)
+  return Boolean(answer?.head.length)
+}
+
+function nullIfUnknown(error: CommandError): null {
+  // A node that is too old for a request, or has another state machine, says only this.
+  if (error.code === 'bad-request') return null
+  throw error
 }
 
 export async function holdPoint(

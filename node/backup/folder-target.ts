@@ -7,7 +7,7 @@ import { nullIfAbsent } from '../../base/files/absent.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
-import { CONFIG_FILE, type Target } from './target.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
 
 export class FolderTarget implements Target {
   readonly #root: string
@@ -23,7 +23,7 @@ export class FolderTarget implements Target {
     return this.#call(async () => {
       const bytes = await readFile(join(this.#root, path)).catch(nullIfAbsent)
       if (bytes === null) await this.#requireMounted()
-      else this.#wasMounted ||= path === CONFIG_FILE
+      else this.#wasMounted ||= path.startsWith(CONFIG_FILE)
       return bytes
     })
   }
@@ -51,7 +51,7 @@ export class FolderTarget implements Target {
       }
       for (let synced = target; synced.length >= (made ?? target).length; synced = dirname(synced))
         await syncFolder(dirname(synced)).catch(unlessUnsupported)
-      this.#wasMounted ||= path === CONFIG_FILE
+      this.#wasMounted ||= path.startsWith(CONFIG_FILE)
     })
   }
 
@@ -61,7 +61,7 @@ export class FolderTarget implements Target {
       await this.#requireMounted()
       signal?.throwIfAborted()
       await rm(join(this.#root, path), { force: true })
-      if (path.startsWith('backups/'))
+      if (path.startsWith('backups/') || path.endsWith('.manifest'))
         await syncFolder(join(this.#root, dirname(path))).catch(unlessUnsupported)
       return true
     })
@@ -82,8 +82,11 @@ export class FolderTarget implements Target {
 
   /** An empty mount point must neither be written to, nor pass for a target that has lost files. */
   async #requireMounted(): Promise<Owner | null> {
-    const config = await stat(join(this.#root, CONFIG_FILE)).catch(nullIfAbsent)
-    if (config !== null || !this.#wasMounted) return config
+    for (const name of CONFIG_FILES) {
+      const config = await stat(join(this.#root, name)).catch(nullIfAbsent)
+      if (config !== null) return config
+    }
+    if (!this.#wasMounted) return null
     throw new Error(`${CONFIG_FILE} is gone, so the disk is no longer mounted`)
   }
 

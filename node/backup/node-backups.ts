@@ -3,7 +3,6 @@
  * runs a backup to S3. One to a folder is run by the member that has the folder.
  */
 
-import { stat } from 'node:fs/promises'
 import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
 import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
@@ -14,21 +13,24 @@ import {
   BACKUP_SCHEDULE_OPERATION,
   POINTS_LEVEL,
 } from '../../protocol/points.ts'
-import type { BackupStatus } from '../../protocol/status.ts'
+import type { BackupStatus, FolderRisks } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
 import { refused } from '../local/note-admin.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { withOwnPlaces } from './folder-places.ts'
 import {
   BACKUP_NOTES,
   BACKUP_STORED_OPERATION,
   isOutcome,
+  isPlaces,
   isSameTarget,
   isSchedule,
   isUsedTarget,
   isUsedTargets,
   isWanted,
   type Outcome,
+  type Place,
   pruningRisk,
   type Schedule,
   type StoredSchedule,
@@ -56,11 +58,9 @@ interface NodeBackupsParts {
 export class NodeBackups implements Feature {
   readonly #parts: NodeBackupsParts
   #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
-  /**
-   * The scheduled folder, if it is on the disk of the data directory, and the run after which that
-   * was checked.
-   */
-  #besideData = { location: '', endedMs: 0 }
+  /** What was known when this node last looked for the folders of the targets. */
+  #lookedAt = ''
+  #isLooking = false
 
   constructor(parts: NodeBackupsParts) {
     this.#parts = parts
@@ -101,7 +101,7 @@ export class NodeBackups implements Feature {
     const others = targets.flatMap((one) =>
       one.atMs === undefined || (schedule && isSameTarget(one, schedule))
         ? []
-        : { target: one.location, ageMs: Math.abs(nowMs - one.atMs) },
+        : { target: one.location, ageMs: Math.abs(nowMs - one.atMs), ...this.#risksOf(one) },
     )
     const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
     const ages = { ageMs, ...(others.length > 0 && { others }) }
@@ -126,7 +126,7 @@ export class NodeBackups implements Feature {
         isLate,
         ...(failure && { failure }),
         ...(!schedule.s3 && owner && { memberId: owner.memberId }),
-        ...(schedule.location === this.#besideData.location && { isBesideData: true }),
+        ...this.#risksOf(schedule, schedule.s3 ? undefined : schedule.member),
         ...(schedule.isAppendOnly && { isAppendOnly: true }),
         ...(isInherited
           ? { isInherited }
@@ -150,8 +150,7 @@ export class NodeBackups implements Feature {
       schedule?.clusterId === runtime.clusterId &&
       (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
-    if (outcome.endedMs !== this.#besideData.endedMs)
-      void this.#compareDisks(isMine && !schedule.s3 ? schedule.location : '', outcome.endedMs)
+    if (!this.#isLooking) void this.#notePlaces()
     // A run that seems to have ended in the future was noted by a wrong clock.
     const isDue =
       nowMs >= outcome.nextMs || nowMs < outcome.endedMs - HOUR_MS || outcome.endedMs === 0
@@ -192,13 +191,49 @@ export class NodeBackups implements Feature {
     }
   }
 
-  async #compareDisks(location: string, endedMs: number): Promise<void> {
-    const checked = { location: '', endedMs }
-    this.#besideData = checked
-    const [own, theirs] = await Promise.all([stat(this.#parts.directory), stat(location)]).catch(
-      () => [],
-    )
-    if (own !== undefined && own.dev === theirs?.dev) checked.location = location
+  get #places(): readonly Place[] {
+    return noteValue(this.#parts.runtime.notes[BACKUP_NOTES.places] ?? '', isPlaces) ?? []
+  }
+
+  get #memberIds(): number[] {
+    const members = this.#parts.runtime.replica?.committed?.configuration.members ?? []
+    return members.map(({ memberId }) => memberId)
+  }
+
+  /** `runner` is the member that has the folder, as far as the schedule knows. */
+  #risksOf(target: UsedTarget, runner?: number): FolderRisks {
+    const { member = runner, isBesideData } =
+      this.#places.find((one) => isSameTarget(one, target)) ?? {}
+    if (member !== undefined && !this.#memberIds.includes(member))
+      return { isOfRemovedMember: true }
+    return isBesideData ? { isBesideData } : {}
+  }
+
+  /** It looks again after each backup and each change of the members, and never rejects. */
+  async #notePlaces(): Promise<void> {
+    const [{ runtime, directory, memberId }, ids] = [this.#parts, this.#memberIds]
+    const { schedule, targets } = this.#stored
+    const all = [...(schedule ? [schedule] : []), ...targets]
+    const facts =
+      all.length === 0
+        ? ''
+        : `${ids} ${Object.values(BACKUP_NOTES).map((name) => runtime.notes[name])}`
+    if (facts === this.#lookedAt || !runtime.readiness().ready) return
+    this.#isLooking = true
+    try {
+      const looking = {
+        directory,
+        memberId: memberId(),
+        isMember: (id: number) => ids.includes(id),
+      }
+      const known = this.#places
+      const places = await withOwnPlaces(known, all, looking)
+      if (JSON.stringify(places) !== JSON.stringify(known)) await this.#note('places', places)
+      this.#lookedAt = facts
+    } catch {
+      // The next tick tries again.
+    }
+    this.#isLooking = false
   }
 
   async #note(name: keyof typeof BACKUP_NOTES, value: unknown): Promise<object> {
@@ -212,7 +247,9 @@ export class NodeBackups implements Feature {
     const { schedule } = this.#stored
     const isScheduled = schedule && target && isSameTarget(schedule, target)
     if (target && !isScheduled) await this.#noteTarget(target)
-    return schedule === null || isScheduled ? this.#note('good', atMs) : {}
+    if (schedule === null || isScheduled) await this.#note('good', atMs)
+    if (!this.#isLooking) await this.#notePlaces()
+    return {}
   }
 
   #noteTarget(target: UsedTarget): Promise<object> {

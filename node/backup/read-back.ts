@@ -1,13 +1,13 @@
 /**
- * Reads a rotating share of a target's files back, and replaces the damaged ones from the cluster.
+ * Reads a rotating share of a target's files back, and replaces each damaged one from its twin or from the cluster.
  * A run sends only what the target lacks, so nothing else would notice changed bytes in a chunk.
  */
 import { basename } from 'node:path'
 import { inParallel } from '../../base/in-parallel.ts'
 import type { Client } from '../../client/client.ts'
-import { encodeExtents } from '../../objects/catalog/records.ts'
+import { encodeExtents, isChunkName } from '../../objects/catalog/records.ts'
 import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
-import { nullIfDamaged, ownerOf, PATHS, type Repository } from './repository.ts'
+import { nullIfDamaged, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
 import { pacer } from './run.ts'
 import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'
 
@@ -37,7 +37,7 @@ export async function readBack(
   const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
   let unreadable: Error | undefined
   const check = async (path: string): Promise<void> => {
-    if ((await repository.read(path).catch(nullIfDamaged)) === null) {
+    if ((await repository.readOne(path).catch(nullIfDamaged)) === null) {
       damaged.add(path)
       const content = await contentOf(client, repository, path, signal)
       if (content === null) return
@@ -65,11 +65,7 @@ function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[]
   const { before, bytesPerSecond = Infinity } = reading
   const { after = '', atMs = Date.now() } = before ?? {}
   const paths = [...files.keys()]
-    .filter(
-      (path) =>
-        ownerOf(path) !== undefined &&
-        /^[^.]{1,99}(\.\d{1,9}|\.blobs|\.index|\.index-copy)?$/.test(path),
-    )
+    .filter((path) => path.length < 200 && (twinOf(path) !== null || isChunkName(basename(path))))
     .sort()
   const totalBytes = paths.reduce((sum, path) => sum + (files.get(path) ?? 0), 0)
   let leftBytes = Math.max(
@@ -97,8 +93,7 @@ async function contentOf(
 ): Promise<Uint8Array | null> {
   if (path === PATHS.chunk(basename(path))) return reachableChunk(client, basename(path), signal)
   const name = `${ownerOf(path)}`
-  const [index, copy] = PATHS.indexes(name)
-  if (path === index || path === copy) return repository.read(path === index ? copy : index)
-  if (path !== PATHS.blobs(name)) return null
+  const content = await repository.read(path).catch(nullIfDamaged)
+  if (content !== null || !path.startsWith(PATHS.blobs(name))) return content
   return encodeExtents(await repository.stateOf(await repository.backup(name)).blobs())
 }

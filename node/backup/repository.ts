@@ -1,16 +1,16 @@
 /**
  * The files of all backups on one target (docs/internals/backups.md). A backup exists once its
- * manifest does. That is written last and removed first.
+ * manifest does. That is written last and removed first. Every file but a chunk has a *twin* with
+ * the same content, which is read in its place if it is damaged (rule 67).
  */
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
-import { decodeJson, decodeJsonObject, encodeJson } from '../../base/json.ts'
+import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import {
   type Checked,
   flag,
   hex,
   integer,
-  isObject,
   listOf,
   objectOf,
   optional,
@@ -33,22 +33,14 @@ import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
 import type { Cutting } from '../../protocol/points.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { FolderTarget } from './folder-target.ts'
-import { masterKeyOf, SEAL_BYTES, seal, unseal } from './sealing.ts'
+import { SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
-import { CONFIG_FILE, type Target, type TargetAddress } from './target.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target, type TargetAddress } from './target.ts'
+import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-config.ts'
 
-/** A target has the first format until it gets a backup with segments. */
-const FORMAT = { first: 1, segmented: 2 }
 /** The file of a segment is padded to a multiple of this, so that its size says little. */
 const PADDING_BYTES = 4096
 export const MISSING_LISTED_MAX = 1000
-/** `owner` is the sealed id of the cluster, in base64. Opening it proves the key. */
-const isConfig = objectOf({
-  format: integer(1),
-  isEncrypted: flag,
-  salt: hex(32),
-  owner: text(200),
-})
 const isManifest = objectOf({
   atMs: integer(0),
   clusterId: hex(32),
@@ -64,6 +56,8 @@ const isManifest = objectOf({
   tokens: listOf(text(200), 1000),
   /** The tick of the schedule that has made it. */
   tickMs: optional(integer(0)),
+  /** Whether its run has written each file with a twin. Versions before 0.6.0 do not. */
+  hasTwins: optional(flag),
 })
 export type Manifest = Checked<typeof isManifest> & { readonly isSegmented: boolean }
 /** `name` is its number in eight digits, a hyphen and random digits. */
@@ -82,11 +76,36 @@ export const PATHS = {
   manifest: (backup: string) => `backups/${backup}`,
   state: (backup: string, piece: number) => `states/${backup}.${piece}`,
   blobs: (backup: string) => `states/${backup}.blobs`,
-  /** The index is written twice, because without it no prune knows which segments may go. */
-  indexes: (backup: string) => [`states/${backup}.index`, `states/${backup}.index-copy`] as const,
+  index: (backup: string) => `states/${backup}.index`,
   segment: (id: string) => `segments/${id.slice(0, 2)}/${id}`,
   chunk: (name: string) => `chunks/${name.slice(0, 2)}/${name}`,
+  settings: 'settings',
 } as const
+
+/**
+ * Each row has the pattern of a file and the name of its twin, or the reverse. The prunes of
+ * earlier versions keep and remove a twin with its backup or segment, because of these names.
+ */
+const TWINS: readonly (readonly [RegExp, string])[] = [
+  [/^backups\/(\d{8}-[0-9a-f]+)$/, 'states/$1.manifest'],
+  [/^states\/(\d{8}-[0-9a-f]+)\.manifest$/, 'backups/$1'],
+  [/^(states\/\d{8}-[0-9a-f]+\.index)$/, '$1-copy'],
+  [/^(states\/\d{8}-[0-9a-f]+\.index)-copy$/, '$1'],
+  [/^(settings|segments\/..\/[0-9a-f]{24}|states\/\d{8}-[0-9a-f]+\.(?:\d+|blobs))$/, '$1.copy'],
+  [/^(settings|segments\/..\/[0-9a-f]{24}|states\/\d{8}-[0-9a-f]+\.(?:\d+|blobs))\.copy$/, '$1'],
+]
+
+/** Returns null for a chunk, and for a file that is no part of the format. */
+export function twinOf(path: string): string | null {
+  const row = TWINS.find(([pattern]) => pattern.test(path))
+  return row ? path.replace(...row) : null
+}
+
+/** Returns a file and its twin in the order in which they are written and removed. */
+export function withTwin(path: string): string[] {
+  const twin = twinOf(path)
+  return twin === null ? [path] : [twin, path]
+}
 
 /**
  * Format 2 has another name for `stateBytes`. A prune of 0.4.0 that opened the target before its
@@ -117,21 +136,28 @@ export function ownerOf(path: string): string | undefined {
   return patterns.map((one) => one.exec(path)?.[1]).find(Boolean)
 }
 
-/** Whether a listing has the whole state of a backup, whose segments these are. */
+/** Whether a listing has the whole state of a backup, whose segments these are, at least once. */
 export function hasState(
   files: ReadonlyMap<string, number>,
   { name, stateBytes, isSegmented }: NamedBackup & Pick<StoredBackup, 'stateBytes'>,
   segments: readonly Segment[],
 ): boolean {
+  const has = (path: string, size?: number): boolean =>
+    withTwin(path).some((one) =>
+      size === undefined ? files.get(one) : files.get(one) === size + SEAL_BYTES,
+    )
   if (isSegmented)
     return (
-      PATHS.indexes(name).every((path) => files.has(path)) &&
-      segments.every((one) => files.get(PATHS.segment(one.id)) === paddedSize(one) + SEAL_BYTES)
+      has(PATHS.index(name)) && segments.every((one) => has(PATHS.segment(one.id), paddedSize(one)))
     )
   const pieces = chunksOfExtent({ blob: name, size: stateBytes })
-  return (
-    files.has(PATHS.blobs(name)) &&
-    pieces.every(({ size }, at) => files.get(PATHS.state(name, at)) === size + SEAL_BYTES)
+  return has(PATHS.blobs(name)) && pieces.every(({ size }, at) => has(PATHS.state(name, at), size))
+}
+
+/** Returns the names of the backups of which a listing has an index or a part of the state. */
+export function namesWithState(paths: Iterable<string>): Set<string> {
+  return new Set(
+    [...paths].flatMap((path) => /^states\/(\d{8}-[0-9a-f]+)\.(?!manifest)/.exec(path)?.[1] ?? []),
   )
 }
 
@@ -154,6 +180,17 @@ function newerFile(path: string): CommandError {
     `${path} is whole, but has a format that this version of raft-p2p does not read`,
     'Use the version that wrote it, or a later one',
   )
+}
+
+/** Neither file of a part of a backup's snapshot is whole. The other parts can be salvaged. */
+export class DamagedStateError extends CommandError {
+  constructor(message: string) {
+    super(
+      'bad-file',
+      message,
+      'Name another backup with --at, or restore what is intact with `backup restore --salvage`. `backup verify` on this target names all that is damaged',
+    )
+  }
 }
 
 /** For `catch`: a file that is missing or damaged gives null. One that cannot be read does not. */
@@ -185,17 +222,19 @@ export class Repository {
   readonly location: string
   readonly target: Target
   readonly #master: Buffer | null
-  #config: Checked<typeof isConfig>
+  readonly #masterOf: ReturnType<typeof masterKeys>
+  #config: Config
 
   private constructor(
     location: string,
     target: Target,
-    master: Buffer | null,
-    config: Checked<typeof isConfig>,
+    masterOf: ReturnType<typeof masterKeys>,
+    { master, config }: { readonly master: Buffer | null; readonly config: Config },
   ) {
     this.location = location
     this.target = target
     this.#master = master
+    this.#masterOf = masterOf
     this.#config = config
   }
 
@@ -211,50 +250,17 @@ export class Repository {
     }: { readonly newOwner?: string; readonly stop?: AbortSignal | undefined } = {},
   ): Promise<Repository> {
     const { location, key } = access
-    const target = await targetAt(access, stop)
-    const bytes = await target.read(CONFIG_FILE)
-    if (bytes === null) await requireUnused(location, target, newOwner !== undefined)
-    const config =
-      bytes === null
-        ? {
-            format: FORMAT.first,
-            isEncrypted: key !== null,
-            salt: randomBytes(16).toString('hex'),
-            owner: '',
-          }
-        : decodeJson(bytes)
-    if (isObject(config) && Number(config.format) > FORMAT.segmented)
-      throw new CommandError(
-        'unsupported',
-        `${location} has backups of format ${config.format}, but this version reads up to ${FORMAT.segmented}`,
-        'Use the version of raft-p2p that wrote them',
-      )
-    if (!isConfig(config))
-      throw new CommandError(
-        'bad-file',
-        `${CONFIG_FILE} in ${location} is damaged`,
-        `Copy ${CONFIG_FILE}.copy over it`,
-      )
-    if (config.isEncrypted !== (key !== null))
-      throw new CommandError(
-        'bad-request',
-        config.isEncrypted
-          ? `the backups in ${location} are encrypted, so --key-file is required`
-          : `the backups in ${location} are not encrypted, so --no-encryption is required in place of a key`,
-      )
-    const repository = new Repository(
-      location,
-      target,
-      key === null ? null : await masterKeyOf(key, config.salt),
-      config,
-    )
-    if (bytes === null) await repository.giveTo(newOwner ?? '')
-    if (repository.owner !== undefined) return repository
-    throw new CommandError(
-      'bad-request',
-      `the key does not open the backups in ${location}`,
-      `Name the key file that was used at first. If this is it, copy ${CONFIG_FILE}.copy over ${CONFIG_FILE}`,
-    )
+    const [target, masterOf] = [await targetAt(access, stop), masterKeys(key)]
+    const opened = await openConfig(location, target, masterOf)
+    if (opened !== null) return new Repository(location, target, masterOf, opened)
+    await requireUnused(location, target, newOwner !== undefined)
+    const salt = randomBytes(16).toString('hex')
+    const repository = new Repository(location, target, masterOf, {
+      config: { format: FORMAT.first, isEncrypted: key !== null, salt, owner: '' },
+      master: masterOf && (await masterOf(salt)),
+    })
+    await repository.giveTo(newOwner ?? '')
+    return repository
   }
 
   /** It is the same under every name of the target. */
@@ -264,10 +270,20 @@ export class Repository {
 
   /** The id of the only cluster that may add and prune backups. */
   get owner(): string | undefined {
-    return unseal(this.#master, CONFIG_FILE, Buffer.from(this.#config.owner, 'base64'))?.toString()
+    return ownerIn(this.#config, this.#master)
   }
 
-  /** The configuration is written twice, because nothing can be read without its salt. */
+  /** Returns the file of the configuration that is missing or damaged, or null. */
+  async damagedConfig(): Promise<string | null> {
+    return (await openConfig(this.location, this.target, this.#masterOf))?.differing ?? null
+  }
+
+  /** It reads the configuration anew, so that it never takes back a take-over. */
+  async mendConfig(): Promise<void> {
+    const opened = await openConfig(this.location, this.target, this.#masterOf)
+    if (opened?.differing) await this.target.write(opened.differing, [opened.bytes])
+  }
+
   async giveTo(clusterId: string): Promise<void> {
     this.#config = {
       ...this.#config,
@@ -275,8 +291,7 @@ export class Repository {
         'base64',
       ),
     }
-    for (const path of [CONFIG_FILE, `${CONFIG_FILE}.copy`])
-      await this.target.write(path, [encodeJson(this.#config)])
+    for (const path of CONFIG_FILES) await this.target.write(path, [encodeJson(this.#config)])
   }
 
   /**
@@ -299,7 +314,7 @@ export class Repository {
 
   async #setFormat(format: number): Promise<void> {
     const config = { ...this.#config, format }
-    for (const path of [`${CONFIG_FILE}.copy`, CONFIG_FILE])
+    for (const path of CONFIG_FILES.toReversed())
       await this.target.write(path, [encodeJson(config)])
     this.#config = config
   }
@@ -319,23 +334,42 @@ export class Repository {
     return this.target.write(path, seal(this.#master, path, content))
   }
 
+  /** Like `readOne`, but it throws only if the file's twin cannot be read either. */
+  read(path: string): Promise<Buffer> {
+    return this.readOne(path).catch(async (error: CommandError) => {
+      nullIfUnusable(error)
+      const twin = twinOf(path)
+      if (twin === null) throw error
+      // A twin that cannot be read may be whole, so that failure must not pass for damage.
+      const content = await this.readOne(twin).catch(nullIfDamaged)
+      if (content === null) throw error
+      return content
+    })
+  }
+
   /** Throws CommandError `bad-file` if the file is missing or damaged. */
-  async read(path: string): Promise<Buffer> {
+  async readOne(path: string): Promise<Buffer> {
     const file = await this.target.read(path)
     const content = file && unseal(this.#master, path, file)
     if (content !== null) return content
     throw new CommandError(
       'bad-file',
       `${path} is ${file === null ? 'missing' : 'damaged'}`,
-      '`backup verify` on this target names all that is damaged',
+      `\`backup verify\` on this target names all that is damaged${path.startsWith('chunks/') ? '' : '. To read another backup, add --at with its number'}`,
     )
   }
 
-  /** Returns the names of the backups, the oldest first. */
+  /**
+   * Returns the names of the backups, the oldest first. The twin of a manifest counts only beside a
+   * state, because its write may have been delayed until a prune had removed the rest.
+   */
   async names(): Promise<string[]> {
-    return [...(await this.target.list('backups/')).keys()]
-      .flatMap((path) => /^backups\/(\d{8}-[0-9a-f]+)$/.exec(path)?.[1] ?? [])
-      .sort()
+    const [first, states] = [await this.target.list('backups/'), await this.target.list('states/')]
+    const names = [...first.keys()].flatMap((path) => (twinOf(path) && ownerOf(path)) || [])
+    const others = [...namesWithState(states.keys())].filter((name) =>
+      states.has(`${twinOf(PATHS.manifest(name))}`),
+    )
+    return [...new Set([...names, ...others])].sort()
   }
 
   async backup(name: string): Promise<StoredBackup> {
@@ -369,10 +403,8 @@ export class Repository {
 
   /** The backup must be of format 2. */
   async indexOf({ name }: NamedBackup): Promise<BackupIndex> {
-    const [path, copy] = PATHS.indexes(name)
-    const reader = new ByteReader(
-      (await this.read(path).catch(nullIfUnusable)) ?? (await this.read(copy)),
-    )
+    const path = PATHS.index(name)
+    const reader = new ByteReader(await this.read(path))
     const [state, blobs] = [0, 1].map(() => orNull(() => decodeIndex(reader.bytes())))
     if (!state || !blobs || reader.remaining > 0) throw newerFile(path)
     return { cutting: state.cutting, state: state.segments, blobs: blobs.segments }
@@ -394,13 +426,21 @@ export class Repository {
   async *snapshotOf(backup: StoredBackup): AsyncGenerator<Uint8Array> {
     if (backup.isSegmented) return yield* this.#assembled((await this.indexOf(backup)).state)
     for (let at = 0; at * CHUNK_BYTES < backup.stateBytes; at++)
-      yield await this.read(PATHS.state(backup.name, at))
+      yield await this.#readPart(PATHS.state(backup.name, at))
+  }
+
+  #readPart(path: string): Promise<Buffer> {
+    return this.read(path).catch((error: CommandError) => {
+      throw error.code === 'bad-file' ? new DamagedStateError(error.message) : error
+    })
   }
 
   async *#assembled(segments: readonly Segment[]): AsyncGenerator<Uint8Array> {
     const ahead: Promise<Uint8Array>[] = []
     for (const segment of segments) {
-      const bytes = this.read(PATHS.segment(segment.id)).then((content) => framed(segment, content))
+      const bytes = this.#readPart(PATHS.segment(segment.id)).then((content) =>
+        framed(segment, content),
+      )
       // A failure counts only when its turn comes, because the reader may stop before.
       bytes.catch(() => {})
       if (ahead.push(bytes) === PARALLEL_SEGMENTS) yield await (ahead.shift() as typeof bytes)
@@ -418,12 +458,6 @@ export async function requireUnused(
   target: Target,
   mayCreate: boolean,
 ): Promise<void> {
-  if ((await target.read(`${CONFIG_FILE}.copy`)) !== null)
-    throw new CommandError(
-      'bad-file',
-      `${CONFIG_FILE} in ${location} is missing`,
-      `Copy ${CONFIG_FILE}.copy to that name`,
-    )
   if (!mayCreate)
     throw new CommandError(
       'not-found',

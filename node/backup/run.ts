@@ -21,6 +21,7 @@ import {
   whileRenewing,
 } from './cluster-calls.ts'
 import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
+import { mendListed } from './mending.ts'
 import { refuseOwnBucket } from './own-bucket.ts'
 import {
   absentChunks,
@@ -32,6 +33,7 @@ import {
   PATHS,
   type Repository,
   type StoredBackup,
+  withTwin,
 } from './repository.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
@@ -67,6 +69,8 @@ export function pacer(
 
 export class BackupRun {
   sentBytes = 0
+  /** Why the other backups on the target could not be given their twins, if so. */
+  mendFailure: Error | undefined
   readonly #client: Client
   readonly #repository: Repository
   readonly #options: RunOptions
@@ -153,6 +157,7 @@ export class BackupRun {
       missing: missing.slice(0, MISSING_LISTED_MAX),
       missingCount: missing.length,
       tokens,
+      hasTwins: true,
       ...(tickMs !== undefined && { tickMs }),
     }
     await this.#requireStored(copied, missing)
@@ -168,6 +173,12 @@ export class BackupRun {
       await untilUnlocked(this.#client, repository, signal)
       await this.#requireStored(copied, missing)
     }
+    // The new backup is whole, so a target without room for this does not fail the run.
+    await mendListed(repository, (path, bytes) => this.#sendOne(path, bytes, signal)).catch(
+      (error: Error) => {
+        this.mendFailure = error
+      },
+    )
     return { ...manifest, name, id }
   }
 
@@ -188,7 +199,8 @@ export class BackupRun {
     const absent = absentChunks(files, copied.blobs)
     if (hasState(files, copied, copied.segments) && absent.every(({ name }) => excused.has(name)))
       return
-    if (files.has(PATHS.manifest(copied.name))) await target.remove(PATHS.manifest(copied.name))
+    for (const path of withTwin(PATHS.manifest(copied.name)))
+      if (files.has(path)) await target.remove(path)
     throw new CommandError(
       'not-found',
       `files of the new backup have vanished from ${location}, so it was not made`,
@@ -210,6 +222,7 @@ export class BackupRun {
       ...{ client, repository, name, signal, stage: this.#stage },
       pace: (bytes) => this.#pace(bytes, signal),
       send: (path, bytes) => this.#send(path, bytes, signal),
+      sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
     }
     return { id, name, atMs, ...(await this.#copyInFormat(copying, newest)) }
   }
@@ -265,6 +278,10 @@ export class BackupRun {
   }
 
   async #send(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    for (const one of withTwin(path)) await this.#sendOne(one, bytes, signal)
+  }
+
+  async #sendOne(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     await this.#pace(bytes.length, signal)
     await this.#repository.write(path, bytes)
     this.sentBytes += bytes.length + SEAL_BYTES

@@ -17,13 +17,15 @@ export const BACKUP_STORED_OPERATION = 'backup.stored'
 
 /**
  * The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup on the
- * scheduled target, or without a schedule on any. `targets` has the other targets.
+ * scheduled target, or without a schedule on any. `targets` has the other targets, and `places`
+ * says where the folders among all of them are.
  */
 export const BACKUP_NOTES = {
   schedule: 'backup schedule',
   outcome: 'backup outcome',
   good: 'backup good',
   targets: 'backup targets',
+  places: 'backup places',
 } as const
 
 export const TARGETS_MAX = 8
@@ -73,6 +75,16 @@ export const isUsedTarget = objectOf({
 })
 export type UsedTarget = Checked<typeof isUsedTarget>
 export const isUsedTargets = listOf(isUsedTarget, TARGETS_MAX)
+
+/** The member whose machine has a folder, and whether that is on the disk of its data. */
+const isPlace = objectOf({
+  location: text(2048),
+  repository: optional(text(32)),
+  member: integer(1),
+  isBesideData: flag,
+})
+export type Place = Checked<typeof isPlace>
+export const isPlaces = listOf(isPlace, TARGETS_MAX + 1)
 
 /** Two machines may have different folders under one path, and a copy keeps its id. */
 export function isSameTarget(one: UsedTarget, other: UsedTarget): boolean {

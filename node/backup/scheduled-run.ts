@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts'
 import { exclusively, type Turn } from './exclusive.ts'
 import { planPrune, prune } from './prune.ts'
 import { readBack } from './read-back.ts'
-import { ownerOf, Repository, type StoredBackup } from './repository.ts'
+import { ownerOf, Repository, type StoredBackup, withTwin } from './repository.ts'
 import { BackupRun, requireWhole } from './run.ts'
 import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from './schedule.ts'
 import { storeSettings, tiersOf } from './settings.ts'
@@ -65,7 +65,8 @@ export async function runScheduled(
     const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
       if (schedule.isAppendOnly) return
       const { damaged = [] } = result.readBack ?? {}
-      const plan = await planPrune(repository, tiersOf(schedule.keep), { ...turn, damaged })
+      const planning = { ...turn, client, damaged, isFull }
+      const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
       // The next run would only send the chunks of this one again.
       if (isFull && plan.removed.length === 0) return
       await prune(repository, plan, turn)
@@ -73,17 +74,17 @@ export async function runScheduled(
       result.readBack &&= { ...result.readBack, damaged: left }
     }
     const options = { stop, bytesPerSecond, tickMs: before.nextMs }
-    const backUp = (): Promise<StoredBackup> => new BackupRun(client, repository, options).run()
-    const backup = await backUp().catch(async (error: CommandError) => {
+    const running = new BackupRun(client, repository, options)
+    const backup = await running.run().catch(async (error: CommandError) => {
       if (error.code !== 'disk-full') throw error
       result.pruneFailure = await inTurn((turn) => pruneOld(turn, true))
-      return backUp()
+      return running.run()
     })
     result.readFailure = await inTurn(async ({ signal }) => {
       const reading = { before: before.readBack, bytesPerSecond, signal }
       const { unreadable, ...found } = await readBack(client, repository, reading)
       result.readBack = found
-      return unreadable
+      return unreadable ?? running.mendFailure
     })
     result.pruneFailure = await inTurn(pruneOld)
     const { damaged = [] } = result.readBack ?? {}
@@ -92,7 +93,8 @@ export async function runScheduled(
     )
     const segments = damaged.length > 0 ? await repository.segmentsOf(backup) : []
     const own = [backup.name, ...segments.map(({ id }) => id)]
-    if (damaged.some((path) => own.includes(`${ownerOf(path)}`)))
+    const isLost = (path: string): boolean => withTwin(path).every((one) => damaged.includes(one))
+    if (damaged.some((path) => own.includes(`${ownerOf(path)}`) && isLost(path)))
       throw new Error(`the target has damaged backup ${backup.id} right after it was written`)
     requireWhole(backup)
     return { ...result, made: backup }

@@ -6,16 +6,17 @@ import { CommandError } from '../../base/command-error.ts'
 import { decodeJson, encodeJson } from '../../base/json.ts'
 import { parseRetention, RETENTION_RULE, type Tier } from '../../base/retention.ts'
 import { noteValue } from '../../protocol/notes.ts'
-import { nullIfDamaged, type Repository } from './repository.ts'
+import { nullIfDamaged, PATHS, type Repository, withTwin } from './repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings, type Settings } from './schedule.ts'
-
-const SETTINGS_FILE = 'settings'
 
 /** Returns null for a target that has none. Throws `bad-file` if they are damaged. */
 export async function settingsOn(repository: Repository): Promise<Settings | null> {
-  if ((await repository.target.read(SETTINGS_FILE)) === null) return settingsInBackup(repository)
-  const settings = await repository.read(SETTINGS_FILE).then(decodeJson, nullIfDamaged)
+  const settings = await repository.read(PATHS.settings).then(decodeJson, nullIfDamaged)
   if (isSettings(settings)) return isSettings.pick(settings)
+  const files = await Promise.all(
+    withTwin(PATHS.settings).map((one) => repository.target.read(one)),
+  )
+  if (files.every((one) => one === null)) return settingsInBackup(repository)
   throw new CommandError(
     'bad-file',
     `the retention that is stored in ${repository.location} is damaged, so --keep is required`,
@@ -35,8 +36,10 @@ export async function settingsInBackup(repository: Repository): Promise<Settings
 
 export async function storeSettings(repository: Repository, settings: Settings): Promise<void> {
   const bytes = encodeJson(isSettings.pick(settings))
-  const stored = await repository.read(SETTINGS_FILE).catch(() => null)
-  if (!stored?.equals(bytes)) await repository.write(SETTINGS_FILE, bytes)
+  for (const path of withTwin(PATHS.settings)) {
+    const stored = await repository.readOne(path).catch(() => null)
+    if (!stored?.equals(bytes)) await repository.write(path, bytes)
+  }
 }
 
 export function tiersOf(keep: string): Tier[] {

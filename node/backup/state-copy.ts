@@ -30,6 +30,7 @@ import {
   paddedSize,
   type Repository,
   type StoredBackup,
+  withTwin,
 } from './repository.ts'
 import { StateReader } from './state-reader.ts'
 
@@ -52,7 +53,10 @@ export interface Copying {
   readonly stage: Stage
   /** Waits until the rate allows so many bytes. `send` does that by itself. */
   readonly pace: (bytes: number) => Promise<void>
+  /** Writes a file and its twin. */
   readonly send: (path: string, bytes: Uint8Array) => Promise<void>
+  /** Writes only that file. */
+  readonly sendOne: Copying['send']
 }
 
 export type CopiedState = Pick<
@@ -134,8 +138,7 @@ export async function copyChanged(
     new StateReader(Number.POSITIVE_INFINITY, () => snapshot(advance)).blobs(),
   )
   const listed = await storeList(copying, known, blobs, cutting)
-  for (const path of PATHS.indexes(name))
-    await send(path, encodeBackupIndex({ cutting, state, blobs: listed }))
+  await send(PATHS.index(name), encodeBackupIndex({ cutting, state, blobs: listed }))
   const segments = [...state, ...listed]
   return { clusterId, index, stateBytes: framedSize(state), isSegmented: true, blobs, segments }
 }
@@ -157,27 +160,33 @@ async function storeList(
 
 /**
  * Returns each segment under its id on the target, with its content. `known` has the ids by hash.
- * Such a segment is read back, because its damage would ruin every backup that shares it. A damaged
- * one is written again under its id, which repairs the earlier backups too.
+ * Both files of such a segment are read back, because their damage would ruin every backup that
+ * shares it. A damaged one is written again, which repairs the earlier backups too.
  */
 async function storeSegments<Offered extends Segment>(
-  { repository, pace, send }: Copying,
+  { repository, pace, send, sendOne }: Copying,
   known: ReadonlyMap<string, string>,
   batch: readonly Offered[],
   contentOf: (segment: Offered) => Promise<Uint8Array>,
 ): Promise<[Segment, Uint8Array][]> {
   const store = async (segment: Offered): Promise<[id: string, content: Uint8Array]> => {
     const old = known.get(segment.hash)
-    if (old !== undefined) {
+    const bad: string[] = []
+    let content: Uint8Array | null = null
+    for (const path of old === undefined ? [] : withTwin(PATHS.segment(old))) {
       await pace(segment.size)
-      const found = await repository.read(PATHS.segment(old)).catch(nullIfUnusable)
-      if (found !== null) return [old, found]
+      const found = await repository.readOne(path).catch(nullIfUnusable)
+      if (found === null) bad.push(path)
+      content ??= found
     }
-    const content = Buffer.concat([await contentOf(segment)], paddedSize(segment))
-    const write = (id: string): Promise<string> => send(PATHS.segment(id), content).then(() => id)
+    content ??= Buffer.concat([await contentOf(segment)], paddedSize(segment))
     // A target may refuse to replace a file.
-    const repaired = old && (await write(old).catch(nullIfUnusable))
-    return [repaired ?? (await write(segment.id)), content]
+    let isShared = true
+    for (const path of bad)
+      isShared &&= (await sendOne(path, content).catch(nullIfUnusable)) !== null
+    if (old !== undefined && isShared) return [old, content]
+    await send(PATHS.segment(segment.id), content)
+    return [segment.id, content]
   }
   const stored: [Segment, Uint8Array][] = []
   await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, segment]) => {

@@ -29,6 +29,12 @@ export interface Target {
 }
 
 export const CONFIG_FILE = 'raft-p2p-backup.json'
+export const CONFIG_FILES = [CONFIG_FILE, `${CONFIG_FILE}.copy`] as const
+
+/** Whether the target was prepared for backups. */
+export async function hasConfig(target: Target): Promise<boolean> {
+  return ((await target.read(CONFIG_FILES[0])) ?? (await target.read(CONFIG_FILES[1]))) !== null
+}
 
 export function isSameLocation(one: string, other: string | undefined): boolean {
   return one.replace(/\/+$/, '') === other?.replace(/\/+$/, '')

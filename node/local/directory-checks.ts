@@ -8,6 +8,8 @@ import {
   holdsDrill,
   holdsNode,
   readTopic,
+  topicFileText,
+  topicPath,
   writeTopic,
 } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
@@ -27,9 +29,29 @@ import { StartError } from './start-error.ts'
  */
 export function checkTopic(path: string, topic: string): void {
   const known = readTopic(nodeDisk, path)
-  if (known === null || known === parseTopic(topic).text || !holdsNode(nodeDisk, path)) return
+  const { text } = parseTopic(topic)
+  if (known === text || !holdsNode(nodeDisk, path)) return
+  if (known === null) return checkRemains(path, text)
   if (!formerTopics(nodeDisk, path).includes(known))
     throw new StartError('wrong-cluster', otherTopicText(path))
+}
+
+/**
+ * A damaged topic file is written anew if what is left of it fits the given topic (rule 67). Under
+ * another topic the node would meet none of its members.
+ */
+function checkRemains(path: string, topic: string): void {
+  const remains = [...(topicFileText(nodeDisk, path) ?? '').replace(/\0+$/, '')]
+  const wanted = [...`${topic}\n`]
+  if (remains.filter((one, at) => one !== wanted[at]).length <= 1) return
+  throw new StartError(
+    'wrong-cluster',
+    `The file ${topicPath(path)} is damaged, and what is left of it does not fit the given topic. ${anewText(path)}`,
+  )
+}
+
+function anewText(path: string): string {
+  return `If you are sure that the given topic is this node's own, delete that file and start again: rm ${pastable(topicPath(path))}`
 }
 
 export function claimTopic(path: string, topic: string): void {
@@ -50,9 +72,10 @@ function otherTopicText(path: string): string {
   if (holdsDrill(nodeDisk, path))
     return `The data in ${path} is a drill. It has a topic of its own, so that it never meets the living cluster. Start it with: ${drillCommand(path)}`
   return (
-    `The data in ${path} belongs to another topic. Start it with that topic, or name another ` +
+    `The data in ${path} belongs to another topic, which is stored in ${topicPath(path)}. Start it with that topic, or name another ` +
     'directory with --data. If its cluster was restored on another machine under this topic, keep ' +
-    `this directory, which has the data of files, and first run: raft-p2p rejoin ${dataFlag(path)}`
+    `this directory, which has the data of files, and first run: raft-p2p rejoin ${dataFlag(path)}\n` +
+    `That file may also be damaged. ${anewText(path)}`
   )
 }
 

@@ -91,6 +91,7 @@ const FIELDS = {
   schedule: ['a value of restore-points', optional(text(200))],
   percent: ['a whole number from 1 to 100', optional(integer(1, 100))],
   blob: ['24 hex digits', isId],
+  blobs: [`a list of at most ${BATCH_MAX} ids of 24 hex digits`, listOf(isId, BATCH_MAX)],
   chunk: ['the name of a chunk', isChunkName],
   step: ['begin, taken or renew', oneOf(['begin', 'taken', 'renew'])],
   origins: [
@@ -145,6 +146,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   takePoint: ['reason'],
   removePoint: ['blob'],
   holdPoint: ['blob', 'step'],
+  usedBlobs: ['blobs'],
   readChunk: ['chunk'],
   reviveBucket: ['bucket'],
   reviveFiles: ['bucket', 'keys', 'isDryRun', 'isMissingOnly', 'versions'],

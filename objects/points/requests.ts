@@ -10,6 +10,7 @@ import type { ObjectPath } from '../catalog/objects.ts'
 import {
   blobOf,
   type Chunk,
+  chunkName,
   isAttributes,
   isBucketSettings,
   isContent,
@@ -80,6 +81,12 @@ export class PointSession {
             : { type: 'renewPoint', point, isTaken: step === 'taken' },
         )
       }
+      case 'usedBlobs':
+        return host.read((catalog) =>
+          request.blobs.filter(
+            (blob) => catalog.knowsChunk(chunkName(blob, 0)) && !catalog.has(KEYS.garbage(blob)),
+          ),
+        )
       case 'readChunk':
         return this.#chunks.read(request.chunk)
       case 'reviveBucket': {

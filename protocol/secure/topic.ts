@@ -60,6 +60,11 @@ export function randomTopic(): string {
   return TOPIC_PREFIX + z32.encode(b4a.concat([key, checksumOf(key)]))
 }
 
+/** Whether the text is a generated topic with its right checksum, as `parseTopic` returns it. */
+export function isGenerated(text: string): boolean {
+  return decodeGenerated(text) !== null
+}
+
 /** Throws TopicError. */
 export function parseTopic(text: string): ParsedTopic {
   // A generated topic is trimmed, because a file ends with a line break. In a phrase, white space

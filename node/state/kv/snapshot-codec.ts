@@ -22,14 +22,14 @@ import { compareEncoded, keyOfEncoded } from './packed-item.ts'
  * own.
  */
 const RECORD_BYTES = 60 * 1024
-const LEASES = 0
+export const LEASES = 0
 const HISTORY = 1
 export const ITEMS = 2
-const END = 3
-const ETCD = 4
-const LEASE_ATTRIBUTES = 5
+export const END = 3
+export const ETCD = 4
+export const LEASE_ATTRIBUTES = 5
 const DELETIONS = 6
-const USERS = 7
+export const USERS = 7
 export const OBJECTS = 8
 
 const NOTHING = new Uint8Array(0)

@@ -120,7 +120,7 @@ test('a killed run is continued, and neither it nor overlapping runs and prunes 
   await Promise.all([1, 2].map(() => cluster.run(`backup prune ${target} --keep 1d:1d`)))
   assert.is((await slow.ended()).code, 0, slow.tail())
   assert.match(await offline(`backup verify ${target}`), 'OK 1 backup and 30 chunks')
-  assert.equal([files('chunks').length, files('states').length], [30, 2])
+  assert.equal([files('chunks').length, files('states').length], [30, 3])
 })
 
 test('verify names the damaged files, and restore brings back the rest', async () => {
@@ -139,7 +139,7 @@ test('verify names the damaged files, and restore brings back the rest', async (
   rmSync(lost)
   const report = await offline(`backup verify ${target}`, 1)
   for (const line of [
-    /backup 1: states\S+ is damaged/,
+    /^states\S+ is damaged/m,
     /backup 2: bucket\/file-.: \S+ is damaged/,
     /backup 2: bucket\/file-.: \S+ is missing/,
   ])
@@ -151,10 +151,10 @@ test('verify names the damaged files, and restore brings back the rest', async (
   )
   rmSync(flipped)
   await run()
-  assert.not.match(await offline(`backup verify ${target}`, 1), /bucket\/|Nothing can/)
+  assert.not.match(await offline(`backup verify ${target}`, 1), /bucket\/|cannot be restored/)
   for (const path of files('segments')) rmSync(path)
   const last = await offline(`backup verify ${target}`, 1)
-  assert.match(last, 'Nothing can be restored from backup 1, 2, 3.')
+  assert.match(last, 'Backup 1, 2, 3 cannot be restored whole.')
   assert.not.match(last, 'All else')
 })
 

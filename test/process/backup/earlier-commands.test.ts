@@ -9,8 +9,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { twinOf } from '../../../node/backup/repository.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { snapshotVersion } from '../../../node/storage/snapshots/snapshot-format.ts'
+import { filesIn } from '../../support/backup-lab.ts'
 import { BUILD } from '../../support/process/disk-cluster.ts'
 import {
   CLI,
@@ -103,6 +105,32 @@ withReleases('a shared database refuses only the backup of 0.4.0', async () => {
   await app.raft('functions', 'remove', 'job')
   await run(OLD, `backup run ${await newTarget(OLD)}`)
 })
+
+withReleases(
+  'each release keeps the second copies, and removes them with their backups',
+  async () => {
+    for (const release of ['0.4.0', '0.5.0'] as const) {
+      const [old, target] = [releaseCli(release), await newTarget(CLI)]
+      const files = () =>
+        filesIn(`${target.split(' ')[0]}`).filter((path) => /^(segments|states|backups)/.test(path))
+      await run(old, `backup run ${target}`)
+      await run(CLI, `backup verify ${target} --repair`)
+      await run(release === '0.4.0' ? old : CLI, `backup run ${target}`)
+      await run(CLI, `backup verify ${target} --repair`)
+      await run(old, `backup prune ${target} --keep 1d:1d`)
+      assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
+      assert.equal(
+        files()
+          .map((path) => twinOf(path))
+          .sort(),
+        files(),
+      )
+      assert.not.match(files().join(), '00000001-')
+      await run(old, `backup run ${target}`)
+      await run(old, `backup restore ${target} --at 2 --data ${temporaryDirectory()}`)
+    }
+  },
+)
 
 withReleases(
   "`snapshot save` of each release, and the route, get the node's own file",

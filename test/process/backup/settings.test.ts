@@ -57,7 +57,8 @@ test('the settings outlast the schedule and a change of the path, and a shorter 
   assert.equal(await site.ids(), [2, 3, 4])
   assert.match(await site.run(`backup prune ${copy} ${site.key} --dry-run`), 'retention 1s:400s')
   await site.run('backup schedule off')
-  writeFileSync(join(site.location, 'settings'), 'damaged')
+  for (const name of ['settings', 'settings.copy'])
+    writeFileSync(join(site.location, name), 'damaged')
   assert.match(await site.run('backup prune T', 1), '--keep is required')
 })
 

@@ -16,7 +16,7 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
 import { exclusively } from '../../../node/backup/exclusive.ts'
 import { planPrune, prune } from '../../../node/backup/prune.ts'
-import { Repository } from '../../../node/backup/repository.ts'
+import { Repository, withTwin } from '../../../node/backup/repository.ts'
 import { BackupRun } from '../../../node/backup/run.ts'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { createNode } from '../../../node/node.ts'
@@ -142,7 +142,10 @@ for (const isCustom of [false, true]) {
     assert.equal((await site.keepNewest()).removed, [1])
     await site.verify()
     assert.not.ok(hasSecret())
-    assert.is(site.s3.keys('segments/').length, (await site.repository.segmentsOf(backup)).length)
+    assert.is(
+      site.s3.keys('segments/').length,
+      2 * (await site.repository.segmentsOf(backup)).length,
+    )
   })
 }
 
@@ -159,8 +162,8 @@ test('a run repairs lost and damaged segments, also for the backup before', asyn
   const [lost, damaged] = segments
     .slice(segments.length >> 1)
     .map(({ id }) => site.s3.keys('segments/').find((path) => path.endsWith(id)))
-  site.s3.objects.delete(`${lost}`)
-  site.s3.damage(damaged)
+  for (const path of withTwin(`${lost}`)) site.s3.objects.delete(path)
+  for (const path of withTwin(`${damaged}`)) site.s3.damage(path)
   assert.match(await site.verify().then(String, String), 'is missing')
   await site.backUp()
   await site.verify()

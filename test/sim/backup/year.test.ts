@@ -16,7 +16,7 @@ import { parseCommandLine } from '../../../cli/program.ts'
 import { TABLE } from '../../../cli/table.ts'
 import { FolderTarget } from '../../../node/backup/folder-target.ts'
 import { NodeBackups } from '../../../node/backup/node-backups.ts'
-import { PATHS, Repository } from '../../../node/backup/repository.ts'
+import { PATHS, Repository, withTwin } from '../../../node/backup/repository.ts'
 import { createNode } from '../../../node/node.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
@@ -207,7 +207,7 @@ const EVENTS: Record<string, () => Promise<void>> = {
     const segments = await repository.segmentsOf(newest)
     // The middle of the ballast never changes, so every backup shares it.
     const { id = '' } = segments[segments.length >> 1] ?? {}
-    for (const path of [PATHS.segment(id), dice.pick(PATHS.indexes(newest.name))])
+    for (const path of [PATHS.segment(id), dice.pick(withTwin(PATHS.index(newest.name)))])
       writeFileSync(join(world.folder, path), 'damaged', { flag: 'r+' })
   },
   async 'changed bytes'() {

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { objectsIn } from '../../../cli/backup/reading.ts'
 import { planPrune, prune } from '../../../node/backup/prune.ts'
 import { readBack } from '../../../node/backup/read-back.ts'
-import { PATHS, Repository, type StoredBackup } from '../../../node/backup/repository.ts'
+import { PATHS, Repository, type StoredBackup, withTwin } from '../../../node/backup/repository.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
@@ -86,19 +86,19 @@ test('each copy of an index repairs the other, and without both nothing is prune
     bytesPerSecond: undefined,
     signal: new AbortController().signal,
   }
-  for (const path of PATHS.indexes(second.name)) {
+  for (const path of withTwin(PATHS.index(second.name))) {
     writeFileSync(join(location, path), 'changed')
     assert.equal(await greetings(), ['hello', 'goodbye'])
     assert.equal((await readBack(null as never, repository, reading)).damaged, [])
     await repository.read(path)
   }
-  for (const path of PATHS.indexes(second.name)) rmSync(join(location, path))
+  for (const path of withTwin(PATHS.index(second.name))) rmSync(join(location, path))
   for (const isAlone of [true, false])
     assert.match(await pruned(isAlone).then(String, String), 'is missing')
 })
 
 test('a manifest or index of a later version is not called damaged, and stops a prune', async () => {
-  for (const path of [PATHS.manifest(first.name), PATHS.indexes(first.name)[0]]) {
+  for (const path of [PATHS.manifest(first.name), PATHS.index(first.name)]) {
     await repository.write(path, Buffer.from('{"later":true}'))
     const files = await repository.files()
     for (const reading of [greetings, pruned])

@@ -11,6 +11,7 @@ import { readBack } from '../../../node/backup/read-back.ts'
 import { PATHS, Repository } from '../../../node/backup/repository.ts'
 import type { ReadBack } from '../../../node/backup/schedule.ts'
 import { seal, unseal } from '../../../node/backup/sealing.ts'
+import { CONFIG_FILES } from '../../../node/backup/target.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
@@ -97,7 +98,7 @@ test('a newer format and a damaged configuration are named', async () => {
     ['{"form', 'is damaged'],
     ['null', 'is damaged'],
   ] as const) {
-    writeFileSync(join(location, 'raft-p2p-backup.json'), text)
+    for (const name of CONFIG_FILES) writeFileSync(join(location, name), text)
     assert.match(await Repository.open({ location, key: KEY }).then(String, String), wanted)
   }
 })

@@ -305,9 +305,12 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           bytesPerSecond: WHOLE,
           isLate: FLAG,
           failure: TEXT,
-          others: list(object({ target: TEXT, ageMs: WHOLE })),
+          others: list(
+            object({ target: TEXT, ageMs: WHOLE }, { isBesideData: FLAG, isOfRemovedMember: FLAG }),
+          ),
           memberId: COUNT,
           isBesideData: FLAG,
+          isOfRemovedMember: FLAG,
           isAppendOnly: FLAG,
           isInherited: FLAG,
           pruneFailure: TEXT,

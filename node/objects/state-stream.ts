@@ -3,6 +3,7 @@ import { clusterError, ObjectError } from '../../objects/errors.ts'
 import type { StateStream } from '../../objects/host.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import type { AccessRecord } from '../raft/configuration.ts'
 import type { Captured, Replica } from '../replica/replica.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { metaOf } from '../snapshots/snapshot-taking.ts'
@@ -75,13 +76,20 @@ export function streamState(
 
 /**
  * No node ever loads a point, and its tables are encoded as at the first level with points. Its
- * header states that level, so that the `undo` of 0.4.0 reads it.
+ * header states that level, so that the `undo` of 0.4.0 reads it. The disks for chunks may be less
+ * protected than the data directory, so of the secrets and notes it has only the epochs, by which
+ * `undo app` knows the tokens of that time.
  */
 function atPointsLevel(captured: Captured): Captured {
   const { index, record } = captured.configuration
+  const { epoch = 0, rekeying } = record.access ?? {}
+  const access: AccessRecord = {
+    ...{ epoch, ...(rekeying && { rekeying }), secret: '0'.repeat(64), earlier: [], invites: [] },
+    ...{ changedAtMs: 0, earlierUntilMs: 0, revoked: false },
+  }
   return {
     ...captured,
-    configuration: { index, record: { ...record, featureLevel: POINTS_LEVEL } },
+    configuration: { index, record: { ...record, access, featureLevel: POINTS_LEVEL } },
   }
 }
 

@@ -11,6 +11,7 @@ import { guardFilesOnDeno, guardFilesOnNode } from './built-in/file-guards.ts'
 import { installGlobals } from './built-in/globals.ts'
 import { httpHandlers } from './built-in/http.ts'
 import { type Exports, linked } from './built-in/load.ts'
+import { guardNetwork } from './built-in/network-guards.ts'
 import { connect } from './built-in/sockets.ts'
 import { mapStacks, reasonOf } from './built-in/stacks.ts'
 import { trustAlso } from './host/authorities.ts'
@@ -28,6 +29,7 @@ linkToHost()
 async function load(start: StartMessage): Promise<Handlers> {
   if (start.authorities !== null) trustAlso(start.authorities)
   mapStacks(start.sourceMap)
+  if (start.isDrill) guardNetwork(start.urls)
   installGlobals(start.bindings)
   confine()
   const { env, route } = await envOf(start)

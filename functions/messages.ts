@@ -15,6 +15,8 @@ export type StartMessage = Runnable & {
   readonly urls: readonly string[]
   readonly token: string
   readonly tls: TlsTrust
+  /** In a drill the function can connect only to the cluster. */
+  readonly isDrill?: boolean
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies: readonly string[]
   /**

@@ -19,7 +19,7 @@ import { addressOf, keyFileOf } from './given.ts'
 
 export const OLD_DISKS = 'Old disks that join lose the chunks of files that are not in this backup.'
 const DRILL =
-  'It is a drill: it sends no alerts, orders no certificates, runs no triggers and makes no backups.'
+  'It is a drill: it sends no alerts, orders no certificates, runs no triggers and makes no backups. Its apps have no network.'
 
 export function describe({
   id,

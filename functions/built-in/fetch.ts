@@ -10,7 +10,12 @@ import { WorkerRequest, type WorkerRequestInit } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
-const nativeFetch = globalThis.fetch
+let nativeFetch = globalThis.fetch
+
+/** Makes each further `fetch` fail. The native one of Deno and Bun bypasses `node:net`. */
+export function refuseFetches(failure: () => Error): void {
+  nativeFetch = () => Promise.reject(failure())
+}
 
 /**
  * The Accept-Encoding that asks for no compression. With a plain `identity`, Deno does not

@@ -371,7 +371,7 @@ export class DeployedFunction {
     const token = this.deployment.access.writeToken
     const start = { ...source, name, bindings, settings, secrets, urls, token, tls, trustedProxies }
     return new FunctionProcess({
-      start,
+      start: { ...start, isDrill: this.#parts.isDrill },
       unconfined,
       adopt,
       memoryMb: record.memoryMb,

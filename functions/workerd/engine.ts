@@ -62,9 +62,9 @@ export class WorkerdEngine {
       (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, (id) =>
         loadBlob(link.admin(), name, id),
       ))
-    // An object that a request wakes may run its alarm, which workerd cannot be told to skip. So in
-    // a drill nothing that a stateful function does may leave the cluster.
-    const isDrill = isStateful(bindings.workerd) && (await link.admin().status()).isDrill === true
+    // A drill has the real secrets of outside services, and an object that a request wakes may run
+    // its alarm. So nothing that a function does there may leave the cluster.
+    const isDrill = (await link.admin().status()).isDrill === true
     const plan = planOf(record, source, assetSettings ?? '', isDrill)
     const membership = isStateful(bindings.workerd) ? await this.#membershipOf(record, child) : null
     const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {

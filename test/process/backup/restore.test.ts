@@ -2,15 +2,17 @@
 // long
 /** `recover` and the restores, by the commands that they print (docs/operating/restore.md). */
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { succeeds } from '../../../node/founding/succession.ts'
 import { Operator, printed } from '../../stage/operator.ts'
 import { freePort } from '../../support/free-port.ts'
-import { cleanUp, eventually, http } from '../../support/process/harness.ts'
+import { cleanUp, eventually, http, temporaryDirectory } from '../../support/process/harness.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { projectOf } from '../functions/workerd/app-cluster.ts'
 
@@ -202,6 +204,15 @@ export default {
   },
 }`
 
+/** It has no state, and needs the cluster for its answer. */
+const CALLER = `export default {
+  async fetch({ url }, env) {
+    const result = await fetch(new URL(url).searchParams.get('to')).then(() => 'reached', () => 'offline')
+    await env.kv.get('apps/NAME/any')
+    return new Response(result)
+  },
+}`
+
 test('a drill is silent, and stays apart from the living cluster', async () => {
   const heard: string[] = []
   const server = createServer(({ url = '' }, answer) => {
@@ -219,11 +230,11 @@ test('a drill is silent, and stays apart from the living cluster', async () => {
   )
   const outside = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const ports = [await freePort(), await freePort()]
-  const ask = (at: number, query: string, wanted: string) =>
+  const ask = (at: number, query: string, wanted: string, name = 'busy') =>
     eventually(
       wanted,
       async () =>
-        (await http(`http://127.0.0.1:${ports[at]}`, `/fn/busy/${query}`)).text === wanted ||
+        (await http(`http://127.0.0.1:${ports[at]}`, `/fn/${name}/${query}`)).text === wanted ||
         sleep(300, false),
     )
   const { ops, node } = await living(
@@ -241,6 +252,14 @@ test('a drill is silent, and stays apart from the living cluster', async () => {
     `raft-p2p deploy ${project} --cron '* * * * * *' && raft-p2p functions allow busy ${outside}`,
   )
   await ask(0, `?to=http://${outside}/app`, 'reached')
+  const module = join(temporaryDirectory(), 'module.js')
+  writeFileSync(module, CALLER.replace('NAME', 'module'))
+  await ops.run(
+    `raft-p2p deploy ${module} && raft-p2p deploy ${projectOf('project', CALLER.replace('NAME', 'project'), {})}`,
+  )
+  await ops.run(`raft-p2p functions allow project ${outside}`)
+  for (const name of ['project', 'module'])
+    await ask(0, `?to=http://${outside}/app`, 'reached', name)
   await ask(0, '', 'wound')
   const counts = (data: string) => ops.run(`raft-p2p list apps/busy/ --json --data ${data}`)
   await eventually(
@@ -266,7 +285,8 @@ test('a drill is silent, and stays apart from the living cluster', async () => {
   heard.length = 0
   await ops.join(`${printed(output, 'raft-p2p join')} --functions 127.0.0.1:${ports[1]}`)
   const before = await counts('d')
-  await ask(1, `?to=http://${outside}/app`, 'offline')
+  for (const name of ['busy', 'project', 'module'])
+    await ask(1, `?to=http://${outside}/app`, 'offline', name)
   // Another cluster has taken the alarms over within this time.
   await sleep(20_000)
   assert.equal([await counts('d'), heard], [before, []])

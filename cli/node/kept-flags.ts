@@ -7,7 +7,8 @@ import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import { APPLICATION_FOLDER } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { type GivenOptions, JOIN_FLAGS } from '../../options/config.ts'
-import { UsageError } from '../command.ts'
+import { pastable } from '../../options/data-flag.ts'
+import { CommandError, UsageError } from '../command.ts'
 import { wordsOf } from '../service/kept.ts'
 
 const FILE = 'start-flags.json'
@@ -15,13 +16,20 @@ const FILE = 'start-flags.json'
 const PASSING = ['log', 'log-level', 'expect', 'founders']
 
 function storedIn(root: string): Record<string, unknown> {
+  const path = join(root, APPLICATION_FOLDER, FILE)
+  let bytes: Uint8Array | null = null
   try {
-    const bytes = nodeDisk.read(join(root, APPLICATION_FOLDER, FILE))
-    return { ...(bytes && decodeJsonObject(bytes)) }
+    bytes = nodeDisk.read(path)
   } catch {
     // With --data, a node needs no usable home folder.
-    return {}
   }
+  const stored = bytes === null ? {} : decodeJsonObject(bytes)
+  if (stored !== null) return stored
+  throw new CommandError(
+    'bad-file',
+    `${path} is damaged, and had the flags of the last start`,
+    `Delete it, and give those flags again, such as --dht or --listen: rm ${pastable(path)}`,
+  )
 }
 
 /**

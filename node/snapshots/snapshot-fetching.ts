@@ -374,7 +374,13 @@ export function loadNewest(
       }
     })
   }
-  load(storage.found)
+  try {
+    load(storage.found)
+  } catch (error) {
+    if (error instanceof StorageError && error.code === 'corrupt-snapshot' && storage.lack)
+      error.message = `${storage.lack} ${error.message}`
+    throw error
+  }
   return () => cancel()
 }
 

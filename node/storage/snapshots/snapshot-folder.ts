@@ -51,15 +51,20 @@ export function openSnapshots({ disk, directory }: SnapshotFolderOptions): Snaps
   disk.makeDirectory(directory)
   const names = disk.list(directory)
   for (const name of names) if (UNFINISHED.test(name)) disk.remove(`${directory}/${name}`)
-  const found = names
+  const newest = names
     .filter((name) => WHOLE.test(name))
     .reverse()
     .slice(0, FOUND_MAX)
-    .flatMap((name) => infoOf(disk, directory, name) ?? [])
+  const infos = newest.map((name) => infoOf(disk, directory, name))
+  const found = infos.filter((info) => info !== null)
+  const damaged = newest.flatMap((name, at) =>
+    infos[at] ? [] : `${directory}/${name} is damaged.`,
+  )
+  const lack = newest.length === 0 ? `${directory} has no snapshot.` : damaged.join(' ')
   // The newest file may have been renamed just before the process was killed. Make its name durable
   // before the log is compacted.
   if (found.length > 0) disk.syncDirectory(directory)
-  return new Folder(disk, directory, found)
+  return new Folder(disk, directory, found, lack)
 }
 
 /** Checks only header and trailer. The state between them is verified when it is loaded. */
@@ -94,6 +99,7 @@ function metaOf(disk: Disk, path: string): SnapshotMeta | string {
 class Folder implements SnapshotStorage {
   readonly found: readonly SnapshotInfo[]
   readonly newest: SnapshotInfo | null
+  readonly lack: string
   readonly #disk: Disk
   readonly #directory: string
   /** The snapshot that is being written. Invariant: there is at most one. */
@@ -113,7 +119,8 @@ class Folder implements SnapshotStorage {
    */
   readonly #coming = new Set<string>()
 
-  constructor(disk: Disk, directory: string, found: readonly SnapshotInfo[]) {
+  constructor(disk: Disk, directory: string, found: readonly SnapshotInfo[], lack: string) {
+    this.lack = lack
     this.#disk = disk
     this.#directory = directory
     this.found = found

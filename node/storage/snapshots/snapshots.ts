@@ -55,6 +55,8 @@ export interface SnapshotStorage {
   readonly newest: SnapshotInfo | null
   /** All such files at open, newest first. */
   readonly found: readonly SnapshotInfo[]
+  /** A sentence that names the damaged files that were left out at open, or an empty folder. */
+  readonly lack?: string | undefined
   /** Begins a snapshot. Beginning a second one before the first has ended is a bug (assertion). */
   write(meta: SnapshotMeta): SnapshotWriter
   /**

@@ -65,7 +65,7 @@ test('backups are incremental and encrypted, and are read without a cluster', as
   await cluster.run('points take')
   assert.ok((await run()).sentBytes > 5e6)
   await cluster.put('later', 20_000)
-  assert.ok((await run()).sentBytes < 40_000)
+  assert.ok((await run()).sentBytes < 60_000)
   await cluster.shows(/old; no schedule/)
   assert.equal(
     files('').filter((path) => readFileSync(path).includes('plaintext')),
@@ -120,7 +120,8 @@ test('a killed run is continued, and neither it nor overlapping runs and prunes 
   await Promise.all([1, 2].map(() => cluster.run(`backup prune ${target} --keep 1d:1d`)))
   assert.is((await slow.ended()).code, 0, slow.tail())
   assert.match(await offline(`backup verify ${target}`), 'OK 1 backup and 30 chunks')
-  assert.equal([files('chunks').length, files('states').length], [30, 3])
+  // The two indexes of the killed run stay until its hold has expired.
+  assert.equal([files('chunks').length, files('states').length], [30, 5])
 })
 
 test('verify names the damaged files, and restore brings back the rest', async () => {

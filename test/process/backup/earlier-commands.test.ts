@@ -37,7 +37,7 @@ let app: AppNode
 async function run(cli: string, line: string, { code = 0, at = app } = {}): Promise<string> {
   const env = { RAFT_P2P_DATA: at.node.options.data, RAFT_P2P_TOPIC: TOPIC }
   const running = new Running({ command: [process.execPath, cli, ...line.split(' ')], env })
-  assert.is((await running.ended(120_000)).code, code, `${line}: ${running.stderr}`)
+  assert.is((await running.ended(120_000)).code, code, `${line}: ${running.tail()}`)
   return running.stdout + running.stderr
 }
 
@@ -113,10 +113,10 @@ withReleases(
       const [old, target] = [releaseCli(release), await newTarget(CLI)]
       const files = () =>
         filesIn(`${target.split(' ')[0]}`).filter((path) => /^(segments|states|backups)/.test(path))
-      await run(old, `backup run ${target}`)
-      await run(CLI, `backup verify ${target} --repair`)
-      await run(release === '0.4.0' ? old : CLI, `backup run ${target}`)
-      await run(CLI, `backup verify ${target} --repair`)
+      for (const cli of [release === '0.4.0' ? old : CLI, old]) {
+        await run(cli, `backup run ${target}`)
+        await run(CLI, `backup verify ${target} --repair`)
+      }
       await run(old, `backup prune ${target} --keep 1d:1d`)
       assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
       assert.equal(

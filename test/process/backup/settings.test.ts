@@ -40,9 +40,9 @@ test('the settings outlast the schedule and a change of the path, and a shorter 
   assert.match(await site.run('backup prune --keep 1s:1s --dry-run'), /2 backups: 1 of \S+, 2 of/)
   assert.match(await site.run('backup schedule --keep 1m:12m --dry-run'), 'means minutes')
   for (const action of ['prune', 'schedule']) {
-    const line = site.words(`backup ${action} --keep 1w:1y`).join(' ')
+    const line = site.words(`backup ${action} --keep 1y:1y`).join(' ')
     const terminal = site.start(['script', '--quiet', '--return', '--command', line, '/dev/null'])
-    await eventually('the question', () => /7d:365d removes[\s\S]*Type yes/.test(terminal.stdout))
+    await eventually('the question', () => /365d:365d removes[\s\S]*Type yes/.test(terminal.stdout))
     terminal.write('no\n')
     await site.run(terminal, 1)
   }

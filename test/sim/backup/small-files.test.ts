@@ -5,9 +5,10 @@
  * is deleted. The node starts with all its data, or names the file and a remedy that leads there.
  */
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { keepFlags, keptFlags } from '../../../cli/node/kept-flags.ts'
 import { keepInvitation } from '../../../cli/node/kept-invitation.ts'
 import { chooseNode } from '../../../cli/node/start-choice.ts'
 import { readTopic } from '../../../directory/directory.ts'
@@ -107,6 +108,24 @@ test('the node starts, or names the file and a remedy that works', async () => {
     }
 })
 
+test('a damaged snapshot or log is named, with the restore of a backup as its remedy', async () => {
+  for (const path of filesIn(whole).filter((one) => /^(wal|snapshots)\//.test(one)))
+    for (const [how, damage] of Object.entries(DAMAGES)) {
+      const data = copy()
+      damage(join(data, path))
+      const node = await nodeIn(data).catch(({ message }: Error) => {
+        assert.match(
+          message,
+          how === 'deleted' ? dirname(path) : path,
+          `${path} ${how}: ${message}`,
+        )
+        assert.match(message, 'raft-p2p backup restore')
+      })
+      if (node)
+        assert.is(await (await node.client()).get('greeting').finally(() => node.stop()), 'hello')
+    }
+})
+
 test('no flipped bit and no cut makes another topic of a generated one', () => {
   const data = temporaryDirectory()
   const bytes = Buffer.from(`${LAB_TOPIC}\n`)
@@ -139,6 +158,18 @@ test('`start` takes a lost topic from its invitation, or names the file', async 
   assert.match(await chooseNode(wish).then(String, String), `${data}/topic is missing or damaged`)
   keepInvitation(root, `${LAB_TOPIC}.${clusterId}`)
   assert.is((await chooseNode(wish)).topic, `${LAB_TOPIC}.${clusterId}`)
+})
+
+test('damaged flags of `start` never count as none, which would turn the public DHT on', () => {
+  const root = temporaryDirectory()
+  keepFlags(root, whole, new Map([['dht', { text: 'off', origin: '--dht' }]]))
+  const file = join(root, 'raft-p2p', 'start-flags.json')
+  for (const damage of [DAMAGES.cut, DAMAGES.emptied]) {
+    damage?.(file)
+    assert.throws(() => keptFlags(root, whole, null), /start-flags.json is damaged/)
+  }
+  rmSync(file)
+  assert.is(keptFlags(root, whole, null).size, 0)
 })
 
 test.run()

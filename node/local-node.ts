@@ -61,6 +61,7 @@ import { leaveEndpoint } from './local/local-endpoint.ts'
 import { runNodeOperation } from './local/node-admin.ts'
 import { checkStoredData, memoryGauge } from './local/node-memory.ts'
 import { NodeNetwork } from './local/node-network.ts'
+import { NodePurge } from './local/node-purge.ts'
 import { NodeRestored } from './local/node-restored.ts'
 import { runNoteOperation } from './local/note-admin.ts'
 import { Sightings } from './local/sightings.ts'
@@ -603,6 +604,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         log,
       }),
     )
+    features.add(new NodePurge(runtime, () => this.#view().self))
     features.add(new NodeAlerts({ runtime, node: this, log, directory: this.directory }))
     features.add(
       new NodeRestored({

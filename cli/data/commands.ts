@@ -83,6 +83,12 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         load: async () => (await import('./snapshot-save.ts')).save,
       },
       {
+        usage: 'snapshot purge',
+        help: "remove deleted keys and small files from the history, and from each member's log and snapshots",
+        flags: { ...DESTRUCTIVE, ...CLIENT },
+        load: async () => (await import('./snapshot-purge.ts')).purge,
+      },
+      {
         usage: 'snapshot restore <file>',
         help: 'make a data directory that begins a new cluster from a snapshot file',
         notes: [

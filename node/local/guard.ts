@@ -46,6 +46,7 @@ export function guardedStorage(
         read: (range, done) => log.read(range, guard(done)),
         save: (batch, done, progress = () => {}) => log.save(batch, guard(done), guard(progress)),
         compact: (to) => log.compact(to),
+        retire: () => log.retire?.() ?? (() => null),
         close: (done) => log.close(done),
       }
     },

@@ -53,7 +53,7 @@ import type {
   WatchScope,
 } from '../service.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
-import { SnapshotDriver } from '../snapshots/snapshot-driver.ts'
+import { type PurgeNeed, SnapshotDriver } from '../snapshots/snapshot-driver.ts'
 import { AppliedState, type StateRestorer } from '../state/applied-state.ts'
 import type { ChangeHistory } from '../state/machine.ts'
 import { refuseNewerData } from '../storage/data-level.ts'
@@ -710,6 +710,15 @@ export class Runtime implements Service, TransportEvents {
       return this.#snapshots?.backup(answer) ?? (() => {})
     }
     return backupAfterRead((request, given) => this.request(request, given), begin, answer)
+  }
+
+  /** See `SnapshotDriver.purge`. The node must be ready. */
+  purge(): () => PurgeNeed {
+    const advance = (this.#snapshots as SnapshotDriver).purge()
+    return () => {
+      this.#wake()
+      return advance()
+    }
   }
 
   /** Returns a restorer that only verifies the pieces of a snapshot. */

@@ -36,7 +36,7 @@ export type SnapshotLimits = Record<Extract<keyof typeof LIMITS, `snapshot${stri
 
 export interface SnapshotDriverParts {
   readonly storage: SnapshotStorage
-  readonly logStorage: Pick<LogStorage, 'compact' | 'recovered'>
+  readonly logStorage: Pick<LogStorage, 'compact' | 'recovered' | 'retire'>
   readonly clusterId: string
   readonly limits: SnapshotLimits
   readonly tickMs: number
@@ -59,6 +59,9 @@ export interface SnapshotDriverParts {
   readonly note: (level: 'info' | 'warn' | 'error', event: string, fields: object) => void
   readonly fatal: (code: string, message: string) => void
 }
+
+/** What a purge waits for: a further entry in the log, work that is under way, or nothing. */
+export type PurgeNeed = 'entry' | 'time' | null
 
 /** What a replica starts with. */
 export interface Restored {
@@ -120,10 +123,10 @@ export class SnapshotDriver {
    */
   #needsAnother = false
   /**
-   * The index of an entry that could not be read from disk, or 0. While the log contains it,
-   * compaction goes right up to the snapshot's index.
+   * The index of an entry that could not be read from disk or must be purged, or 0. While the log
+   * contains it, compaction goes right up to the snapshot's index.
    */
-  #unreadableIndex: Index = 0
+  #unwantedIndex: Index = 0
   /** The snapshot that a restart would load. */
   #newest: SnapshotInfo | null = null
   readonly #backups: Backups
@@ -288,10 +291,37 @@ export class SnapshotDriver {
    * compacted beyond it, the follower gets a snapshot.
    */
   replaceUnreadable(index: Index, error: StorageError): void {
-    if (this.#replica === null || this.#isClosed || index <= this.#unreadableIndex) return
+    if (this.#replica === null || this.#isClosed || index <= this.#unwantedIndex) return
     this.#parts.note('warn', 'log.unreadable', { index, reason: withAdvice(error, ADVICE.sent) })
-    this.#unreadableIndex = index
+    this.#unwantedIndex = index
     this.#compact(this.#replica)
+  }
+
+  /**
+   * Begins to replace the log and the snapshots by files that have nothing from before the commit
+   * index but the present state. Call the returned function now and then, until it returns null.
+   */
+  purge(): () => PurgeNeed {
+    const [replica, { logStorage }] = [this.#replica, this.#parts]
+    if (replica === null) throw new Error('bug: a purge before the state is loaded')
+    const [{ log }, retired] = [replica.raft, logStorage.retire?.()]
+    const { commitIndex } = log
+    return () => {
+      const left = retired?.() ?? null
+      if (left === 'save') return 'entry'
+      const index = Math.max(commitIndex, left ?? 0)
+      // A retired segment may end with entries that a later leader has replaced by fewer.
+      if (index > log.lastIndex) return 'entry'
+      if (index > log.appliedIndex || this.#isClosed) return 'time'
+      this.#unwantedIndex = Math.max(this.#unwantedIndex, index)
+      this.#compact(replica)
+      if (log.base.index < index || this.#installing !== null) return 'time'
+      // This repeats a removal that a full disk has refused.
+      if (left !== null) logStorage.compact(index)
+      this.#removeUnneeded()
+      const hasOlder = this.#sending.needed.some((one) => one.index < commitIndex)
+      return left !== null || hasOlder ? 'time' : null
+    }
   }
 
   /**
@@ -352,7 +382,7 @@ export class SnapshotDriver {
     // Take none while a newer snapshot is being fetched or installed.
     if (this.#fetching.progress !== null || log.unsavedBase !== null) return false
     if (this.#needsAnother || this.#backups.isRequested) return true
-    if (this.#unreadableIndex > log.snapshotIndex) return true
+    if (this.#unwantedIndex > log.snapshotIndex) return true
     const freedBytes = this.#peakBytes - quota.size.bytes
     if (freedBytes >= Math.max(SHRINKAGE.bytesMin, SHRINKAGE.share * this.#peakBytes)) return true
     const logBytes = log.payloadBytes - this.#bytesBefore
@@ -448,7 +478,7 @@ export class SnapshotDriver {
     // snapshot too, again and again.
     const held = this.#sending.heldIndex
     if (held !== null && held < to && log.payloadBytes < snapshotPinnedBytesMax) to = held
-    if (this.#unreadableIndex > log.base.index) to = log.snapshotIndex
+    if (this.#unwantedIndex > log.base.index) to = log.snapshotIndex
     if (to <= log.base.index) return
     const bytesAll = log.payloadBytes
     raft.compactTo(to)

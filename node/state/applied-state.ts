@@ -9,6 +9,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { type Checked, hex, integer, listOf, objectOf, optional } from '../../base/pure/shapes.ts'
 import { runWhole, type Sliced } from '../../base/pure/slices.ts'
 import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
+import { noteValue } from '../../protocol/notes.ts'
 import {
   type Command,
   decodeCommand,
@@ -16,6 +17,7 @@ import {
   levelOfCommand,
   operationOf,
 } from '../../protocol/protocol.ts'
+import { isPurge, PURGE_LEVEL, PURGE_NOTE } from '../../protocol/purge.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import type { Entry, Index } from '../raft/types.ts'
@@ -337,10 +339,12 @@ export class AppliedState {
     const outcomes = entry.kind === 'command' ? yield* this.#applyBatch(entry.payload, decoded) : []
     if (entry.kind === 'time') yield* this.#advance(entry)
     if (entry.kind === 'configuration') {
-      const { settings, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
+      const { settings, access, featureLevel = 1 } = decodeConfigurationRecord(entry.payload) ?? {}
       if (featureLevel > this.#featureLevel) this.#useLevel(featureLevel)
       this.#limit(maxStateOf(settings))
       if (settings !== undefined) this.#machine.configure?.(settings)
+      const purge = noteValue(access?.notes?.[PURGE_NOTE] ?? '', isPurge)
+      if (purge !== null && this.#featureLevel >= PURGE_LEVEL) this.#machine.purge?.(purge.revision)
     }
     this.#index = entry.index
     const { hashEveryEntries, hashesKept } = this.#options

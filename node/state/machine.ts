@@ -153,6 +153,11 @@ export interface StateMachine {
    */
   configure?(settings: Readonly<Record<string, unknown>>): void
   /**
+   * @internal Empties the history if that reaches back to this revision. Each later configuration
+   * repeats the call, which then changes nothing.
+   */
+  purge?(revision: number): void
+  /**
    * The feature level in force. Called before the first operation, after a restore and before its
    * hash is compared, and at the index where the level rises. A machine that wraps another one
    * passes it on.

@@ -187,6 +187,11 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (isLimit) this.#keyspace.history.limit(historyBytes as number)
   }
 
+  purge(upTo: number): void {
+    const { history, revision } = this.#keyspace
+    if (history.firstRevision <= upTo && upTo <= revision) history.restart(revision)
+  }
+
   useLevel(level: number): void {
     this.#keyspace.level = level
   }

@@ -144,6 +144,8 @@ class Wal implements LogStorage {
   #noRoomBehind = false
   /** The number of the newest segment. Invariant: it grows by exactly 1 with each new spare. */
   #newest: number
+  /** The segments up to this number are neither filled up nor used again. */
+  #retired = 0
 
   /**
    * The sequence number and checksum of the last durable batch. Invariant: they and `#last` change
@@ -241,6 +243,17 @@ class Wal implements LogStorage {
     this.#tend()
   }
 
+  /** A spare may have the records of an earlier segment, and so may the one that is being made. */
+  retire(): () => 'save' | Index | null {
+    const last = this.#newest + Number(this.#isTending)
+    this.#retired = last
+    return () => {
+      if ((this.#active?.number ?? 0) <= last) return 'save'
+      const left = this.#old.filter(({ number }) => number <= last)
+      return left.length === 0 ? null : Math.max(...left.map(({ lastIndex }) => lastIndex))
+    }
+  }
+
   close(done: () => void): void {
     if (this.#closed && this.#closeWaiters.length === 0) return this.#disk.soon(done)
     this.#closeWaiters.push(done)
@@ -249,6 +262,7 @@ class Wal implements LogStorage {
   }
 
   #fits(batch: Save, active: Segment): boolean {
+    if (active.number <= this.#retired) return false
     return active.position + recordBytes(batch, null) <= active.sizeBytes
   }
 
@@ -347,6 +361,7 @@ class Wal implements LogStorage {
    */
   #reuse(oldest: SegmentLocation): boolean {
     const { sizeBytes } = oldest
+    if (oldest.number <= this.#retired) return false
     if (sizeBytes < this.#segmentBytes || sizeBytes >= 2 * this.#segmentBytes) return false
     let file: DiskFile
     try {

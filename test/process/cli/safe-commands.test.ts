@@ -129,6 +129,7 @@ test('each dry run says what would go, and changes nothing', async () => {
     'alerts off': 'alerts to 127.0.0.1',
     'context remove prod': '--connect, --token',
     'points remove all': 'erased for good',
+    'snapshot purge': 'The history is emptied',
     'undo keys a/': '1 to change',
     'undo files full': '1 to change',
   }

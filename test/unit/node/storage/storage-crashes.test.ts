@@ -27,7 +27,7 @@ import {
   STORAGE_ID,
 } from '../../../support/storage/storage.ts'
 
-type Step = Partial<Save> | { readonly compact: number }
+type Step = Partial<Save> | { readonly compact: number; readonly retires?: true }
 type Death = 'killed' | 'powerCut'
 
 /**
@@ -43,7 +43,7 @@ const SCRIPT: readonly Step[] = [
   { compact: 5 },
   { hardState: hardState(2, 7, 'm.s') },
   { entries: entries(9, 10, 2, 1500) },
-  { compact: 8 },
+  { compact: 8, retires: true },
   { entries: entries(10, 11, 3, 1500) },
   { base: { term: 5, index: 30 }, hardState: hardState(5, 30) },
   { entries: entries(31, 33, 5, 1000) },
@@ -112,6 +112,7 @@ class Machine {
     const step = SCRIPT[from]
     if (step === undefined || this.died) return
     if ('compact' in step) {
+      if (step.retires) log.retire?.()
       log.compact(step.compact)
       this.held = withCompact(this.held, step.compact)
       return this.play(log, from + 1)

@@ -1,0 +1,56 @@
+/** `raft-p2p snapshot purge`: removes deleted data from the history, the logs and the snapshots. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client } from '../../client/client.ts'
+import { listed } from '../../diagnosis/finding.ts'
+import { persistently } from '../../node/backup/cluster-calls.ts'
+import { PURGE_OPERATION, PURGE_PENDING_OPERATION } from '../../protocol/purge.ts'
+import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
+import { OPERATOR, withClient } from '../connect/with-client.ts'
+import { mayProceed } from '../output/confirm.ts'
+
+/** Each member writes its whole state once. */
+const WAIT_MS = { step: 250, max: 600_000 }
+const WHAT = [
+  'Deleted and replaced keys and small files are removed from the log and the snapshots of each member.',
+  'The history is emptied, so no watch or read can begin at an earlier revision.',
+]
+
+export const purge: Run = (invocation) =>
+  withClient(
+    invocation,
+    'admin',
+    async (client) => {
+      if (!(await mayProceed(invocation, { what: WHAT }))) return EXIT.ok
+      await client.admin(PURGE_OPERATION).catch((error: CommandError) => {
+        if (error.code !== 'bad-request') throw error
+        throw new CommandError(
+          'unsupported',
+          'a purge needs version 0.6.0, but this node is older',
+          'Upgrade all members first',
+        )
+      })
+      markDone(invocation, 'the history is emptied, and the members go on purging by themselves')
+      const pending = await pendingAfterWait(client)
+      report(invocation, { pending }, [
+        pending.length === 0
+          ? 'All members have purged their logs and snapshots.'
+          : `Not purged yet: ${listed(pending)}. A member does that by itself as soon as it runs and has room for a snapshot.`,
+        'Restore points, backups and snapshot files still have what they had.',
+      ])
+      return pending.length === 0 ? EXIT.ok : EXIT.unavailable
+    },
+    OPERATOR,
+  )
+
+/** Waits for the members that run, and returns the names of those that are not done. */
+async function pendingAfterWait(client: Client): Promise<string[]> {
+  for (const endMs = performance.now() + WAIT_MS.max; ; await sleep(WAIT_MS.step)) {
+    const { pending } = (await persistently(() => client.admin(PURGE_PENDING_OPERATION))) as {
+      pending: number[]
+    }
+    const { members } = await persistently(() => client.status())
+    const left = members.filter(({ memberId }) => pending.includes(memberId))
+    if (left.every(({ link }) => link === 'down') || performance.now() > endMs)
+      return left.map(({ name }) => name)
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Rids this node's log and snapshots of all that was deleted before `snapshot purge`. The request
+ * is a note, so a member that is down, or restarts meanwhile, does its part later.
+ */
+import { randomBytes } from 'node:crypto'
+import { noteValue } from '../../protocol/notes.ts'
+import {
+  isPurge,
+  PURGE_LEVEL,
+  PURGE_NOTE,
+  PURGE_OPERATION,
+  PURGE_PENDING_OPERATION,
+  type Purge,
+} from '../../protocol/purge.ts'
+import type { Feature } from '../features.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
+import type { PurgeNeed } from '../snapshots/snapshot-driver.ts'
+import { refused } from './note-admin.ts'
+
+export class NodePurge implements Feature {
+  readonly #runtime: Runtime
+  readonly #memberId: () => number
+  #begun: { readonly id: string; readonly advance: () => PurgeNeed } | null = null
+  #isNoting = false
+
+  constructor(runtime: Runtime, memberId: () => number) {
+    this.#runtime = runtime
+    this.#memberId = memberId
+  }
+
+  admin(name: string): Promise<unknown> | null {
+    if (name === PURGE_OPERATION) return this.#begin()
+    if (name !== PURGE_PENDING_OPERATION) return null
+    return Promise.resolve({ pending: this.#purge?.pending ?? [] })
+  }
+
+  tick(): void {
+    const [runtime, purge] = [this.#runtime, this.#purge]
+    if (purge === null || this.#isNoting || !runtime.readiness().ready) return
+    const self = this.#memberId()
+    if (!purge.pending.includes(self)) return
+    if (this.#begun?.id !== purge.id) this.#begun = { id: purge.id, advance: runtime.purge() }
+    const need = this.#begun.advance()
+    if (need === 'time') return
+    const next: Purge =
+      need === 'entry'
+        ? { ...purge, entries: purge.entries + 1 }
+        : { ...purge, pending: purge.pending.filter((one) => one !== self) }
+    this.#isNoting = true
+    // If another member has changed the note meanwhile, the next tick tries again.
+    void runtime
+      .setNote({
+        name: PURGE_NOTE,
+        text: JSON.stringify(next),
+        ifText: runtime.notes[PURGE_NOTE] ?? '',
+      })
+      .catch(() => {})
+      .finally(() => {
+        this.#isNoting = false
+      })
+  }
+
+  get #purge(): Purge | null {
+    return noteValue(this.#runtime.notes[PURGE_NOTE] ?? '', isPurge)
+  }
+
+  async #begin(): Promise<object> {
+    const runtime = this.#runtime
+    // The revision must be at least that of each delete which was acknowledged before.
+    await new Promise<void>((resolve, reject) =>
+      backupAfterRead(
+        (request, given) => runtime.request(request, given),
+        () => {
+          resolve()
+          return () => {}
+        },
+        (error) => reject(Object.assign(new Error(), error)),
+      ),
+    )
+    const { featureLevel, members } = runtime.status()
+    if (featureLevel < PURGE_LEVEL)
+      return refused(
+        'unsupported',
+        `a purge needs feature level ${PURGE_LEVEL}, but the cluster uses ${featureLevel}: upgrade all members first`,
+      )
+    const purge: Purge = {
+      id: randomBytes(8).toString('hex'),
+      revision: runtime.replica?.keyHistory?.revision ?? 0,
+      pending: members.map(({ memberId }) => memberId),
+      entries: 0,
+    }
+    await runtime.setNote({ name: PURGE_NOTE, text: JSON.stringify(purge) })
+    return {}
+  }
+}

@@ -1,0 +1,21 @@
+/** What commands and nodes agree on about `snapshot purge` (docs/internals/snapshots.md). Pure. */
+import { type Checked, hex, integer, listOf, objectOf } from '../base/pure/shapes.ts'
+
+export const PURGE_LEVEL = 6
+/** The name of the note (notes.ts) with the last purge. */
+export const PURGE_NOTE = 'purge'
+/** The admin operation that begins a purge. */
+export const PURGE_OPERATION = 'snapshot.purge'
+/** The admin operation that answers with `{ pending }`, the ids of the members that are not done. */
+export const PURGE_PENDING_OPERATION = 'snapshot.purge-pending'
+
+export const isPurge = objectOf({
+  id: hex(16),
+  /** Applying the note empties a history that still has this revision, or an earlier one. */
+  revision: integer(0),
+  /** The members that may still have older data in their logs and snapshots. */
+  pending: listOf(integer(1), 1000),
+  /** A member raises this number if its log needs a further entry. */
+  entries: integer(0),
+})
+export type Purge = Checked<typeof isPurge>

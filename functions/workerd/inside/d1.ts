@@ -15,7 +15,7 @@ import { queryLine } from '../placement/query-line.ts'
 import { type Progress, progressLine } from '../progress-line.ts'
 import { type Guard, transact } from './foreign-keys.ts'
 import { dump, quotedName } from './sql-dump.ts'
-import { dropsWithoutKeys, tableUseOf } from './sql-effects.ts'
+import { changesWithoutKeys, tableUseOf } from './sql-effects.ts'
 import { errorAt, stepsOf } from './sql-script.ts'
 import { statementsOf } from './sql-statements.ts'
 
@@ -74,12 +74,12 @@ export class D1Database extends Bundled {
     return results instanceof Promise ? results.then(signed) : signed(results)
   }
 
-  /** An app may apply its own migrations in a batch, as Drizzle's `migrate` does. */
+  /** An app may turn foreign keys off in a batch, as Drizzle's `migrate` does. */
   #run(queries: Queries, isBookmarked?: boolean): Results | Promise<Results> {
     const run = (): Results => super.run(queries, isBookmarked) as Results
     if (!queries.some(({ sql }) => /foreign_keys/i.test(sql))) return run()
     const script = queries.map(({ sql }) => sql).join('\n;')
-    if (!dropsWithoutKeys(script)) return run()
+    if (!changesWithoutKeys(script)) return run()
     const parts = queries.map(({ sql }) => Array.from(statementsOf(sql), (one) => one.sql))
     return transact(this.ctx, parts.flat(), (guard) => {
       let at = 0

@@ -46,6 +46,12 @@ export function dropsWithoutKeys(script: string): boolean {
   )
 }
 
+/** Whether the SQL turns foreign keys off, and has a statement that could fire their actions. */
+export function changesWithoutKeys(script: string): boolean {
+  if (!/\b(DROP|DELETE|REPLACE|UPDATE)\b/i.test(script)) return false
+  return Array.from(statementsOf(script)).some(({ sql }) => keysSetBy(sql) === false)
+}
+
 /** SQLite ignores the case of ASCII letters only. */
 export function folded(name: string): string {
   return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())

@@ -154,6 +154,20 @@ test("an app's own batch keeps the rows", async () => {
   await expectRows(CASCADED)
 })
 
+test("an app's batch without foreign keys fires no action, or is refused", async () => {
+  const remove = 'DELETE FROM users WHERE id = 2;'
+  for (const sql of [
+    `${remove} INSERT INTO users VALUES (2, 2);`,
+    'REPLACE INTO users VALUES (2, 2);',
+  ]) {
+    assert.is(await batch(OFF + sql + ON + ROWS), ALL)
+    await expectRows(ALL)
+  }
+  assert.match(await batch(OFF + remove), /no row of Users/)
+  await expectRows(ALL)
+  assert.is(await batch(OFF + ON + remove + ROWS), CASCADED)
+})
+
 test('an app that writes meanwhile always has foreign keys', async () => {
   let isDone = false
   const rebuilt = execute(OFF + USERS).finally(() => (isDone = true))

@@ -18,6 +18,7 @@ import {
   stoppedText,
 } from '../../functions/store/record.ts'
 import { storedSecret } from '../../functions/store/secret-value.ts'
+import { whileHeld } from '../../functions/store/uploads.ts'
 import {
   addVersion,
   earlierCode,
@@ -307,7 +308,7 @@ async function removeFunction(
     ]
     if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
   }
-  await exclusively(access, name, async () => {
+  await exclusively(access, name, async (held) => {
     const present = await presentOf(access, name)
     if (planned) requireAsPlanned(planned, present)
     checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
@@ -321,12 +322,13 @@ async function removeFunction(
       if (error?.code !== 'quota') throw error
       warn(invocation.io, `the list of the classes of ${name} could not be kept: ${error.message}`)
     })
-    await client.delete(keyOf(name))
+    await whileHeld(access, held, [['delete', keyOf(name)]])
     markDone(invocation, `${name} no longer runs`)
-    for (const key of Object.values(keysOfSchedule(keyOf(name)))) await client.delete(key)
-    await client.deleteRange({ prefix: keysOfSchedule(`${keyOf(name)}/`).newest })
+    for (const key of Object.values(keysOfSchedule(keyOf(name))))
+      await whileHeld(access, held, [['delete', key]])
     // The versions go last, so that a repetition still finds the function.
-    await client.deleteRange({ prefix: `${keyOf(name)}/` })
+    for (const prefix of [keysOfSchedule(`${keyOf(name)}/`).newest, `${keyOf(name)}/`])
+      await whileHeld(access, held, [['deleteRange', { prefix }]])
     const secrets = Object.keys(present.secrets).join(', ')
     if (secrets !== '')
       warn(invocation.io, `the secrets of ${name} are removed with it: ${secrets}`)

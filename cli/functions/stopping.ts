@@ -83,7 +83,7 @@ export function setStopped(
     return { ...present, stopped: stoppedOf(present) }
   }
   return persistently(() =>
-    exclusively(access, name, (signal) => writeVersion(access, name, change, signal)),
+    exclusively(access, name, (held) => writeVersion(access, name, change, held)),
   )
 }
 

@@ -173,12 +173,12 @@ export class AppUndo {
 
   #attempt(...[restoring, secure, write]: Steps): Promise<FunctionRecord> {
     const [access, name] = [this.#access, this.#name]
-    return exclusively(access, name, async (signal) => {
+    return exclusively(access, name, async (held) => {
       const store = async (draft: Draft): Promise<FunctionRecord> => {
         const wasStopped = this.mayBeStopped
         this.mayBeStopped = true
         this.#planned = undefined
-        const record = await writeVersion(access, name, () => draft, signal).catch((error) => {
+        const record = await writeVersion(access, name, () => draft, held).catch((error) => {
           this.mayBeStopped = wasStopped || failureOf(error).maybeApplied
           throw error
         })
@@ -205,7 +205,7 @@ export class AppUndo {
       }
       await store({ ...(present ?? { ...draft, codeOf: this.#old.codeOf }), stopped: restoring })
       await untilStopped(access, name)
-      await write(signal)
+      await write(held.signal)
       if (draft.bindings.workerd) await prepareAccount(access.client, { ...draft, name })
       this.#isWritten = true
       return store(draft)

@@ -2,7 +2,9 @@
  * Stores the blobs (bundle and assets) of a function's version before the record that names them,
  * and deletes those that no version needs. The caller holds the function's deploy lock.
  */
+import type { Held } from '../../client/coordination/locks.ts'
 import { RaftError } from '../../protocol/errors.ts'
+import type { Step } from '../../protocol/kv/transaction.ts'
 import { manifestIn } from '../bindings/asset-manifest.ts'
 import type { Access } from '../host/access.ts'
 import { type BlobId, blobsPrefix, CHUNK_BYTES, chunkKeys, loadBlob } from './blobs.ts'
@@ -20,11 +22,31 @@ export interface Upload extends BlobId {
 const BATCH_BYTES_MAX = 4 * CHUNK_BYTES
 const BATCH_WRITES_MAX = 500
 
+/**
+ * Runs the steps only while the deploy lock is held (rule 65). A delete that timed out could
+ * otherwise remove a blob that the next deploy has found stored.
+ */
+export async function whileHeld(
+  { client }: Access,
+  { proof, signal }: Held,
+  steps: readonly Step[],
+): Promise<void> {
+  const { succeeded } = await client.txn({ if: [proof], do: steps }, { signal })
+  if (!succeeded)
+    throw new RaftError({
+      code: 'lock-lost',
+      message: 'the deploy lock was lost before the write; try again',
+      retriable: true,
+      maybeApplied: false,
+    })
+}
+
+/** A late put is harmless, because a blob's key names its content. */
 export async function upload(
   { client }: Access,
   name: string,
   blobs: readonly Upload[],
-  signal: AbortSignal,
+  { signal }: Held,
 ): Promise<void> {
   const stored = new Set<string>()
   for await (const { key, version } of client.list(blobsPrefix(name), { keysOnly: true })) {
@@ -62,7 +84,7 @@ export async function deleteBlobsExcept(
   access: Access,
   name: string,
   kept: readonly FunctionRecord[],
-  signal: AbortSignal,
+  held: Held,
 ): Promise<void> {
   const { client } = access
   const blobs = await Promise.all(kept.map((record) => blobsOf(access, record)))
@@ -73,7 +95,7 @@ export async function deleteBlobsExcept(
   }
   while (unused.length > 0) {
     const keys = unused.splice(0, BATCH_WRITES_MAX)
-    await Promise.all(keys.map((key) => client.delete(key, { signal })))
+    await Promise.all(keys.map((key) => whileHeld(access, held, [['delete', key]])))
   }
 }
 

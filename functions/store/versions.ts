@@ -5,6 +5,7 @@
  */
 
 import { CommandError } from '../../base/command-error.ts'
+import type { Held } from '../../client/coordination/locks.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
@@ -22,7 +23,7 @@ import {
   sealRecord,
   stoppedText,
 } from './record.ts'
-import { deleteBlobsExcept, type Upload, upload } from './uploads.ts'
+import { deleteBlobsExcept, type Upload, upload, whileHeld } from './uploads.ts'
 
 /**
  * A version before it is numbered and stored. `codeOf` is the version that introduced its code;
@@ -59,9 +60,9 @@ const UNDEPLOYED = {
 export function exclusively<T>(
   { client }: Access,
   name: string,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: (held: Held) => Promise<T>,
 ): Promise<T> {
-  return client.lock(`${keyOf(name)}/deploy`, ({ signal }) => work(signal), {
+  return client.lock(`${keyOf(name)}/deploy`, work, {
     waitMs: LOCK_WAIT_MS_MAX,
   })
 }
@@ -101,18 +102,18 @@ export function addVersion(
   change: (present: FunctionRecord) => Draft | Promise<Draft>,
   blobs: readonly Upload[] = [],
 ): Promise<FunctionRecord> {
-  return exclusively(access, name, async (signal) => {
+  return exclusively(access, name, async (held) => {
     const { stopped } = await presentOf(access, name)
     if (stopped?.is === 'restoring') throw new CommandError('unsafe', stoppedText(name, stopped))
     try {
-      await upload(access, name, blobs, signal)
-      const record = await writeVersion(access, name, change, signal)
-      if (record.codeOf === record.version) await deleteUnused(access, name, signal)
+      await upload(access, name, blobs, held)
+      const record = await writeVersion(access, name, change, held)
+      if (record.codeOf === record.version) await deleteUnused(access, name, held)
       return record
     } catch (error) {
       // Keep the uploaded blobs if the write of the record may still be applied.
       const isInDoubt = error instanceof RaftError && error.maybeApplied
-      if (blobs.length > 0 && !isInDoubt) await deleteUnused(access, name, signal)
+      if (blobs.length > 0 && !isInDoubt) await deleteUnused(access, name, held)
       throw error
     }
   })
@@ -126,7 +127,7 @@ export async function writeVersion(
   access: Access,
   name: string,
   change: (present: FunctionRecord) => Draft | Promise<Draft>,
-  signal: AbortSignal,
+  held: Held,
 ): Promise<FunctionRecord> {
   const { client, adminToken } = access
   for (;;) {
@@ -138,7 +139,8 @@ export async function writeVersion(
     const record = { codeOf: version, ...(await change(present)), name, version, deployedAt }
     await confirmAccess(access)
     if (record.codeOf === 0) {
-      await client.put(keyOfPending(name), sealRecord({ ...record, version: 0 }, adminToken))
+      const pending = sealRecord({ ...record, version: 0 }, adminToken)
+      await whileHeld(access, held, [['put', keyOfPending(name), pending]])
       return { ...record, version: 0 }
     }
     // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a
@@ -153,21 +155,22 @@ export async function writeVersion(
     ]
     const { succeeded } = await client.txn(
       {
-        if: [[keyOf(name), 'revision', '=', item?.revision ?? 0]],
+        if: [held.proof, [keyOf(name), 'revision', '=', item?.revision ?? 0]],
         do: [
           ['put', keyOf(name), sealRecord(record, adminToken)],
           ['delete', keyOfPending(name)],
           ...(record.codeOf === version ? keep : []),
         ],
       },
-      { signal },
+      { signal: held.signal },
     )
     if (succeeded) return record
+    await whileHeld(access, held, [])
   }
 }
 
 /** Deletes the blobs that no kept version needs. If that fails, the next deploy deletes them. */
-async function deleteUnused(access: Access, name: string, signal: AbortSignal): Promise<void> {
+async function deleteUnused(access: Access, name: string, held: Held): Promise<void> {
   try {
     const present = await recordAt(access, name)
     // Delete nothing while the current record does not verify: after a restore under a new topic,
@@ -176,7 +179,7 @@ async function deleteUnused(access: Access, name: string, signal: AbortSignal): 
     const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
     const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))
     const kept = [present, ...earlier].filter((one) => one !== null)
-    await deleteBlobsExcept(access, name, kept, signal)
+    await deleteBlobsExcept(access, name, kept, held)
   } catch (error) {
     if (!(error instanceof RaftError)) throw error
   }

@@ -21,6 +21,7 @@ import { raiseStateStep, stateLimitText } from './memory.ts'
 import { isMissed } from './often-away.ts'
 
 export const CHECK_FILES = 'raft-p2p files check'
+export const SALVAGE_FILES = 'raft-p2p files salvage'
 export const RESUME_COLLECTION = 'raft-p2p files resume-collection'
 
 /**
@@ -244,7 +245,11 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       'If you have a backup, it may have the chunks',
       `raft-p2p backup refill${status.backup?.target ? '' : ' <target> --key-file <file>'}`,
     ),
-    step('If their copies are gone for good, upload those objects again, or delete them'),
+    step(
+      'If their copies are gone for good, go back to their newest complete versions',
+      SALVAGE_FILES,
+    ),
+    step('Upload the other objects again, or delete them'),
     ...(status.points?.count
       ? [step('Lost chunks that no object uses go with their restore points', 'raft-p2p points')]
       : []),

@@ -5,7 +5,7 @@
 import { encodeJson } from '../base/json.ts'
 import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
-import type { Change } from './catalog/changes.ts'
+import { type Change, FALLBACKS_LEVEL } from './catalog/changes.ts'
 import { type Destination, exceedsQuota } from './catalog/limits.ts'
 import { isAppState } from './catalog/public.ts'
 import { CHUNK_BYTES, KEYS } from './catalog/records.ts'
@@ -96,7 +96,9 @@ export function admitData(
  * null for a small object that must go into a chunk, because some member is cramped.
  */
 export function admitChange(host: Host, catalog: Catalog, change: Change): Change | null {
-  const bounds: { catalogBytesMax?: number; zones?: number } = {}
+  const bounds: { catalogBytesMax?: number; zones?: number; fallback?: object | undefined } = {
+    ...fallbackFor(host, catalog, change),
+  }
   if (relievesFullCatalog(host, catalog, change)) bounds.catalogBytesMax = catalog.table.bytes + 1
   else if (growsCatalog(catalog, change)) {
     const cramped = requireRoom(host, catalog, layoutOf(catalog, host))
@@ -108,6 +110,25 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
     bounds.zones = 2
   }
   return host.settings().featureLevel < LAYOUT_LEVEL ? change : Object.assign(bounds, change)
+}
+
+/**
+ * Asks for a fallback if the change may replace two copies by one. A sole voter has each new
+ * version, so it is spared the old one.
+ */
+function fallbackFor(
+  host: Host,
+  catalog: Catalog,
+  change: Change,
+): Pick<Change<'putBlob'>, 'fallback'> {
+  const mayHaveOneCopy =
+    change.type === 'putBlob'
+      ? change.blob.chunks.some(({ holders }) => holders.length < 2)
+      : 'extents' in change
+  if (!mayHaveOneCopy || host.settings().featureLevel < FALLBACKS_LEVEL) return {}
+  const layout = layoutOf(catalog, host)
+  if (layout.copiesWanted() < 2) return {}
+  return { fallback: { spared: layout.soleHolders.filter((one) => layout.member(one).isVoter) } }
 }
 
 /** A smaller row may replace a larger one, so that an undo can take back what has filled it. */

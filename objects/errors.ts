@@ -138,6 +138,11 @@ export function errorOfOutcome(outcome: Exclude<Outcome, 'done'>): ObjectError {
       'AccessDenied',
       'deleting a bucket with a quota needs a grant on all buckets, but the caller has none; ask an administrator',
     )
+  if (outcome === 'overtaken')
+    return new ObjectError(
+      'ServiceUnavailable',
+      'the request was delayed and may have been overtaken by a later one, so nothing was written; try again',
+    )
   if (outcome === 'outdated' || outcome === 'share-full' || outcome === 'last-copy')
     return new OutdatedError(
       'ServiceUnavailable',

@@ -76,6 +76,7 @@ function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'
     soleHolders: layout.soleHolders,
     unreadableChunks: sumOf(sets, (set) => (isReadable(set) ? 0 : set.count)),
     isCollectionHeld: layout.store.isHeld,
+    ...(layout.store.keepsFound && { keepsFoundChunks: true }),
     isWeighted: layout.store.isWeighted === true,
   }
 }

@@ -97,6 +97,8 @@ export interface ScrubPosition {
 /** What a node remembers over a restart. It is not on the disk of the chunks. */
 export interface Notes {
   scrubbed: ScrubPosition | undefined
+  /** For how long this member has kept the unknown files that it has found (sweeper.ts). */
+  keeping?: { readonly member: number; readonly ms: number } | undefined
   /** For how long this node has run since it first saw each restore point. */
   points?: readonly { readonly blob: string; readonly ms: number }[] | undefined
 }
@@ -202,6 +204,8 @@ export interface Caller {
    * the write.
    */
   readonly enclose?: (operation: Uint8Array) => Uint8Array
+  /** Whether the caller has given its request up, and may have gone on with others. */
+  readonly hasGivenUp?: (() => boolean) | undefined
 }
 
 export const ANONYMOUS: Caller = { rights: () => ({ read: [], write: [] }) }

@@ -10,8 +10,6 @@ import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type BlobFields,
   type Change,
-  decodeOutcomes,
-  encodeChange,
   isChange,
   type Outcome,
   type Source,
@@ -36,6 +34,7 @@ import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
+import { writeFenced } from './fenced-write.ts'
 import type { ByteRange, Caller, Host } from './host.ts'
 import { PACKED_BYTES_MAX } from './packs/format.ts'
 import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
@@ -248,8 +247,7 @@ export class ObjectStore {
     if (admitted === null) return ['share-full']
     const needsZones = 'zones' in admitted
     if (needsZones && 'extents' in admitted) await untilChunksSpread(this.host, admitted.extents)
-    const operation = encodeChange(admitted, inline)
-    const outcomes = decodeOutcomes(await this.host.write(caller.enclose?.(operation) ?? operation))
+    const outcomes = await writeFenced(this.host, caller, admitted, inline)
     if (needsZones && outcomes[0] === 'done') await untilLogSpread(this.host, this.copies)
     return outcomes
   }

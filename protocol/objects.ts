@@ -128,6 +128,15 @@ export interface FileInfo {
   readonly version?: number
 }
 
+/** A complete version of a file or database whose newest one has lost a chunk. */
+export interface EarlierVersion {
+  /** The key of the file, or the folder of the database. */
+  readonly unit: string
+  /** It identifies the damaged version. */
+  readonly version: number
+  readonly modifiedMs: number
+}
+
 /** An object of which some chunks have no reachable copy. */
 export interface DamagedFile extends Path {
   readonly missingChunks: number
@@ -243,6 +252,11 @@ export interface FileRequests extends PointRequests {
       readonly next: string | null
     },
   ]
+  /**
+   * Looks for the newest complete version of a damaged file, or of the database that it belongs to.
+   * With the `version` of that answer, it stores that version again, and answers null.
+   */
+  salvage: [Path & { readonly version?: number }, EarlierVersion | null]
   resumeCollection: [object, null]
   /** Changes the given limits, of which null removes one, and returns all that are set. */
   limitBucket: [

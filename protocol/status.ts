@@ -180,6 +180,8 @@ export interface ObjectsStatus {
   readonly unreadableChunks: number
   /** True from a restore or recovery until an operator lets garbage collection resume. */
   readonly isCollectionHeld: boolean
+  /** Set after a restore that did not hold it: an old disk keeps its unknown chunks for 7 days. */
+  readonly keepsFoundChunks?: boolean
   /** Each member's disk for chunks. */
   readonly disks: readonly DiskStatus[]
   /**

@@ -17,7 +17,8 @@ import type { Destination } from '../data/destination.ts'
 import { withNotes } from '../data/inheritance.ts'
 import { addressOf, keyFileOf } from './given.ts'
 
-export const OLD_DISKS = 'Old disks that join lose the chunks of files that are not in this backup.'
+export const OLD_DISKS =
+  'Old disks that join keep the chunks of files that are not in this backup for 7 days.'
 const DRILL =
   'It is a drill: it sends no alerts, orders no certificates, runs no triggers and makes no backups. Its apps have no network.'
 

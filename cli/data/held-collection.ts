@@ -2,12 +2,26 @@
  * What `snapshot restore` and `recover` say about objects: the new cluster has their metadata, and
  * deletes no chunk until the operator agrees.
  */
-import { CHECK_FILES, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
+import { durationText } from '../../diagnosis/finding.ts'
+import { CHECK_FILES, counted, RESUME_COLLECTION, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
+import { fallbacksAfter } from '../../objects/catalog/fallbacks.ts'
 
 export function hasObjects({ applied }: OldState): boolean {
   return applied.changes?.catalog?.store != null
+}
+
+/** Offers the earlier versions of what had only one copy when this node last heard of it. */
+export function fallbackLines({ applied }: OldState): string[] {
+  const catalog = applied.changes?.catalog
+  const all = catalog ? [...fallbacksAfter(catalog)] : []
+  if (all.length === 0) return []
+  const oldestMs = all.reduce((least, one) => Math.min(least, one.modifiedMs), Date.now())
+  return [
+    `The newest version of ${counted(all.length, 'file or database', 'files or databases')} may be only on a lost machine. Earlier complete versions were kept; the oldest was written ${durationText(Date.now() - oldestMs)} ago.`,
+    `Once the node runs, list them with their ages, and go back to them, with: ${SALVAGE_FILES}`,
+  ]
 }
 
 /**

@@ -37,7 +37,7 @@ import {
 import { machineFor } from '../node/own-machine.ts'
 import { confirm, reportsDryRun } from '../output/confirm.ts'
 import { serviceCommand } from '../service/systemd.ts'
-import { hasObjects, heldCollection } from './held-collection.ts'
+import { fallbackLines, hasObjects, heldCollection } from './held-collection.ts'
 import { randomId, withFormerLayout } from './inheritance.ts'
 import { AFTER_ROTATION, inStoppedNode } from './local-data.ts'
 import { checkMemory } from './memory-check.ts'
@@ -111,7 +111,7 @@ export const recover: Run = (invocation) =>
         index: made.start.index,
         isHeld: hasObjects(old),
       },
-      layout,
+      [...layout, ...fallbackLines(old)],
     )
   })
 

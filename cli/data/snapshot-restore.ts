@@ -120,7 +120,9 @@ export async function restoreFrom(
       reason: `restored from cluster ${offer.clusterId} at index ${offer.index}`,
       floor: floor(),
       // An eviction was caused by the old cluster's disks.
-      amend: () => catalog && updateStore(catalog, { isHeld, evictedMs: undefined as never }),
+      amend: () =>
+        catalog &&
+        updateStore(catalog, { isHeld, keepsFound: !isHeld, evictedMs: undefined as never }),
     }
     const invitationFile = await settle(invocation, destination, { clusterId, key })
     const task = { label: 'writing the data directory', unit: 'bytes', total: null } as const

@@ -146,6 +146,12 @@ export const FILES: CommandGroup = {
       load: async () => (await import('./copies.ts')).check,
     },
     {
+      usage: 'files salvage [bucket]',
+      help: 'go back to the newest complete version of each file and database that has lost a chunk; exit code 1 if some have none',
+      flags: { ...DESTRUCTIVE, ...CLIENT },
+      load: async () => (await import('./salvage.ts')).salvage,
+    },
+    {
       usage: 'files resume-collection',
       help: 'after a restore or recovery: let the nodes delete the chunks that no object uses',
       flags: { ...DESTRUCTIVE, ...CLIENT },

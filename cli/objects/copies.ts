@@ -4,7 +4,7 @@
  */
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { counted } from '../../diagnosis/objects.ts'
+import { counted, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
 import { CommandError, EXIT, type Run, report, switchFlag } from '../command.ts'
@@ -102,7 +102,7 @@ export const check: Run = async (invocation) => {
     report(invocation, result, [
       ...ofSingle,
       ...alignedLines(['MISSING CHUNKS', 'HELD BY', 'OBJECT'], rows),
-      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks. If none has, \`raft-p2p status\` shows how to get them back.`,
+      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks. If none has, \`raft-p2p status\` shows how to get them back, and \`${SALVAGE_FILES}\` offers earlier versions.`,
     ])
     return EXIT.error
   })

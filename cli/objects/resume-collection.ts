@@ -12,8 +12,9 @@ export const resumeCollection: Run = (invocation) =>
     // This requires the admin role, and makes the node catch up, so that its status is complete and
     // current.
     await client.admin('users.list')
-    const wasHeld = (await client.status()).objects?.isCollectionHeld === true
-    if (!wasHeld)
+    const { isCollectionHeld: wasHeld = false, keepsFoundChunks } =
+      (await client.status()).objects ?? {}
+    if (!wasHeld && !keepsFoundChunks)
       return report(invocation, { wasHeld }, [
         'Garbage collection is not on hold. Nothing changed.',
       ])

@@ -27,6 +27,7 @@ export type KnownDisk = Checked<typeof isKnownDisk>
 const isContent = objectOf({
   disk: optional(isKnownDisk),
   scrubbed: optional(objectOf({ startedMs: integer(0), after: orNull(text(64)) })),
+  keeping: optional(objectOf({ member: integer(0), ms: integer(0) })),
   points: optional(listOf(objectOf({ blob: text(64), ms: integer(0) }), Number.POSITIVE_INFINITY)),
 })
 
@@ -56,6 +57,14 @@ export class DiskNotes implements Notes {
 
   set scrubbed(scrubbed: ScrubPosition) {
     this.#save({ ...this.#content, scrubbed })
+  }
+
+  get keeping(): Notes['keeping'] {
+    return this.#content.keeping
+  }
+
+  set keeping(keeping: NonNullable<Notes['keeping']>) {
+    this.#save({ ...this.#content, keeping })
   }
 
   get points(): Notes['points'] {

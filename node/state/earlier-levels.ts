@@ -21,7 +21,13 @@ interface StepDown {
  * stored forms of a released level are frozen, so a step may name them literally.
  */
 const STEPS: Readonly<Record<number, StepDown>> = {
-  6: {},
+  // The fences and fallbacks of the catalog concern only this cluster's requests and disks.
+  6: {
+    keyspace({ objects }) {
+      for (const prefix of ['l', 'F', 'O', 'R'])
+        for (const key of Array.from(objects.scan(prefix), (row) => row.key)) objects.delete(key)
+    },
+  },
   // Segments of points and marks of members may stay, because a restore drops points and members.
   5: {
     record(record) {

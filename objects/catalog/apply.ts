@@ -20,6 +20,8 @@ import {
 } from './blobs.ts'
 import type { Catalog } from './catalog.ts'
 import { type Change, decodeChange, encodeOutcomes, type Outcome } from './changes.ts'
+import { releaseFallbacks } from './fallbacks.ts'
+import { isOvertaken, raiseFences } from './fences.ts'
 import { allowsChange } from './grants.ts'
 import { limitRefusal } from './limits.ts'
 import { listUploads } from './listing.ts'
@@ -43,13 +45,10 @@ export function* applyChange(
   const change = decodeChange(operation, level)
   const outcome = change === null ? 'malformed' : yield* run(catalog, change, level, rights)
   const outcomes = typeof outcome === 'string' ? [outcome] : outcome
-  if (
-    change !== null &&
-    outcomes.includes('done') &&
-    catalog.has(KEYS.era) &&
-    changesFiles(change.head)
-  )
-    addTo(catalog, KEYS.fileChanges, 1)
+  if (change !== null && outcomes.includes('done')) {
+    raiseFences(catalog, change.head)
+    if (catalog.has(KEYS.era) && changesFiles(change.head)) addTo(catalog, KEYS.fileChanges, 1)
+  }
   return encodeOutcomes(outcomes)
 }
 
@@ -75,6 +74,7 @@ function* run(
   rights?: ObjectRights,
 ): Sliced<Outcome | Outcome[]> {
   if (rights !== undefined && !allowsChange(rights, change)) return 'AccessDenied'
+  if (isOvertaken(catalog, change)) return 'overtaken'
   if (change.type === 'createBucket') return createBucket(catalog, change, level)
   if (change.type === 'describeMembers') return describeMembers(catalog, change)
   if ('point' in change || change.type === 'storePoint') return yield* changePoint(catalog, change)
@@ -97,6 +97,8 @@ function* run(
       return yield* reviveObject(catalog, change)
     case 'releaseKept':
       return yield* releaseKept(catalog, change.blobs)
+    case 'releaseFallbacks':
+      return yield* releaseFallbacks(catalog, change)
     case 'tag':
     case 'setAcl':
       return setAttribute(catalog, change)
@@ -123,7 +125,7 @@ function* run(
       if (lastCopiesOn(catalog, change) > 0) return 'last-copy'
       return markMember(catalog, { member: change.member, mark: 'leaving', isSet: true })
     case 'resumeCollection':
-      updateStore(catalog, { isHeld: false })
+      updateStore(catalog, { isHeld: false, keepsFound: undefined as never })
       return 'done'
   }
 }

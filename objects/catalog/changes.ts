@@ -54,6 +54,13 @@ export const ABSORBING_LEVEL = 5
 /** The feature level from which one change can begin several blobs. */
 export const SPARE_BLOBS_LEVEL = 5
 
+/** The feature level from which a change that was overtaken is refused (fences.ts). */
+export const FENCES_LEVEL = 6
+
+/** The feature level from which a replaced version can stay as a fallback (fallbacks.ts). */
+export const FALLBACKS_LEVEL = 6
+
+const SEEN = { seen: [FENCES_LEVEL, optional(integer(0))] } as const
 const isU32 = integer(0, 0xffff_ffff)
 const isMembers = list(isU32, 1024)
 const isNewBlob = record({
@@ -76,7 +83,13 @@ const BOUNDS = {
   /** The number of zones that the node waits for before it acknowledges the change. */
   zones: [4, optional(integer(1))],
 } as const
-const OBJECT = { ...PATH, ...BOUNDS, content: [3, isContent], condition: [3, isCondition] } as const
+const OBJECT = {
+  ...PATH,
+  ...BOUNDS,
+  ...SEEN,
+  content: [3, isContent],
+  condition: [3, isCondition],
+} as const
 const PUT = { ...OBJECT, attributes: [3, isAttributes], source: [3, optional(isSource)] } as const
 const isAbsorbed = record({
   key: [ABSORBING_LEVEL, isObjectKey],
@@ -85,6 +98,10 @@ const isAbsorbed = record({
 /** The objects of its bucket that a put deletes. It is refused if one of them has changed. */
 const ABSORBS = { absorbs: [ABSORBING_LEVEL, optional(list(isAbsorbed, BATCH_MAX))] } as const
 const BLOB = { blob: [3, isNewBlob], isOfApp: [APP_CHUNKS_LEVEL, optional(flag)] } as const
+/** Asks for a fallback if the new version has one copy. The `spared` members need not keep it. */
+const FALLBACK = {
+  fallback: [FALLBACKS_LEVEL, optional(record({ spared: [FALLBACKS_LEVEL, isMembers] }))],
+} as const
 const isExtents = list(isExtent, PARTS_MAX)
 
 /** Each change, like each field, begins with its feature level (protocol/schema.ts). */
@@ -97,6 +114,7 @@ export const CHANGES = {
       store: [3, isId],
       createdMs: [3, integer(0)],
       settings: [3, isBucketSettings],
+      ...SEEN,
     }),
   ],
   /** Removes the settings that `remove` names, and then replaces those in `settings`. */
@@ -106,30 +124,32 @@ export const CHANGES = {
       bucket: [3, isBucketName],
       settings: [3, isBucketSettings],
       remove: [4, optional(list(nameIn(BUCKET_SETTINGS), 64))],
+      ...SEEN,
     }),
   ],
   /** Ends the public prefixes that begin with `prefix`, and then with `isPublic` adds that one. */
   setPublicPrefix: [
     4,
-    record({ bucket: [4, isBucketName], prefix: [4, isObjectKey], isPublic: [4, flag] }),
+    record({ bucket: [4, isBucketName], prefix: [4, isObjectKey], isPublic: [4, flag], ...SEEN }),
   ],
-  deleteBucket: [3, record({ bucket: [3, isBucketName] })],
+  deleteBucket: [3, record({ bucket: [3, isBucketName], ...SEEN })],
   /** `shareBytes` is the limit on the data of all inline objects. */
   putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)], ...ABSORBS })],
-  putBlob: [3, record({ ...PUT, ...BLOB, ...ABSORBS })],
+  putBlob: [3, record({ ...PUT, ...BLOB, ...ABSORBS, ...FALLBACK })],
   /**
    * Shares the blobs of the source. It repeats their extents, because the quota bounds growth by
    * the length of an operation.
    */
-  copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents] })],
-  tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS })],
-  setAcl: [4, record({ ...PATH, isPublic: [4, flag] })],
+  copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents], ...FALLBACK })],
+  tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS, ...SEEN })],
+  setAcl: [4, record({ ...PATH, isPublic: [4, flag], ...SEEN })],
   /** It has one outcome for each object. */
   delete: [
     3,
     record({
       bucket: [3, isBucketName],
       objects: [3, list(record({ key: [3, isObjectKey], condition: [3, isCondition] }), BATCH_MAX)],
+      ...SEEN,
     }),
   ],
   createUpload: [
@@ -151,6 +171,7 @@ export const CHANGES = {
       content: [3, isContent],
       ...BLOB,
       ...BOUNDS,
+      ...SEEN,
     }),
   ],
   completeUpload: [
@@ -160,6 +181,7 @@ export const CHANGES = {
       upload: [3, isId],
       extents: [3, isExtents],
       partChecksums: PART_CHECKSUMS,
+      ...FALLBACK,
     }),
   ],
   /** With `activeMs`, it is refused if the upload has got a part since. */
@@ -194,6 +216,7 @@ export const CHANGES = {
       members: [4, isMembers],
       fields: [4, isMemberRecord],
       isInitial: [4, optional(flag)],
+      ...SEEN,
     }),
   ],
   /**
@@ -218,7 +241,23 @@ export const CHANGES = {
   /** Makes garbage of those kept blobs that no point names any more. */
   releaseKept: [4, record({ blobs: [4, list(isId, BATCH_MAX)] })],
   /** Stores an object of a restore point again. Its blobs must be referenced or kept. */
-  revive: [4, record({ ...OBJECT, attributes: [4, isAttributes], extents: [4, isExtents] })],
+  revive: [
+    4,
+    record({ ...OBJECT, attributes: [4, isAttributes], extents: [4, isExtents], ...FALLBACK }),
+  ],
+  /** Ends the fallbacks of these units, unless they have got other ids. */
+  releaseFallbacks: [
+    6,
+    record({
+      units: [
+        6,
+        list(
+          record({ bucket: [6, isBucketName], key: [6, isObjectKey], id: [6, integer(0)] }),
+          BATCH_MAX,
+        ),
+      ],
+    }),
+  ],
 } as const
 const isType = nameIn(CHANGES)
 
@@ -252,6 +291,7 @@ export const OUTCOMES = [
   'QuotaExceeded',
   'catalog-full',
   'has-quota',
+  'overtaken',
 ] as const
 export type Outcome = (typeof OUTCOMES)[number]
 
@@ -329,6 +369,7 @@ const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'renewPoint',
   'removePoint',
   'releaseKept',
+  'releaseFallbacks',
 ]
 /** The most bytes of rows that one byte of a change's JSON makes. */
 const GROWTH_PER_BYTE = 6

@@ -8,6 +8,7 @@ import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
 import type { Catalog, Storage, StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { type Condition, failureOf } from './conditions.ts'
+import { dropFallbackOfDeleted, keepFallback } from './fallbacks.ts'
 import { covers } from './grants.ts'
 import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS } from './records.ts'
 import { addTo } from './rows.ts'
@@ -61,6 +62,7 @@ export function* putObject(
       if (pace.isDue()) yield
     }
   }
+  if (change.type !== 'putInline') yield* keepFallback(catalog, change, extents)
   for (const one of absorbed) yield* replaceObject(catalog, { bucket, key: one.key }, null)
   yield* replaceObject(catalog, change, {
     ...content,
@@ -86,6 +88,7 @@ export function* reviveObject(catalog: Catalog, change: Change<'revive'>): Slice
     if (!unkeep(catalog, blob)) addTo(catalog, KEYS.shared(blob), 1)
     if (pace.isDue()) yield
   }
+  yield* keepFallback(catalog, change, extents)
   yield* replaceObject(catalog, change, {
     ...content,
     attributes,
@@ -159,8 +162,10 @@ export function* replaceObject(
     releaseBlob(catalog, extent)
     if (pace.isDue()) yield
   }
-  if (after === null) catalog.table.delete(KEYS.object(path.bucket, path.key))
-  else writeRow(catalog, path, after)
+  if (after === null) {
+    catalog.table.delete(KEYS.object(path.bucket, path.key))
+    yield* dropFallbackOfDeleted(catalog, path.bucket, path.key)
+  } else writeRow(catalog, path, after)
   recount(catalog, KEYS.usage(path.bucket), before, after)
   recount(catalog, KEYS.usage(''), before, after)
   recount(catalog, KEYS.inline, before?.isInline ? before : null, after?.isInline ? after : null)

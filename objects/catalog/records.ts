@@ -56,6 +56,15 @@ export const KEYS = {
   partUsage: (bucket: string) => `t${bucket}`,
   /** A MemberRecord. It may exist before the first bucket. */
   member: (id: number) => `m${id}`,
+  fallbacks: 'F',
+  /** A Fallback, by the key of its file or the folder of its database (fallbacks.ts). */
+  fallback: (bucket: string, unit: string) => `F${bucket}/${unit}`,
+  /** The row that an object of a fallback had. */
+  fallbackObject: (id: number, key: string) => `O${id}/${key}`,
+  /** A blob whose files stay for a fallback. */
+  retained: (blob: string, id: number | '') => `R${blob}${id}`,
+  /** A Counter with the version of the last change in this slot (fences.ts). */
+  fence: (slot: number | '') => `l${slot}`,
   /** The remaining rows are Counters too. Those from `versions` on only rise. */
   buckets: 'k',
   inline: 'i',
@@ -214,6 +223,11 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   readonly id: string
   /** True from a restore until the operator agrees: no node deletes a chunk. */
   readonly isHeld: boolean
+  /**
+   * True from a restore that did not hold collection until the operator agrees: for a while, each
+   * node keeps the unknown files that it finds on its disk (sweeper.ts).
+   */
+  readonly keepsFound?: boolean
   /**
    * Whether capacities decide the members' shares. A store of 0.3.0 lacks it until an operator sets
    * a capacity, so that an upgrade moves no data.

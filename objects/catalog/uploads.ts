@@ -9,6 +9,7 @@ import { commitBlob, releaseBlob } from './blobs.ts'
 import type { Catalog, Upload } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { failureOf } from './conditions.ts'
+import { keepFallback } from './fallbacks.ts'
 import { type ObjectPath, replaceObject } from './objects.ts'
 import { KEYS, type Part } from './records.ts'
 import { addTo } from './rows.ts'
@@ -95,6 +96,7 @@ function* complete(
   const failure = failureOf(change.condition, catalog.summary(bucket, key))
   if (failure !== null) return failure
   yield* removeUpload(catalog, change, kept)
+  yield* keepFallback(catalog, change, extents)
   yield* replaceObject(catalog, change, {
     ...content,
     attributes: partChecksums ? { ...attributes, partChecksums } : attributes,

@@ -12,6 +12,7 @@ import {
 import { Semaphore } from '../../base/semaphore.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
+import { isRetained } from '../catalog/fallbacks.ts'
 import { blobOf, CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
@@ -52,7 +53,11 @@ const isRead = objectOf({
   isSpreading: optional(flag),
 })
 const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
-const isUnknown = objectOf({ type: oneOf(['unknown']), names: listOf(isChunkName, BATCH_MAX) })
+const isUnknown = objectOf({
+  type: oneOf(['unknown']),
+  names: listOf(isChunkName, BATCH_MAX),
+  asker: optional(integer(0)),
+})
 const isSending = objectOf({ type: oneOf(['sending']), name: isChunkName })
 
 export class Copies {
@@ -80,7 +85,7 @@ export class Copies {
    * pending before its first file exists, so a current catalog knows every file that is in use.
    */
   unknownTo(member: number, names: readonly string[]): Promise<readonly string[]> {
-    return this.#query(member, { type: 'unknown', names })
+    return this.#query(member, { type: 'unknown', names, asker: this.#host.view().self })
   }
 
   /** Whether the member answers that it has its copies (`OwnCopies.isConfirmed`). */
@@ -220,7 +225,11 @@ export class Copies {
     if (isUnknown(head)) {
       await host.catchUp()
       return host.read((catalog) =>
-        catalog.store?.isHeld === false ? head.names.filter((one) => !catalog.knowsChunk(one)) : [],
+        catalog.store?.isHeld === false
+          ? head.names.filter(
+              (one) => !catalog.knowsChunk(one) && !isRetained(catalog, one, head.asker ?? 0),
+            )
+          : [],
       )
     }
     if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)

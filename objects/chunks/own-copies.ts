@@ -50,6 +50,8 @@ export class OwnCopies {
    * written have their size, and the others 0.
    */
   readonly unlisted = new Map<string, number>()
+  /** The unlisted files that this process has neither written nor seen listed. */
+  readonly found = new Set<string>()
   /** The chunks whose file or row has changed since repair last looked at them. */
   readonly changed = new Set<string>()
   /** The generation of the disk whose files repair has compared with the catalog. */
@@ -155,6 +157,7 @@ export class OwnCopies {
   /** Deletes a copy that is not listed. The compactor erases one in a pack. */
   async remove(file: Pick<ChunkFile, 'store' | 'name'>): Promise<void> {
     this.unlisted.delete(file.name)
+    this.found.delete(file.name)
     try {
       const { table } = (await this.packsOf(file.store).loaded()).reader
       if (!table.delete(file.name) || this.#doubled.has(file.name))

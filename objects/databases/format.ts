@@ -5,14 +5,7 @@
 import type { Bytes } from '../chunks/transfers.ts'
 import { messageOf, rootOf, type Struct, segmentSizesOf, tableBytesOf } from './capnp.ts'
 
-/** A snapshot or a batch of the log. Either holds the changes of its session before `end`. */
-export interface DatabaseFile {
-  readonly key: string
-  readonly folder: string
-  readonly isSnapshot: boolean
-  readonly session: number
-  readonly end: number
-}
+export { type DatabaseFile, databaseFileOf, snapshotKeyOf } from '../catalog/database-files.ts'
 
 /** A lane is one database: the object's own, which is named `db`, or that of a facet. */
 export interface Lane {
@@ -34,27 +27,10 @@ export type Frame = { readonly lane: number; readonly first: number; readonly la
 
 export type PagesFrame = Frame & { readonly type: 'pages' }
 
-const FILE = /^(v1\/do\/[^/]+\/[^/]+\/)(log|snapshot)\/[s-z]([\da-f]+)\/[a-z]([\da-f]+)$/
 const FRAME_TYPES = { create: 0, delete: 1, initialize: 5, copy: 7, pages: 8 }
 const LANE_TYPES = { deleted: 0, sqlite: 1 }
 /** The reason that a snapshot states for itself. */
 const CLIENT_REQUESTED = 1
-
-export function databaseFileOf(key: string): DatabaseFile | null {
-  const [, folder, kind, session = '', end = ''] = FILE.exec(key) ?? []
-  if (folder === undefined) return null
-  const isSnapshot = kind === 'snapshot'
-  return {
-    ...{ key, folder, isSnapshot },
-    session: Number.parseInt(inverted(session), 16),
-    end: Number.parseInt(isSnapshot ? inverted(end) : end, 16),
-  }
-}
-
-export function snapshotKeyOf(folder: string, session: number, end: number): string {
-  const descending = (hex: string): string => `${'zyxwvuts'[hex.length - 1]}${inverted(hex)}`
-  return `${folder}snapshot/${descending(session.toString(16))}/${descending(end.toString(16))}`
-}
 
 /** Reads the unpacked content of a file from its start. It throws RangeError if that is damaged. */
 export class ContentReader {
@@ -154,9 +130,4 @@ function frameOf(frame: Struct): Frame {
     default:
       throw new RangeError(`a frame has the unknown type ${type}`)
   }
-}
-
-/** Sessions and snapshots are numbered downwards, so that a listing begins with the newest. */
-function inverted(hex: string): string {
-  return hex.replace(/./g, (digit) => (15 - Number.parseInt(digit, 16)).toString(16))
 }

@@ -16,13 +16,14 @@ type Deleted = Change<'delete'>['objects'][number]
 interface Group {
   readonly bucket: string
   readonly objects: Deleted[]
+  readonly callers: Caller[]
   readonly outcomes: Promise<Outcome[]>
 }
 
 export class GroupedDeletes {
   readonly #store: ObjectStore
-  /** A group has one caller, because a change is checked against the grants of one. */
-  readonly #open = new Map<Caller, Group>()
+  /** A group has one user, because a change is checked against the grants of one. */
+  readonly #open = new Map<Caller['rights'], Group>()
 
   constructor(store: ObjectStore) {
     this.#store = store
@@ -30,9 +31,10 @@ export class GroupedDeletes {
 
   /** Deletes the object, or throws why that was refused. */
   async delete(caller: Caller, bucket: string, object: Deleted): Promise<void> {
-    const open = this.#open.get(caller)
+    const open = this.#open.get(caller.rights)
     const fits = open?.bucket === bucket && open.objects.length < BATCH_MAX
     const group = fits ? open : this.#begin(caller, bucket)
+    group.callers.push(caller)
     const at = group.objects.push(object) - 1
     const outcomes = await group.outcomes
     // A change that is refused as a whole has one outcome.
@@ -40,13 +42,14 @@ export class GroupedDeletes {
   }
 
   #begin(caller: Caller, bucket: string): Group {
-    const objects: Deleted[] = []
+    const [objects, callers]: [Deleted[], Caller[]] = [[], []]
+    const all = { ...caller, hasGivenUp: () => callers.some((one) => one.hasGivenUp?.()) }
     const outcomes = this.#store.host
       .sleep(GATHER_MS)
-      .finally(() => this.#open.delete(caller))
-      .then(() => this.#store.attempt(caller, { type: 'delete', bucket, objects }))
-    const group = { bucket, objects, outcomes }
-    this.#open.set(caller, group)
+      .finally(() => this.#open.delete(caller.rights))
+      .then(() => this.#store.attempt(all, { type: 'delete', bucket, objects }))
+    const group = { bucket, objects, callers, outcomes }
+    this.#open.set(caller.rights, group)
     return group
   }
 }

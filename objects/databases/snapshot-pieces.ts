@@ -133,7 +133,9 @@ export class SnapshotUpload {
   }
 
   #write(bytes: Buffer, number: number, digest: string): Promise<Piece> {
-    const [store, caller, part] = [this.#store, this.#caller, { ...this.#path, number }]
+    const [store, part] = [this.#store, { ...this.#path, number }]
+    // A piece also serves the next attempt, so it is stored even if workerd has given this one up.
+    const caller = { ...this.#caller, hasGivenUp: undefined }
     const content = { size: bytes.length, etag: digest, modifiedMs: store.timestamp() }
     return store.transfers.write(
       part,

@@ -53,6 +53,7 @@ import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-request
 import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
+import { Salvage } from './salvage.ts'
 
 type RequestType = keyof FileRequests
 type FileRequest = {
@@ -86,6 +87,7 @@ const FIELDS = {
     (value: unknown) => typeof value === 'string' && isMediaType(value),
   ],
   start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
+  version: ['a whole number', optional(integer(0))],
   md5: ['an MD5 in hex', hex(32)],
   reason: ['text of 1 to 200 characters', (value: unknown) => text(200)(value) && value !== ''],
   schedule: ['a value of restore-points', optional(text(200))],
@@ -103,7 +105,6 @@ const FIELDS = {
   isMissingOnly: ['true or false', flag],
   listsSingle: ['true or false', optional(flag)],
   listsVersions: ['true or false', optional(flag)],
-  version: ['a whole number', optional(integer(0))],
   versions: ['a list of whole numbers', optional(listOf(integer(0), BATCH_MAX))],
   listsGrants: ['true or false', optional(flag)],
   keepsExisting: ['true or false', optional(flag)],
@@ -132,6 +133,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   read: [],
   credentials: ['user'],
   check: ['bucket', 'after', 'listsSingle'],
+  salvage: ['bucket', 'key', 'version'],
   resumeCollection: [],
   disks: [],
   limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin'],
@@ -172,10 +174,12 @@ export class FileSession {
   readonly #points: PointSession
   #queued = 0
   #transfer: PiecewiseUpload | PiecewiseDownload | null = null
+  #isClosed = false
 
   constructor(parts: SessionParts) {
-    this.#parts = parts
-    this.#points = new PointSession(parts.store, parts.caller)
+    const caller = { ...parts.caller, hasGivenUp: () => this.#isClosed }
+    this.#parts = { ...parts, caller }
+    this.#points = new PointSession(parts.store, caller)
   }
 
   /**
@@ -208,6 +212,7 @@ export class FileSession {
   }
 
   close(): void {
+    this.#isClosed = true
     void this.#order.run(async () => this.#begin(null))
   }
 
@@ -324,16 +329,20 @@ export class FileSession {
         return credentialsOf(request.user)
       case 'check':
         return checkPage(store, caller, request)
+      case 'salvage': {
+        const salvage = new Salvage(store, caller, request)
+        return request.version === undefined ? salvage.offer() : salvage.run(request.version)
+      }
       case 'resumeCollection':
         return void (await propose(host, { type: 'resumeCollection' }))
       case 'disks':
         return host.read((catalog) => disksOf(layoutOf(catalog, host), catalog, {}))
       case 'limitBucket':
-        return limitBucket(host, request)
+        return limitBucket(host, caller, request)
       case 'planLayout':
         return planLayout(host, request.members.map(memberIdOf), request)
       case 'setLayout':
-        return setLayout(host, request.members.map(memberIdOf), request.settings)
+        return setLayout(host, caller, request.members.map(memberIdOf), request.settings)
       case 'acceptDisk':
         return acceptDisk(store, memberIdOf(request.member))
       case 'importFile':

@@ -6,10 +6,12 @@ import {
   type MemberSettings,
 } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import type { Change } from '../catalog/changes.ts'
 import { blobOf, isBucketLimits, KEYS } from '../catalog/records.ts'
 import { Layout, layoutOf } from '../chunks/placement.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
-import { type Host, propose } from '../host.ts'
+import { writeFenced } from '../fenced-write.ts'
+import type { Caller, Host } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 
 const PAGE_CHUNKS = 500
@@ -52,11 +54,12 @@ export async function planLayout(
 
 export async function setLayout(
   host: Host,
+  caller: Caller,
   members: readonly number[],
   fields: MemberSettings,
 ): Promise<void> {
   await layoutsOf(host, members, fields)
-  requireDone(await propose(host, { type: 'describeMembers', members, fields }))
+  await changeAsAdmin(host, caller, { type: 'describeMembers', members, fields })
   await host.catchUp()
 }
 
@@ -114,6 +117,7 @@ export async function acceptDisk(
 
 export async function limitBucket(
   host: Host,
+  caller: Caller,
   request: FileRequests['limitBucket'][0],
 ): Promise<BucketLimits> {
   requireLevel(host)
@@ -127,7 +131,7 @@ export async function limitBucket(
   const given = LIMIT_NAMES.filter((name) => typeof request[name] === 'number')
   const settings = Object.fromEntries(given.map((name) => [name, request[name]]))
   const remove = LIMIT_NAMES.filter((name) => request[name] === null)
-  requireDone(await propose(host, { type: 'configureBucket', bucket, settings, remove }))
+  await changeAsAdmin(host, caller, { type: 'configureBucket', bucket, settings, remove })
   await host.catchUp()
   return host.read((catalog) => isBucketLimits.pick(found(catalog.bucket(bucket), 'NoSuchBucket')))
 }
@@ -137,6 +141,11 @@ export function requireLevel(host: Host): void {
   if (featureLevel >= LAYOUT_LEVEL) return
   const message = `this needs feature level ${LAYOUT_LEVEL}, but the cluster uses ${featureLevel}; upgrade all members first`
   throw new ObjectError('InvalidRequest', message, errorBody('unsupported', message))
+}
+
+/** No grant covers these changes, so they run in the node's name. */
+async function changeAsAdmin(host: Host, { hasGivenUp }: Caller, change: Change): Promise<void> {
+  for (const outcome of await writeFenced(host, { hasGivenUp }, change)) requireDone(outcome)
 }
 
 function unsafe(message: string): ObjectError {

@@ -44,6 +44,12 @@ export class S3Exchange {
     })
   }
 
+  /** Whether the client has closed the connection without an answer. */
+  get isGivenUp(): boolean {
+    const { destroyed, readableEnded } = this.request.socket
+    return !this.#response.writableEnded && (destroyed || readableEnded)
+  }
+
   /** Yields the body of the request. A caller that stops early can still answer. */
   async *body(): AsyncGenerator<Uint8Array> {
     const { request } = this

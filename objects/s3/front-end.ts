@@ -168,17 +168,19 @@ async function run(
   const headers = effectiveHeaders(head)
   refuseUnsupported(headers)
   const body = exchange.body()
+  const waiting = (known: Caller): Caller =>
+    isRead || known === ANONYMOUS ? known : { ...known, hasGivenUp: () => exchange.isGivenUp }
   return operation({
     ...head,
     headers,
     store,
-    caller,
+    caller: waiting(caller),
     verifier,
     opened,
     workerdLogs: parts.workerdLogs,
     workerdDeletes: parts.workerdDeletes,
     body,
-    signerOf: (fields) => signerOf(parts, fields).then(admitted),
+    signerOf: (fields) => signerOf(parts, fields).then(admitted).then(waiting),
   }).finally(() => body.return(null))
 }
 

@@ -6,10 +6,17 @@
  *   the changes    rows and files that changed    every second
  *   a review       every row, and no file         after a change of the layout
  *   a full pass    every row and file name        at the start, after a fault, and once a day
+ *
+ * When there is a backlog, the chunks of databases go first, because one missing chunk costs a
+ * whole database.
  */
 import { InvariantError } from '../../base/pure/assert.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
 import type { Catalog } from '../catalog/catalog.ts'
+import { DATABASES_PREFIX } from '../catalog/database-files.ts'
+import { chunksOf } from '../catalog/fallbacks.ts'
+import { listObjects } from '../catalog/listing.ts'
 import type { Chunk, StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
@@ -20,6 +27,9 @@ import { RepairStep } from './repair-step.ts'
 import type { Throttle } from './throttle.ts'
 
 const PAGE_CHUNKS = 500
+const WORKERS = 4
+/** The chunks of databases go first after at most this many others. */
+const SLICE_CHUNKS = 16
 /** The pause after a review, for each chunk. It keeps reviews at a few percent of the time. */
 export const PAUSE_MS_PER_CHUNK = 0.1
 const FULL_PASS_MS = 24 * 3_600_000
@@ -33,7 +43,7 @@ export class Repair {
   readonly #host: Host
   readonly #own: OwnCopies
   readonly #step: RepairStep
-  readonly #workers = new Semaphore(4)
+  readonly #workers = new Semaphore(WORKERS)
   /** The chunks whose step has failed. */
   readonly #failed = new Set<string>()
   #retry = { atMs: 0, pauseMs: RETRY_MS.min }
@@ -46,6 +56,8 @@ export class Repair {
   /** Counts the catalogs that this node has had. */
   #catalogs = 0
   #self = 0
+  /** Whether the databases may need a step, and from when they may be searched again. */
+  #databases = { isDue: true, fromMs: 0 }
 
   constructor(host: Host, copies: Copies, throttle: Throttle) {
     this.#host = host
@@ -97,10 +109,12 @@ export class Repair {
   /**
    * It runs while an entry is applied. A change of holders removes the row, and writes it again.
    */
-  readonly #observer = ({ name, holders }: Chunk, isRemoved: boolean): void => {
+  readonly #observer = ({ name, holders, isOfApp }: Chunk, isRemoved: boolean): void => {
+    if (isOfApp && !isRemoved && !holders.includes(this.#self)) this.#databases.isDue = true
     const { changed, unlisted, suspects } = this.#own
     if (!isRemoved || suspects.has(name)) this.#note(changed, name)
     if (!holders.includes(this.#self)) return
+    this.#own.found.delete(name)
     if (isRemoved) unlisted.set(name, 0)
     else unlisted.delete(name)
   }
@@ -126,7 +140,10 @@ export class Repair {
         for (const { name } of missing) own.suspects.add(name)
         await this.#tend(missing.map(({ name }) => name))
       }
-      for (const name of files) own.unlisted.set(name, own.unlisted.get(name) ?? 0)
+      for (const name of [...files].filter((one) => !own.unlisted.has(one))) {
+        own.unlisted.set(name, 0)
+        own.found.add(name)
+      }
     }
     own.comparedGeneration = generation
     this.#fullPass = { lastMs: host.nowMs(), dueMs: host.nowMs() + FULL_PASS_MS, catalogs }
@@ -137,12 +154,13 @@ export class Repair {
     const host = this.#host
     this.#reviewed = key
     this.#blockedWith.clear()
+    this.#databases.isDue = true
     let [count, isWhole] = [0, false]
     try {
       for await (const page of this.#pages('')) {
         const layout = await host.read((catalog) => this.#observe(catalog))
         if (this.#isFullPassDue) return
-        await this.#tend(
+        await this.#tendBacklog(
           page.filter((one) => this.#step.isNeeded(one, layout)).map(({ name }) => name),
         )
         await this.#tendChanged()
@@ -173,8 +191,40 @@ export class Repair {
           return chunk === null ? suspects.has(name) : this.#step.isNeeded(chunk, layout)
         })
       })
-      await this.#tend(needed)
+      await this.#tendBacklog(needed)
     }
+  }
+
+  async #tendBacklog(names: readonly string[]): Promise<void> {
+    for (let at = 0; at < names.length; at += SLICE_CHUNKS) {
+      if (names.length > WORKERS) await this.#tendDatabases()
+      await this.#tend(names.slice(at, at + SLICE_CHUNKS))
+    }
+  }
+
+  /** A chunk's row does not tell a database from an R2 object, so this walks the apps' buckets. */
+  async #tendDatabases(): Promise<void> {
+    const host = this.#host
+    if (!this.#databases.isDue || host.nowMs() < this.#databases.fromMs) return
+    this.#databases.isDue = false
+    let count = 0
+    for (const { name: bucket } of await host.read((catalog) => catalog.buckets())) {
+      if (!bucket.startsWith(APP_BUCKET_PREFIX)) continue
+      for (let after: string | undefined = ''; after !== undefined; await host.sleep(0)) {
+        const page = { bucket, prefix: DATABASES_PREFIX, delimiter: '', after, limit: PAGE_CHUNKS }
+        const needed = await host.read((catalog) => {
+          const [layout, { entries, next }] = [this.#observe(catalog), listObjects(catalog, page)]
+          after = next?.key
+          count += entries.length
+          const extents = entries.flatMap(({ key }) => catalog.storage(bucket, key)?.extents ?? [])
+          return [...chunksOf(catalog, extents)].flatMap((one) =>
+            one !== null && this.#step.isNeeded(one, layout) ? one.name : [],
+          )
+        })
+        await this.#tend([...new Set(needed)])
+      }
+    }
+    this.#databases.fromMs = host.nowMs() + count * PAUSE_MS_PER_CHUNK
   }
 
   async #tend(names: readonly string[]): Promise<void> {

@@ -1,34 +1,63 @@
 /** Deletes this node's files of the blobs that the catalog no longer knows. */
 import { mark } from '../../base/pure/marks.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
+import { isRetained } from '../catalog/fallbacks.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { Host } from '../host.ts'
+import { DAY_MS } from './expiry.ts'
 import { PAUSE_MS_PER_CHUNK } from './repair.ts'
 
 /** The leader frees garbage within this time after it has asked about it. */
 const FREEING_MS = 5000
+/** After a restore, an old disk may have the only copy of files that are newer than the backup. */
+export const KEEPING_MS = 7 * DAY_MS
+const SAVE_MS = 3_600_000
 
 export class Sweeper {
   readonly #host: Host
   readonly #copies: Copies
   #sweptAllMs = Number.NEGATIVE_INFINITY
+  #savedMs: number
+  #isKeeping = false
 
   constructor(host: Host, copies: Copies) {
     this.#host = host
     this.#copies = copies
+    this.#savedMs = host.nowMs()
   }
 
-  async run({ id, isHeld }: StoreRecord): Promise<void> {
+  async run({ id, isHeld, keepsFound = false }: StoreRecord): Promise<void> {
     const [host, { own }] = [this.#host, this.#copies]
     if (own.disk.fault !== null) return
+    this.#isKeeping = keepsFound && this.#keptMs() < KEEPING_MS
     if (host.stateRoom().isLogFull) return this.#sweepAll(id)
     for (const names = isHeld ? [] : [...own.unlisted.keys()]; names.length > 0; ) {
       const page = names.splice(0, BATCH_MAX)
-      const unknown = await host.read((catalog) => page.filter((name) => !catalog.knowsChunk(name)))
-      await this.#sweep(id, host.view().self, unknown)
+      const { self } = host.view()
+      const unknown = await host.read((catalog) =>
+        page.filter(
+          (name) =>
+            !catalog.knowsChunk(name) && !this.#keeps(name) && !isRetained(catalog, name, self),
+        ),
+      )
+      await this.#sweep(id, self, unknown)
       await host.sleep((page.length - unknown.length) * PAUSE_MS_PER_CHUNK)
     }
+  }
+
+  /** Counts this member's running time, so that neither downtime nor a wrong clock shortens it. */
+  #keptMs(): number {
+    const [{ notes }, { self: member }, nowMs] = [this.#host, this.#host.view(), this.#host.nowMs()]
+    const savedMs = notes.keeping?.member === member ? notes.keeping.ms : 0
+    if (savedMs >= KEEPING_MS || nowMs < this.#savedMs + SAVE_MS) return savedMs
+    notes.keeping = { member, ms: Math.floor(savedMs + nowMs - this.#savedMs) }
+    this.#savedMs = nowMs
+    return notes.keeping.ms
+  }
+
+  #keeps(name: string): boolean {
+    return this.#isKeeping && this.#copies.own.found.has(name)
   }
 
   /**
@@ -41,7 +70,12 @@ export class Sweeper {
     if (leader === undefined || this.#sweptAllMs > copies.collectedMs + FREEING_MS) return
     for await (const [, names] of copies.own.shards(store)) {
       await host.sleep(names.length * PAUSE_MS_PER_CHUNK)
-      while (names.length > 0) await this.#sweep(store, leader, names.splice(0, BATCH_MAX))
+      while (names.length > 0)
+        await this.#sweep(
+          store,
+          leader,
+          names.splice(0, BATCH_MAX).filter((one) => !this.#keeps(one)),
+        )
     }
     this.#sweptAllMs = startMs
   }

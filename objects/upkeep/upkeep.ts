@@ -10,6 +10,7 @@ import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'
 import { Compactor } from './compactor.ts'
 import { Expiry } from './expiry.ts'
+import { releaseFallbacks } from './fallback-release.ts'
 import { MemberMarks } from './member-marks.ts'
 import { Repair } from './repair.ts'
 import { scrub } from './scrubber.ts'
@@ -51,6 +52,7 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
     'the clean-up of failed uploads': withBuckets({
       run: () => abandonLeftovers(host, transfers.pending),
     }),
+    'the release of fallbacks': withBuckets({ run: () => releaseFallbacks(host) }),
     'garbage collection': withBuckets({ run: () => freeGarbage(host, copies) }),
   }
   const isRunningAfterPause = (): Promise<boolean> =>

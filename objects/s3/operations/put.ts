@@ -3,6 +3,7 @@ import { BATCH_MAX } from '../../catalog/changes.ts'
 import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'
+import { putBatch } from '../../databases/batch-put.ts'
 import { databaseFileOf } from '../../databases/format.ts'
 import { isWorthPieces, SnapshotUpload } from '../../databases/snapshot-pieces.ts'
 import { errorOfOutcome, invalid, ObjectError, OutdatedError, requireDone } from '../../errors.ts'
@@ -47,7 +48,10 @@ export const putObject: Operation = async (call) => {
   const payload = dataOf(call)
   if (call.workerdLogs && isWorthPieces(store.host, request, payload))
     return storedAnswer(await new SnapshotUpload(store, caller, request).put(payload.bytes))
-  const content = await store.put(caller, request, payload)
+  const content =
+    call.workerdLogs && databaseFileOf(key)?.isSnapshot === false
+      ? await putBatch(store, caller, request, payload)
+      : await store.put(caller, request, payload)
   void call.workerdLogs?.stored(caller, request)
   return storedAnswer(content)
 }

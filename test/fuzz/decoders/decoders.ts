@@ -168,7 +168,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/workerd/placement/placement.ts': 'ignores a report that it cannot read',
   'functions/workerd/placement/placement.ts#isPlaceable': 'looks at a signed record',
   'objects/databases/snapshot-pieces.ts#isWorthPieces': 'compares a key with a pattern',
-  'objects/databases/format.ts': 'reads numbers that a pattern has matched',
+  'objects/catalog/database-files.ts': 'reads numbers that a pattern has matched',
+  'objects/catalog/database-files.ts#isBefore': 'compares numbers',
+  'objects/catalog/fallbacks.ts#isRetained': 'looks at the catalog',
+  'objects/catalog/fences.ts#isFenced': 'looks at the type of a decoded change',
+  'objects/catalog/fences.ts#isOvertaken': 'looks at the catalog',
   'objects/databases/format.ts#ContentReader':
     'is asynchronous; database-logs.test.ts damages its input',
   'cli/d1/import.ts': 'decodes UTF-8, and reports an error with its line',

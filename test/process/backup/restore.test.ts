@@ -159,6 +159,26 @@ test('a take-over needs no further command, also after a rotation and from a mov
   )
 })
 
+test('an old disk that joins after a take-over keeps its newer chunks until the operator agrees', async () => {
+  const { ops, node } = await living()
+  await backUp(ops)
+  await ops.run('yes newer | head -c 300000 > new; raft-p2p files put new films/newer')
+  await node.stop()
+  await ops.run(
+    `raft-p2p rejoin --data a && raft-p2p backup restore ${TARGET} --take-over --topic-file topic --data c`,
+  )
+  for (const data of ['c', 'a']) await ops.join(`raft-p2p join --topic-file topic --data ${data}`)
+  await ops.until(
+    'c',
+    ({ members, objects }) => members.length === 2 && objects?.missingCopies === 0,
+  )
+  await sleep(3000)
+  const kept = () => ops.run('grep -ralx newer a/objects.d || true')
+  assert.match(await kept(), 'objects.d')
+  await ops.run('raft-p2p files resume-collection --data c')
+  await eventually('the collection', async () => (await kept()) === '' || sleep(500, false))
+})
+
 for (const bytes of [300_000, 20_000]) {
   test(`a take-over keeps the chunk of a newer file of ${bytes} bytes that it finds`, async () => {
     const { ops, node } = await living()

@@ -23,6 +23,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 10, troubles: ['flipped bits beside a stopped member'] },
   { seed: 10, troubles: ['partition', 'flipped bits', 'kill'] },
   { seed: 1, troubles: ['partition', 'flipped bits', 'kill'] },
+  { seed: 18, troubles: ['partition', 'flipped bits', 'kill'] },
   { seed: 1, troubles: ['uploads of an app', 'partition'] },
   { seed: 1, troubles: ['zones', 'dead disk', 'hung disk', 'uploads to two zones'] },
   { seed: 1, troubles: ['zones', 'uploads to two zones'] },

@@ -18,7 +18,7 @@ import type { Workload } from './workload.ts'
 const FORGOTTEN = 4
 
 export async function restoreOlderBackup(site: Site, workload: Workload): Promise<void> {
-  const { world, servers, director, oracle } = site
+  const { world, servers, oracle } = site
   const first = site.leader as Server
   const backup = new SimDisk(world.dice)
   first.machine.disk.copyTo(backup)
@@ -28,13 +28,33 @@ export async function restoreOlderBackup(site: Site, workload: Workload): Promis
   world.tell(() => `RESTORE on ${first.name}`)
   for (const server of servers) site.kill(server, 'killed')
   oracle.isHeld = true
+  const isDone = reseedOn(site, first, backup)
+  await site.expect('restore', 10_000, () => (isDone() ? null : 'the restore hangs'))
+  for (const { machine } of servers) {
+    if (machine !== first.machine) archive(machine.disk, DATA_DIRECTORY)
+    machine.disk.detach('killed')
+    machine.mayFound = false
+    machine.start()
+  }
+  world.count('a backup is restored')
+}
+
+/**
+ * Begins a new cluster on a stopped machine from the state on `backup`. Returns a check of its end.
+ */
+export function reseedOn(
+  { world, servers, director }: Site,
+  first: Server,
+  backup: SimDisk,
+): () => boolean {
   const fate: DiskFate = {
     background: () => 100,
     immediate: () => 0,
     boundary: () => true,
     later: (delayUs, run) => void director.after(delayUs / 1000, run),
   }
-  for (const disk of [backup, ...servers.map(({ machine }) => machine.disk)]) disk.attach(fate)
+  for (const disk of new Set([backup, ...servers.map(({ machine }) => machine.disk)]))
+    disk.attach(fate)
   let isDone = false
   director.after(0, async () => {
     const identity = readIdentity(backup, DATA_DIRECTORY) as IdentityRecord
@@ -50,12 +70,5 @@ export async function restoreOlderBackup(site: Site, workload: Workload): Promis
     await reseed({ disk: first.machine.disk, directory: DATA_DIRECTORY, identity, ...made }, old)
     isDone = true
   })
-  await site.expect('restore', 10_000, () => (isDone ? null : 'the restore hangs'))
-  for (const { machine } of servers) {
-    if (machine !== first.machine) archive(machine.disk, DATA_DIRECTORY)
-    machine.disk.detach('killed')
-    machine.mayFound = false
-    machine.start()
-  }
-  world.count('a backup is restored')
+  return () => isDone
 }

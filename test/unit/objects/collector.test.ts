@@ -1,7 +1,11 @@
-/** The leader ends the pending blobs of writers that will not finish them. The clock is fake. */
+/** What garbage collection ends, and what it leaves for a while. The clock is fake. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { chunkName } from '../../../objects/catalog/records.ts'
+import { updateStore } from '../../../objects/catalog/rows.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
+import { KEEPING_MS } from '../../../objects/upkeep/sweeper.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import { FakeHost } from './fake-host.ts'
 
@@ -23,6 +27,29 @@ test('the uploads of a member that stays out of reach end after replace-after, a
   assert.equal(writers(), [2, 3])
   await host.run(4000)
   assert.equal(writers(), [3])
+})
+
+test('after a take-over, the unknown chunks of an old disk stay for 7 days of running time', async () => {
+  for (const end of ['time', 'operator']) {
+    const host = new FakeHost()
+    const store = host.randomId()
+    host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
+    updateStore(host.catalog, { keepsFound: true })
+    host.notes.keeping = { member: 1, ms: KEEPING_MS - 1 }
+    const found = pathOf({ store, name: chunkName(host.randomId(), 0) })
+    host.files.set(found, Uint8Array.of(1))
+    const objects = new ObjectStore(host)
+    runUpkeep(objects)
+    await host.run(3000)
+    const size = 300_000
+    const abandoned = { store, name: chunkName(host.randomId(), 0), size, crc: 0 }
+    await objects.copies.own.write(abandoned, new Uint8Array(size))
+    await host.run(3000)
+    assert.equal([host.files.has(found), host.files.has(pathOf(abandoned))], [true, false])
+    if (end === 'operator') host.change({ type: 'resumeCollection' })
+    await host.run(end === 'time' ? 3_600_000 : 3000)
+    assert.not(host.files.has(found), end)
+  }
 })
 
 test.run()

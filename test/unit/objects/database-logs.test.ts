@@ -11,6 +11,7 @@ import { prefixOfStore } from '../../../functions/workerd/data-paths.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { listObjects } from '../../../objects/catalog/listing.ts'
 import { KEYS } from '../../../objects/catalog/records.ts'
+import { putBatch } from '../../../objects/databases/batch-put.ts'
 import {
   ContentReader,
   type DatabaseFile,
@@ -131,6 +132,28 @@ test('a merge hides no gap, also if a batch is deleted meanwhile', async () => {
     if (isLate) host.beforeWrite = () => remove(keys()[50])
     await merged
     assert.equal([keys().length, (await check()).isComplete], [isLate ? BATCHES_MAX - 1 : 3, false])
+  }
+})
+
+test('a batch that arrives again after a merge replaces nothing, also at feature level 5', async () => {
+  for (const featureLevel of [5, 6]) {
+    const { host, store, write, keys, snapshot } = await open(1)
+    host.limits = { ...host.limits, featureLevel }
+    const check = snapshot()
+    for (let count = 1; count < BATCHES_MAX; count++) await write()
+    const sent = keys().map((key) => [key, host.catalog.object(bucket, key)?.inline] as const)
+    await (await write()).merged
+    assert.is(keys().length, 2)
+    for (const [key, bytes = Buffer.of()] of sent) {
+      const request = { bucket, key, attributes: { headers: [] }, condition: {} }
+      const size = bytes.length
+      await putBatch(store, caller, request, {
+        size,
+        bytes: [bytes],
+        digest: () => ({ size, etag: 'x' }),
+      })
+    }
+    assert.equal(await check(), { isComplete: true, isSame: true })
   }
 })
 

@@ -15,7 +15,7 @@ import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../object
 import { absent, edited, namesIn } from '../../sim/objects/cached-files.ts'
 
 export class FakeHost implements Host {
-  readonly machine = new KvMachine()
+  machine = new KvMachine()
   readonly files = new Map<string, Uint8Array>()
   readonly warnings: string[] = []
   /** Each successful read and write of a file. */
@@ -69,6 +69,14 @@ export class FakeHost implements Host {
   change(change: Change, inline?: Uint8Array): void {
     const [outcome] = decodeOutcomes(this.machine.apply(encodeChange(change, inline)))
     if (outcome !== 'done') throw new Error(`${change.type} is refused: ${outcome}`)
+  }
+
+  /** Replaces the state by what a snapshot of it restores. */
+  restart(): void {
+    const restorer = this.machine.restorer()
+    for (const piece of this.machine.pieces()) restorer.write(piece)
+    this.machine = restorer.finish()
+    this.machine.useLevel(FEATURE_LEVEL)
   }
 
   /** Lets this much time pass on the monotonic clock. */

@@ -30,7 +30,10 @@ const OFTEN: readonly Drawn[] = [
   'beginBlob',
 ]
 
-/** points.test.ts and points-year.test.ts have the models of these. */
+/**
+ * points.test.ts and points-year.test.ts have the models of these, and the simulator that of
+ * fallbacks.
+ */
 export const POINT_CHANGES = [
   'beginPoint',
   'renewPoint',
@@ -40,6 +43,7 @@ export const POINT_CHANGES = [
   'removePoint',
   'releaseKept',
   'revive',
+  'releaseFallbacks',
 ] as const
 type Drawn = Exclude<ChangeType, (typeof POINT_CHANGES)[number]>
 

@@ -355,10 +355,10 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         metadataBytes: WHOLE,
       }),
     } satisfies Record<
-      Exclude<keyof NonNullable<NodeStatus['objects']>, 'bucketsWithoutZone'>,
+      Exclude<keyof NonNullable<NodeStatus['objects']>, 'bucketsWithoutZone' | 'keepsFoundChunks'>,
       Json
     >,
-    { bucketsWithoutZone: list(TEXT) },
+    { bucketsWithoutZone: list(TEXT), keepsFoundChunks: FLAG },
   ),
   Change: object({
     configIndex: WHOLE,

@@ -1,0 +1,96 @@
+/**
+ * `files salvage`: goes back to the newest complete version of each file and database that has lost
+ * a chunk.
+ */
+
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { durationText } from '../../diagnosis/finding.ts'
+import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
+import { FALLBACKS_LEVEL } from '../../objects/catalog/changes.ts'
+import { unitOf } from '../../objects/catalog/fallbacks.ts'
+import type { EarlierVersion, FileRequests } from '../../protocol/objects.ts'
+import { CommandError, EXIT, failureOf, markDone, type Run, report, warn } from '../command.ts'
+import { mayProceed } from '../output/confirm.ts'
+import { bucketOf, type ObjectPath, pathText } from './paths.ts'
+import { ask, withFiles, withoutDoubt } from './requests.ts'
+
+/** The node reads a whole version for one request. */
+const LONG = { timeoutMs: 3_600_000 }
+
+export const salvage: Run = (invocation) => {
+  const named = invocation.args.length === 0 ? null : bucketOf(invocation.args[0])
+  return withFiles(invocation, 'admin', async (client) => {
+    const buckets = named ? [named] : (await ask(client, 'buckets', {})).map(({ name }) => name)
+    const { featureLevel, members } = await client.status()
+    if (featureLevel < FALLBACKS_LEVEL)
+      throw new CommandError(
+        'unsupported',
+        `this needs feature level ${FALLBACKS_LEVEL}, but the cluster uses ${featureLevel}`,
+        'Upgrade all members first',
+      )
+    const offers: (ObjectPath & EarlierVersion)[] = []
+    const lost: ObjectPath[] = []
+    for (const bucket of buckets) {
+      for (const key of await damagedUnits(client, bucket)) {
+        const { head } = await askFiles(client, 'salvage', { bucket, key }, LONG).catch((error) =>
+          Promise.reject(withoutDoubt(error)),
+        )
+        if (head === null) lost.push({ bucket, key })
+        else offers.push({ bucket, key, ...head })
+      }
+    }
+    const rest =
+      lost.length === 0
+        ? []
+        : [`No earlier version helps with ${counted(lost.length, 'other')}. See: ${CHECK_FILES}`]
+    if (offers.length === 0) {
+      report(invocation, { salvaged: [], changed: [], lost }, [
+        'There is nothing to salvage.',
+        ...rest,
+      ])
+      return lost.length > 0 ? EXIT.error : EXIT.ok
+    }
+    const down = members.filter(({ link }) => link === 'down').map(({ name }) => name)
+    const what = [
+      'These have lost their newest version, and go back to the newest complete one:',
+      ...offers.map((one) => `  ${offerText(one)}`),
+      `What was written to them since is given up. If ${down.join(' or ') || 'a former member'} can return with its disk, wait for that instead.`,
+    ]
+    if (!(await mayProceed(invocation, { what, value: { offers, lost } }))) return EXIT.ok
+    const [salvaged, changed]: [typeof offers, typeof offers] = [[], []]
+    for (const offer of offers) {
+      const { bucket, key, version } = offer
+      try {
+        await askFiles(client, 'salvage', { bucket, key, version }, LONG)
+        markDone(invocation, `${pathText(offer)} is salvaged`)
+        salvaged.push(offer)
+      } catch (error) {
+        if (!['compare-failed', 'not-found'].includes(failureOf(error).code)) throw error
+        warn(invocation.io, `${pathText(offer)} has changed meanwhile, and stays as it is`)
+        changed.push(offer)
+      }
+    }
+    report(invocation, { salvaged, changed, lost }, [
+      ...salvaged.map((one) => `Salvaged ${offerText(one)}`),
+      ...rest,
+    ])
+    return lost.length > 0 ? EXIT.error : EXIT.ok
+  })
+}
+
+function offerText({ bucket, key, modifiedMs }: ObjectPath & EarlierVersion): string {
+  const time = new Date(modifiedMs).toISOString().replace(/\.\d+/, '')
+  const age = durationText(Math.max(0, Date.now() - modifiedMs))
+  return `${pathText({ bucket, key })}, as of ${time} (${age} ago)`
+}
+
+async function damagedUnits(client: Client, bucket: string): Promise<Set<string>> {
+  const units = new Set<string>()
+  for (let after: string | null = ''; after !== null; ) {
+    const page: FileRequests['check'][1] = await ask(client, 'check', { bucket, after })
+    for (const { key } of page.damaged) units.add(unitOf(bucket, key))
+    after = page.next
+  }
+  return units
+}

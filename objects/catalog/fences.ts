@@ -1,0 +1,73 @@
+/**
+ * Refuses a change that another change of the same thing has overtaken (rule 65). Pure.
+ *
+ * A change carries `seen`, the version counter of its node's catalog. Example: n1 is cut off while
+ * it forwards a PUT. The client gives up, and stores a newer version through n2. When n1's PUT
+ * arrives, the object's version is above its `seen`.
+ *
+ * A deleted object, a part and the settings of a bucket have no version. Their last change is noted
+ * in one of a fixed number of *slots*, so a collision only causes a needless refusal.
+ */
+import { type Catalog, headOf } from './catalog.ts'
+import type { Change, ChangeType } from './changes.ts'
+import { KEYS, type ObjectSummary } from './records.ts'
+import { addTo } from './rows.ts'
+
+const SLOTS = 1024
+
+/** The changes after which their object has a version. */
+const OF_OBJECTS = [
+  'putInline',
+  'putBlob',
+  'copy',
+  'revive',
+  'completeUpload',
+  'tag',
+  'setAcl',
+] as const
+const OF_BUCKETS = ['createBucket', 'configureBucket', 'setPublicPrefix', 'deleteBucket'] as const
+const FENCED = [...OF_OBJECTS, ...OF_BUCKETS, 'delete', 'putPart', 'describeMembers'] as const
+
+export type FencedChange = Change<(typeof FENCED)[number]>
+
+export function isFenced(change: Change): change is FencedChange {
+  return (FENCED as readonly ChangeType[]).includes(change.type)
+}
+
+export function isOvertaken(catalog: Catalog, change: Change): boolean {
+  if (!isFenced(change) || change.seen === undefined) return false
+  const [seen, hasVersions] = [change.seen, change.type === 'delete' || isOfObject(change)]
+  return rowsOf(change).some((row) => {
+    const object = hasVersions ? catalog.table.get(row) : null
+    return (
+      (object ? headOf<ObjectSummary>(object).version : catalog.counter(slotOf(row)).count) > seen
+    )
+  })
+}
+
+/** Notes a change that was done, unless the version of its object shows it. */
+export function raiseFences(catalog: Catalog, change: Change): void {
+  if (!isFenced(change) || change.seen === undefined || isOfObject(change)) return
+  const version = addTo(catalog, KEYS.versions, 1)
+  for (const slot of new Set(rowsOf(change).map(slotOf)))
+    addTo(catalog, slot, version - catalog.counter(slot).count)
+}
+
+function isOfObject({ type }: Change): boolean {
+  return (OF_OBJECTS as readonly ChangeType[]).includes(type)
+}
+
+function rowsOf(change: FencedChange): string[] {
+  if (change.type === 'delete')
+    return change.objects.map(({ key }) => KEYS.object(change.bucket, key))
+  if (change.type === 'putPart') return [KEYS.part(change.upload, change.number)]
+  if (change.type === 'describeMembers') return change.members.map(KEYS.member)
+  return ['key' in change ? KEYS.object(change.bucket, change.key) : KEYS.bucket(change.bucket)]
+}
+
+/** The hash is FNV-1a. */
+function slotOf(row: string): string {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < row.length; at++) hash = Math.imul(hash ^ row.charCodeAt(at), 0x01000193)
+  return KEYS.fence((hash >>> 8) % SLOTS)
+}

@@ -1,0 +1,39 @@
+/**
+ * Stores a batch of workerd's log so that it never replaces a merged one (rule 65). A merged batch
+ * takes the key of its last part, and workerd may have sent that part twice.
+ */
+import { listObjects } from '../catalog/listing.ts'
+import type { Content } from '../catalog/records.ts'
+import { errorOfOutcome, ObjectError } from '../errors.ts'
+import type { Caller } from '../host.ts'
+import type { ObjectStore, Payload, PutRequest } from '../store.ts'
+
+/** The condition works at every feature level, and whatever has delayed the request. */
+export async function putBatch(
+  store: ObjectStore,
+  caller: Caller,
+  request: PutRequest,
+  payload: Payload,
+): Promise<Content> {
+  const { bucket, key } = request
+  // The last batch of a log is never a merged one, and may be left from before an undo.
+  const last = await store.host.read((catalog) => {
+    const stored = catalog.summary(bucket, key)
+    const page = { bucket, prefix: key.slice(0, key.lastIndexOf('/') + 1), delimiter: '' }
+    const isFollowed = () =>
+      listObjects(catalog, { ...page, after: key, limit: 1 }).entries.length > 0
+    return stored === null || isFollowed() ? null : stored
+  })
+  const condition = last === null ? { noneMatch: ['*'] } : { version: last.version }
+  try {
+    return await store.put(caller, { ...request, condition }, payload)
+  } catch (error) {
+    if (!(error instanceof ObjectError) || error.code !== 'PreconditionFailed') throw error
+    // Only one owner writes the log of a session, so the stored batch has these changes too.
+    const stored = await store.read(caller, 'write', request, (catalog) =>
+      catalog.summary(bucket, key),
+    )
+    if (stored === null) throw errorOfOutcome('overtaken')
+    return stored
+  }
+}

@@ -84,6 +84,12 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         load: async () => (await import('../d1/vacuum.ts')).vacuumFunction,
       },
       {
+        usage: 'functions mend <name> <id>',
+        help: "let a database or Durable Object open whose log has a gap; a host runs this by itself, and the function's log has the id",
+        flags: { ...DESTRUCTIVE, ...CLIENT },
+        load: async () => (await import('../d1/mend.ts')).mend,
+      },
+      {
         usage: 'functions start <name>',
         help: 'start a copy that `undo` has made, or a function that an interrupted vacuum or import has left stopped',
         flags: CLIENT,

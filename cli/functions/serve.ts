@@ -12,6 +12,7 @@ import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { tuneV8ForServer } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
 import { hostSettings } from './host-settings.ts'
+import { menderOf } from './mender.ts'
 
 export const serve: Run = async (invocation) => {
   const idle = textFlag(invocation, 'idle')
@@ -34,7 +35,9 @@ export const serve: Run = async (invocation) => {
   const how = { role: 'admin', timeoutMs: timeoutOf(invocation), followLeader: false } as const
   const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
   const spareFolder = join(dataRoot(io.env), APPLICATION_FOLDER, FUNCTIONS_FOLDER)
-  const host = new FunctionHost({ connect, spareFolder, urls, tls, log, ...settings })
+  const data = textFlag(invocation, 'data')
+  const mend = menderOf(data === null ? [] : ['--data', data], log)
+  const host = new FunctionHost({ connect, mend, spareFolder, urls, tls, log, ...settings })
   try {
     // The end of the node that has started this process closes the IPC channel, even by kill -9.
     const orphaned = new Promise<void>((resolve) => {

@@ -36,6 +36,8 @@ export interface HostParts extends FunctionSettings {
   readonly connect: () => Promise<Client>
   /** Where working files go if this process may not write to its node's data directory. */
   readonly spareFolder: string
+  /** It is called whenever an object of a function cannot open because its log has a gap. */
+  readonly mend?: (name: string, id: string) => void
 }
 
 /** The interval at which the host checks whether the tokens were rotated. */
@@ -76,6 +78,7 @@ export class FunctionHost {
       () => this.#client as Client,
       this.#functions,
       parts.spareFolder,
+      parts.mend,
     )
     this.#router = new Router({
       functions: this.#functions,

@@ -35,7 +35,9 @@ const WITH_LIFELINE =
 const START_MS_MAX = 15_000
 
 export class WorkerdChild {
-  readonly files = new FileGuard((path) => this.fail(`its working file ${path} has vanished`))
+  readonly files = new FileGuard((path) =>
+    this.fail(`its working file ${path} has vanished, or was overwritten`),
+  )
   /**
    * Resolves with the reason why the process ended, which is empty if it was stopped as no longer
    * needed.

@@ -32,10 +32,17 @@ export class WorkerdEngine {
   readonly #link: NodeLink
   readonly #functions: Functions
   readonly #folders: Folders
+  readonly #mend: (name: string, id: string) => void
   #peers: Promise<Peers> | null = null
 
   /** `admin` returns the host's current connection. */
-  constructor(admin: () => Client, functions: Functions, spareFolder: string) {
+  constructor(
+    admin: () => Client,
+    functions: Functions,
+    spareFolder: string,
+    mend = (_name: string, _id: string): void => {},
+  ) {
+    this.#mend = mend
     this.#folders = new Folders(spareFolder)
     this.#link = new NodeLink(admin)
     this.#functions = functions
@@ -54,6 +61,7 @@ export class WorkerdEngine {
     const binary = findWorkerd()
     if (binary instanceof Error) throw binary
     const { name, bindings } = record
+    output.metGap = (id) => this.#mend(name, id)
     const link = this.#link
     const ports = await link.ports()
     child.makeFolder(await this.#folders.parentFor(record, ports.folder))

@@ -10,6 +10,7 @@ import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 
 import { CONTROL_SOCKET } from './config/config.ts'
+import { FACETS_LINE } from './facets-line.ts'
 import { type Query, queryIn } from './placement/query-line.ts'
 import { type Progress, progressIn } from './progress-line.ts'
 
@@ -17,6 +18,7 @@ const START_ERROR_LINES_MAX = 20
 /** workerd's own reports of a file that it cannot write, or that is gone. */
 const FILE_ERROR =
   /No space left on device|Disk quota exceeded|Read-only file system|Input\/output error|No such file or directory/
+const GAP = /\/([\da-f]{64}): takeover failed: replica: the log is missing frames/
 /** A match begins only at the start of a word. Otherwise a long word would take quadratic time. */
 const LOCATION = /(?<![^\s()])(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
 
@@ -25,6 +27,8 @@ export class Output {
   readonly printed: (line: string) => void
   progressed = (_progress: Progress): void => {}
   queried = (_query: Query): void => {}
+  metGap = (_id: string): void => {}
+  deletesFacets = (): void => {}
   readonly #secrets: Variables
   readonly #main: string | undefined
   readonly #sourceMap: string | null
@@ -73,6 +77,7 @@ export class Output {
       source,
       message = raw,
     } = 'timestamp' in entry ? entry : ({} as typeof entry)
+    if (message === FACETS_LINE) return this.deletesFacets()
     const query = queryIn(`${message}`)
     if (query !== null) return this.queried(query)
     const progress = progressIn(`${message}`)
@@ -81,6 +86,8 @@ export class Output {
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
     if (fileError !== undefined) this.#failsOnFile(fileError)
+    const [, unopened] = (isOwn && GAP.exec(`${message}`)) || []
+    if (unopened !== undefined) this.metGap(unopened)
     if (shown === null) return
     for (const text of (isCut ? startOfCut(shown, this.#secrets) : this.redact(shown)).split(
       '\n',

@@ -109,6 +109,7 @@ export class WorkerdProcess implements Running {
         () => {},
       )
     }
+    this.#output.deletesFacets = () => this.#child.files.deletesFacets()
     this.#trust = trust
     this.#assets = record.bindings.assets
     this.#memoryMb = record.memoryMb ?? MEMORY_MB

@@ -13,6 +13,8 @@ export interface LaneFile {
 export class Replay {
   /** The changes before this one are applied. */
   end = 0
+  /** Whether a batch after a gap is applied too. The databases may then be unsound. */
+  bridgesGaps = false
   readonly #folder: string
   readonly #lanes = new Map<number, LaneFile>()
 
@@ -29,7 +31,7 @@ export class Replay {
     if (file.isSnapshot) return this.#load(file, content)
     const start = this.end
     for await (const frame of content.frames()) {
-      if (frame.first > this.end) return
+      if (frame.first > this.end && !this.bridgesGaps) return
       if (frame.last < start) continue
       this.#change(frame)
       this.end = frame.last + 1

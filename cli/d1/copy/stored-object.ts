@@ -1,5 +1,5 @@
 /** Reads and replaces the databases of one Durable Object in its bucket, without workerd. */
-import { createReadStream, createWriteStream, statSync, writeFileSync } from 'node:fs'
+import { copyFileSync, createReadStream, createWriteStream, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline as connect } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -39,6 +39,14 @@ export interface Workplace {
 export const FINAL_END = 0x7fff_ffff
 /** A running object may replace its files this often before one has been read. */
 const FRUITLESS_MAX = 30
+
+export interface Gap {
+  /** When the last file before it was stored. */
+  readonly sinceMs: number
+  /** The databases up to the gap, and with the batches after it, if those can be applied. */
+  readonly before: readonly LaneFile[]
+  readonly across: readonly LaneFile[] | null
+}
 
 export class StoredObject {
   readonly #place: Workplace
@@ -87,11 +95,52 @@ export class StoredObject {
     )
   }
 
+  /** Returns null unless the log has a gap. An object with one cannot open, so nothing changes. */
+  async fetchAroundGap(): Promise<Gap | null> {
+    this.#session = await this.#openSession()
+    const replay = this.#replay
+    const files = (await this.#files()).filter(({ session }) => session === this.#session)
+    const snapshot = files.filter(({ isSnapshot }) => isSnapshot).slice(0, 1)
+    const batches = files.filter(({ isSnapshot }) => !isSnapshot)
+    let sinceMs = files[0]?.modifiedMs ?? 0
+    for (const file of [...snapshot, ...batches]) {
+      if (file.isSnapshot || replay.end < file.end) await this.#apply(file)
+      if (replay.end === file.end) sinceMs = file.modifiedMs
+    }
+    const later = batches.filter(({ end }) => end > replay.end)
+    if (later.length === 0) return null
+    const before = replay.lanes.map(({ name, path }) => {
+      copyFileSync(path, `${path}.before`)
+      return { name, path: `${path}.before` }
+    })
+    replay.bridgesGaps = true
+    try {
+      for (const file of later) await this.#apply(file)
+    } catch (error) {
+      if (failureOf(error).code !== 'bad-file') throw error
+      return { sinceMs, before, across: null }
+    }
+    return { sinceMs, before, across: replay.lanes }
+  }
+
   /**
    * Replaces its databases in one step, and then deletes its earlier files. The function must have
    * been stopped since before the last `fetch`, and `confirm` throws if it may not be.
    */
   async replace(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
+    const [{ client }, { bucket }] = [this.#place, this.#path]
+    const key = snapshotKeyOf(this.#path.key, this.#session, FINAL_END)
+    const earlier = (await this.#files()).flatMap((one) => (one.key === key ? [] : one.key))
+    await this.store(lanes, confirm)
+    await confirm()
+    while (earlier.length > 0) {
+      const keys = earlier.splice(0, BATCH_MAX)
+      await persistently(() => confirm().then(() => ask(client, 'remove', { bucket, keys })))
+    }
+  }
+
+  /** Stores a snapshot that hides all files of the fetched session. A later session ignores it. */
+  async store(lanes: readonly LaneFile[], confirm = async (): Promise<void> => {}): Promise<void> {
     const { invocation, client, folder, advance } = this.#place
     const [{ bucket }, session] = [this.#path, this.#session]
     if (session === 0)
@@ -109,15 +158,9 @@ export class StoredObject {
       for (const { path } of lanes) yield* createReadStream(path)
     }
     await pipeline(content(), createGzip({ level: 1 }), createWriteStream(packed))
-    const earlier = (await this.#files()).flatMap((one) => (one.key === key ? [] : one.key))
     const source = await openSource(invocation.io, packed)
     const upload = { bucket, key, source, mediaType: '', stallMs: stallMsOf(invocation), confirm }
     await persistently(() => send(client, upload, advance)).finally(source.close)
-    await confirm()
-    while (earlier.length > 0) {
-      const keys = earlier.splice(0, BATCH_MAX)
-      await persistently(() => confirm().then(() => ask(client, 'remove', { bucket, keys })))
-    }
   }
 
   get #recordPath(): ObjectPath {
@@ -136,9 +179,12 @@ export class StoredObject {
   }
 
   /** The batches of a session come in their order, and then its snapshots, the newest first. */
-  async #files(): Promise<DatabaseFile[]> {
+  async #files(): Promise<(DatabaseFile & { readonly modifiedMs: number })[]> {
     const all = await persistently(() => listFiles(this.#place.client, this.#path))
-    return all.flatMap(({ key }) => databaseFileOf(key) ?? [])
+    return all.flatMap(({ key, modifiedMs }) => {
+      const file = databaseFileOf(key)
+      return file === null ? [] : { ...file, modifiedMs }
+    })
   }
 
   /** The file is downloaded first, so that a failed transfer changes no database. */

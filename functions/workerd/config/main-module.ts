@@ -15,7 +15,7 @@ export function mainModuleOf(
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
   const lines = [
-    `import { report, withAlarmRetries, withHiddenClosing } from '${BACKGROUND_EXTENSION}'`,
+    `import { report, withAlarmRetries, withAnnouncedDeletes, withHiddenClosing } from '${BACKGROUND_EXTENSION}'`,
     `import * as app from ${path}`,
     `export * from ${path}`,
     'export default app.default ?? {}',
@@ -26,7 +26,10 @@ export function mainModuleOf(
   for (const { className } of workflows)
     wrappers.set(className, (given) => `withHiddenClosing(${given})`)
   for (const { className, hasSql } of classes)
-    wrappers.set(className, (given) => `withAlarmRetries(${given}, ${hasSql})`)
+    wrappers.set(
+      className,
+      (given) => `withAnnouncedDeletes(withAlarmRetries(${given}, ${hasSql}))`,
+    )
   for (const [at, [className, wrap]] of [...wrappers].entries()) {
     if (className === 'default' || !exports.includes(className)) continue
     const name = JSON.stringify(className)

@@ -7,6 +7,7 @@ import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
+export { withAnnouncedDeletes } from './facet-deletes.ts'
 export { withHiddenClosing } from './workflow-runs.ts'
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */

@@ -43,7 +43,7 @@ let db: Client
 
 /** These need another cluster or a stopped node, so the tests of their subjects run them dry. */
 const ELSEWHERE =
-  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|layout drain|functions vacuum)/
+  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|layout drain|functions (vacuum|mend))/
 
 const attempt = (line: string) => raft(line.split(' '), { env, cwd, input: 'sesame' })
 
@@ -111,6 +111,7 @@ test('each dry run says what would go, and changes nothing', async () => {
     'files rm full/app.js': 'removes full/app.js',
     'files rm full --recursive --yes': 'removes 1 object',
     'files resume-collection': 'not on hold',
+    'files salvage': 'nothing to salvage',
     'layout set 1 --zone east': 'moves no data',
     'layout undrain 1': 'moves no data',
     'layout accept-disk 1': 'its share',

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
+import { BOXES } from '../databases/sql-app.ts'
 import {
   type AppNode,
   projectOf,
@@ -112,6 +113,44 @@ test('the files that workerd deletes itself restart nothing', () =>
     await Promise.all(['own', 'own-2', 'own-3'].map(use))
     await sleep(1500)
     assert.is(await app.ask('instance'), instance, app.log)
+  }))
+
+const FACETS = `import { DurableObject } from 'cloudflare:workers'
+export class Part extends DurableObject {
+  async increment() {
+    const count = ((await this.ctx.storage.get('count')) ?? 0) + 1
+    await this.ctx.storage.put('count', count)
+    return count
+  }
+  clear() { return this.ctx.storage.deleteAll() }
+}
+export class Box extends DurableObject {
+  run(verb) {
+    const { facets, exports, storage } = this.ctx
+    if (verb === 'abort' || verb === 'delete') return facets[verb]('a', new Error('closed'))
+    if (verb === 'clone') return facets.clone('a', 'b')
+    if (verb === 'deleteAll') return storage.deleteAll()
+    return facets.get('a', () => ({ class: exports.Part }))[verb]()
+  }
+}
+export default { fetch: async ({ url }, { BOXES }) =>
+  Response.json((await BOXES.getByName('box').run(url.split('/').at(-1))) ?? null) }`
+
+test('a facet whose database was deleted comes back, and its own deletion restarts nothing', () =>
+  withProject('facets', projectOf('facets', FACETS, BOXES), async () => {
+    const ask = (verb: string) => first.until(verb, undefined, 'facets')
+    assert.is(await ask('increment'), 1)
+    const pids = first.instancePids
+    for (const verbs of ['abort delete', 'delete', 'clear', 'clone clone deleteAll']) {
+      for (const verb of verbs.split(' ')) await ask(verb).then(() => sleep(1200))
+      assert.is(await ask('increment'), 1)
+    }
+    await ask('abort')
+    await sleep(1500)
+    assert.equal(first.instancePids, pids, first.log)
+    assert.not.match(first.log, 'facets are deleted')
+    removeAll(filesBelow(first.folder).filter((path) => path.endsWith('.1.sqlite')))
+    assert.is(await ask('increment'), 2)
   }))
 
 const CACHING = `export default { async fetch({ url }) {

@@ -106,6 +106,49 @@ test('a deleted database is lost even if a new one is there before the event', a
   assert.equal(await Promise.all([false, true].map(replace)), [true, true])
 })
 
+/** Returns the files that are reported after `act` has changed a closed object with a facet. */
+async function lostOfClosed(act: (start: string, guard: FileGuard) => unknown): Promise<string[]> {
+  const { path } = new WorkFolder(parent)
+  const start = join(path, 'objects/class-A', ID)
+  mkdirSync(join(start, '..'))
+  const lost = new Set<string>()
+  const guard = new FileGuard((one) => lost.add(one.slice(start.length)))
+  guard.watch(path)
+  for (const end of ['.facets', '.1.sqlite', '.sqlite', '.sqlite-wal'])
+    writeFileSync(start + end, Buffer.alloc(8192))
+  await sleep(100)
+  rmSync(`${start}.sqlite-wal`)
+  await sleep(100).then(untilSettled)
+  await act(start, guard)
+  await sleep(100)
+  await guard.confirm(ID)
+  guard.close()
+  return [...lost]
+}
+
+test('a file of a facet is lost if it goes, and a closed database if it is overwritten', async () => {
+  const ends = ['.facets', '.1.sqlite']
+  const removed = ends.map((end) => lostOfClosed((start) => rmSync(start + end)))
+  const emptied = ['.sqlite', '.1.sqlite'].map((end) =>
+    lostOfClosed((start) => writeFileSync(start + end, '')),
+  )
+  assert.equal((await Promise.all([...removed, ...emptied])).flat(), [
+    ...ends,
+    '.sqlite',
+    '.1.sqlite',
+  ])
+})
+
+test('a facet that the instance deletes, or a takeover replaces, is not lost', async () => {
+  const acts: Parameters<typeof lostOfClosed>[0][] = [
+    (start, guard) => [guard.deletesFacets(), rmSync(`${start}.1.sqlite`)],
+    (start, guard) => [rmSync(`${start}.1.sqlite`), setTimeout(() => guard.deletesFacets(), 50)],
+    (start, guard) => [guard.deletesFacets(), writeFileSync(`${start}.1.sqlite`, 'clone')],
+    (start, guard) => [guard.claimed(ID), rmSync(`${start}.1.sqlite`), rmSync(`${start}.facets`)],
+  ]
+  assert.equal((await Promise.all(acts.map(lostOfClosed))).flat(), [])
+})
+
 test('beyond its limit, the cache loses the entries that expire first', async () => {
   const root = join(new WorkFolder(parent).path, 'cache')
   mkdirSync(join(root, 'default'))

@@ -147,6 +147,9 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
       counterpartIn(bindings, declared),
   )
   if (sibling && !isProven) return `${sibling.name} is another environment of this project`
+  const hasEnvironments = new Set(project.config?.environmentNames).size > 1
+  if (hasEnvironments && !isProven && originOf(keeper, others) === undefined)
+    return `${keeper} may be another environment of this project`
   // A project that is deployed under several names, as for a test, has data for each. A version of
   // 0.4.0 does not tell its origin.
   const own = project.config?.name ?? project.name

@@ -75,6 +75,14 @@ for (const [title, [first, second, sharers]] of Object.entries(CASES))
     )
   })
 
+test('an environment shares nothing by name with a version whose project is unknown', async () => {
+  const file = { name: 'shop', ...d1(), env: { staging: d1() } }
+  const { bindings } = versionOf(file)
+  const renamed = { name: 'store', bindings: { ...bindings, origin: undefined } }
+  assert.is(await keeperFor(versionOf(file, 'staging'), renamed), undefined)
+  assert.is(await keeperFor(versionOf({ name: 'job', ...d1() }), renamed), 'store')
+})
+
 test('of two namesakes, the one with the same id is chosen', async () => {
   const others = [versionOf({ name: 'old', ...d1() }), versionOf({ name: 'new', ...d1(B) })]
   assert.is(await keeperFor(versionOf({ name: 'job', ...d1(B) }), ...others), 'new')

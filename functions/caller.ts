@@ -17,6 +17,8 @@ export interface Visitor {
   readonly address: string
   /** The result of `domainMark` for the app's domains. A node of 0.4.0 sends none. */
   readonly domains: readonly string[]
+  /** It is set behind a proxy. `user` is the mark of a user whose grants limit the apps. */
+  readonly proxy?: { readonly s3Ports: readonly number[]; readonly user: string | undefined }
 }
 
 export interface Trust {

@@ -38,6 +38,8 @@ import { parseNetworkUser } from '../options/network-users.ts'
 import { sharedFlags } from '../options/shared-flags.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
+import { ACCESS_SETTINGS, type AccessSetting } from '../protocol/access-setting.ts'
+import { REVOKED_LINKS_NOTE } from '../protocol/notes.ts'
 import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { keysFingerprint } from './backup/user-keys.ts'
@@ -49,6 +51,7 @@ import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
 import type { User } from './gateway/requests/users/user-service.ts'
+import { accessStatusOf } from './local/access-status.ts'
 import { withRemedy } from './local/damage-remedy.ts'
 import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
@@ -305,6 +308,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         },
         store?.objects.openFiles,
       ),
+      revokedLinks: () => this.#runtime.notes[REVOKED_LINKS_NOTE] ?? '',
       locator: derived,
       acceptProxy: (socket, caller) => proxies.accept(socket, caller),
       etcdVersion: options.etcdVersion,
@@ -620,6 +624,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     )
     features.add({ admin: (name, args) => runNoteOperation(runtime, name, args) })
     features.add({
+      status: () => ({ access: accessStatusOf(this.#access, this.#options, runtime.users()) }),
+    })
+    features.add({
       showAlarms: (alarms) =>
         alarms.show('certificate', this.#certificate?.problemAt(Date.now()) ?? null),
     })
@@ -717,7 +724,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   #tokens(): ReturnType<typeof clientTokens> {
-    return clientTokens(this.#derived, this.#runtime.clientAccess)
+    return { ...clientTokens(this.#derived, this.#runtime.clientAccess), access: this.#access }
+  }
+
+  /** A value that only a later release knows counts as the strictest one. */
+  get #access(): AccessSetting {
+    const given = this.#runtime.accessSetting ?? this.#options.access ?? 'open'
+    return ACCESS_SETTINGS.find((one) => one === given) ?? 'strict'
   }
 
   #renewTokens(): void {

@@ -8,6 +8,7 @@
 import { UsageError } from '../base/command-error.ts'
 import { parseRetention, portableRetention, RETENTION_RULE } from '../base/retention.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
+import { ACCESS_SETTINGS, type AccessSetting } from '../protocol/access-setting.ts'
 import { parseHostPort, parseNodeUrl } from './addresses.ts'
 import {
   CAPACITY,
@@ -175,6 +176,14 @@ const OPTIONS = {
     flag: 'require-token',
     ...SWITCH,
     help: "programs of the node's own user need a token too",
+  },
+  /** If null, it is `open`, as in the releases before 0.6.0. */
+  access: {
+    flag: 'access',
+    ...choice<AccessSetting>(...ACCESS_SETTINGS),
+    takes: 'LEVEL',
+    absent: null,
+    help: 'strict: every caller needs a token or a user, and apps and roaming users get only their grants; without it open',
   },
   /**
    * It is for clients that cannot send a password without TLS. The first network that has the
@@ -783,9 +792,10 @@ export const REPLICATED_SETTINGS = [
   'repairAfterMs',
   'restorePoints',
   'restorePointsShare',
+  'access',
 ] as const
 export type SettingName = (typeof REPLICATED_SETTINGS)[number]
-type SeedSettings = Pick<NodeOptions, Exclude<SettingName, 'repairAfterMs'>>
+type SeedSettings = Pick<NodeOptions, Exclude<SettingName, 'repairAfterMs' | 'access'>>
 
 /** An operator's choice of just this value is marked by the setting `isMaxStateChosen`. */
 export const DEFAULT_MAX_STATE = GIB
@@ -814,6 +824,10 @@ export function overruledFlags(
   return REPLICATED_SETTINGS.flatMap((name) => {
     const flag = flagOf(name)
     const [mine, theirs] = [options[name], settings[name]]
+    if (name === 'access' && mine !== null && mine !== 'open' && theirs === undefined)
+      return [
+        `--access ${mine} holds only on this node; set it for all: raft-p2p config set access=${mine}`,
+      ]
     if (!options.explicit.has(flag) || theirs === undefined || theirs === mine) return []
     return [`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; see: raft-p2p config`]
   })

@@ -32,7 +32,8 @@ export const TUNNEL_HEAD_BYTES = 128
 
 /**
  * A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS MARK...`, padded to this
- * size.
+ * size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK is that of a user
+ * whose grants limit the apps. A host of 0.5.0 ignores the port, and refuses all requests with a MARK.
  */
 export const VISITOR_HEAD_BYTES = 192
 
@@ -104,6 +105,14 @@ export interface EarlierTokens {
   readonly trusted: readonly string[]
   /** These open a record's secrets, but its code must not run. */
   readonly retired: readonly string[]
+}
+
+export const APP_TOKEN_PREFIX = 'app.'
+
+/** With strict access, a function on the built-in engine has this token of its user. */
+export function appTokenOf(name: string, adminToken: string): string {
+  const signature = createHmac('sha256', adminToken).update(`raft-p2p app ${name}`)
+  return `${APP_TOKEN_PREFIX}${name}.${signature.digest('base64url')}`
 }
 
 export type BucketKeys = Readonly<Record<'accessKey' | 'secretKey', string>>

@@ -23,6 +23,14 @@ export const DRILL_NOTE = 'drill'
 /** A recovery or restore keeps the zones and capacities of the former members in this note. */
 export const FORMER_LAYOUT_NOTE = 'former layout'
 
+/** `files unshare` keeps the results of `revokedLinkOf` in this note, with spaces between them. */
+export const REVOKED_LINKS_NOTE = 'revoked links'
+
+/** Returns the expiry time and the signature of a link's ticket. */
+export function revokedLinkOf(ticket: string): string {
+  return ticket.split('.', 2).join('.')
+}
+
 /** An absent note has the text ''. With `ifText`, the change fails unless that is its text. */
 export interface NoteChange {
   readonly name: string

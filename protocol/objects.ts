@@ -158,6 +158,8 @@ export interface FileRequests extends PointRequests {
    * This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
    */
   setPublicPrefix: [Path & { readonly isPublic: boolean }, null]
+  /** Takes the ACL `public-read` from one object. */
+  closeObject: [Path, null]
   /** Adds or removes origins for CORS, and returns all. */
   origins: [
     { readonly bucket: string; readonly origins: readonly string[]; readonly isAllowed: boolean },

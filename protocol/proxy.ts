@@ -21,6 +21,9 @@ export const ANY_APP = '*'
 export const FOREIGN_PAGE =
   'the proxy takes requests for localhost or 127.0.0.1, and none from the pages of other sites'
 
+/** Files are served at these ports of a machine with a proxy or a node, unless flags say otherwise. */
+export const USUAL_S3_PORTS = [PROXY_PORTS.s3, 7780]
+
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>
 
 const ON_LOOPBACK = /^https?:\/\/(([\w-]+\.)*localhost\.?|127\.0\.0\.1|\[::1\])(:\d+)?(\/|$)/i
@@ -28,12 +31,21 @@ const ON_LOOPBACK = /^https?:\/\/(([\w-]+\.)*localhost\.?|127\.0\.0\.1|\[::1\])(
 /**
  * Whether a page from another machine has made the browser send this request, also by DNS
  * rebinding. A link that the user follows does not count, because that page cannot read the answer.
+ * A page at one of `s3Ports` is foreign too, because whoever may write to a bucket has made it.
  */
-export function isFromForeignPage(method: string | undefined, headers: Headers): boolean {
+export function isFromForeignPage(
+  method: string | undefined,
+  headers: Headers,
+  s3Ports: readonly number[] = [],
+): boolean {
+  const isLocal = (url: unknown): boolean => {
+    const [found, , , port = ''] = ON_LOOPBACK.exec(`${url}`) ?? []
+    return found !== undefined && !s3Ports.includes(Number(port.slice(1)))
+  }
   const { host = 'localhost', origin, referer, 'sec-fetch-site': site = 'none' } = headers
   if (!ON_LOOPBACK.test(`http://${host}`)) return true
   if (site === 'same-origin') return false
-  if (origin !== undefined) return !ON_LOOPBACK.test(`${origin}`)
-  if (site === 'none' || ON_LOOPBACK.test(`${referer}`)) return false
+  if (origin !== undefined) return !isLocal(origin)
+  if (site === 'none' || isLocal(referer)) return false
   return method !== 'GET' || headers['sec-fetch-dest'] !== 'document'
 }

@@ -116,6 +116,10 @@ export interface NodeStatus {
   readonly electionMs?: number | undefined
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
+  /**
+   * The setting `access` on this node, and the names of what it leaves open. Absent on older nodes.
+   */
+  readonly access?: { readonly setting: string; readonly open: readonly string[] }
   /** The objects and their copies. Absent until the first bucket or restore point. */
   readonly objects?: ObjectsStatus
   /** What the loss of each zone would mean. Absent unless a member has a zone. */

@@ -1,4 +1,5 @@
 /** Describes users in words, the same way for the command line and the dashboard. Pure. */
+import { CALLERS_PREFIX } from './access-setting.ts'
 import type { GrantedKeys, UserInfo } from './users.ts'
 
 const ACCESS = { read: 'read', readwrite: 'write', write: 'write-only' } as const
@@ -12,7 +13,13 @@ export function credentialsText({ isRevoked, hasToken, hasPassword, roaming }: U
 }
 
 export function grantText({ access, keys, role }: UserInfo['grants'][number]): string {
-  return `${ACCESS[access]} ${keysText(keys)}${role === undefined ? '' : ` (role ${role})`}`
+  const isCall = access === 'read' && typeof keys === 'string' && keys.startsWith(CALLERS_PREFIX)
+  const app = isCall ? keys.slice(CALLERS_PREFIX.length, -1) : null
+  const what =
+    app === null
+      ? `${ACCESS[access]} ${keysText(keys)}`
+      : `call ${app ? `the app ${quoted(app)}` : 'all apps'}`
+  return `${what}${role === undefined ? '' : ` (role ${role})`}`
 }
 
 function keysText(keys: GrantedKeys): string {

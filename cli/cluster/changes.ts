@@ -20,6 +20,7 @@ import {
 import type { ChangeResult } from '../../client/client.ts'
 import { pick } from '../../node/members/membership.ts'
 import { readSettings, SETTING_FLAGS, settingOf } from '../../options/settings.ts'
+import { GAPS, type Gap } from '../../protocol/access-setting.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { undrainedText } from '../objects/drain.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
@@ -236,6 +237,12 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
     loss = await pointLossOf(client, readSettings(Object.fromEntries(ofPoints), {}))
     await showLoss(loss, options, view)
   }
+  if (settings.access?.trim().toLowerCase() === 'strict') {
+    await set({ dryRun: true })
+    const open = (await client.status()).access?.open ?? []
+    const lines = open.map((gap) => `This ends: ${GAPS[gap as Gap] ?? gap}.`)
+    await showLoss({ lines }, options, view)
+  }
   const result = { ...(await set({})), ...(loss && { removedPoints: loss.ids }) }
   await printChange(result, view)
   const late = Object.keys(settings).filter((name) => /^(heartbeat|election)(Ms)?$/.test(name))
@@ -247,7 +254,7 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
 
 /** A script that was started on a terminal is not asked, as in the releases. */
 async function showLoss(
-  { lines }: PointLoss,
+  { lines }: Pick<PointLoss, 'lines'>,
   { dryRun }: ChangeOptions,
   view: View,
 ): Promise<void> {

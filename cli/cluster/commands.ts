@@ -186,7 +186,11 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
   {
     usage: 'dashboard',
     help: 'print a link that opens the dashboard in a browser; the link holds a token',
-    flags: { 'role read|write|admin': 'what the page may do (default: write)', ...CLIENT },
+    flags: {
+      'role read|write|admin': 'what the page may do (default: write)',
+      'user NAME': 'add a user of this name for the link, so that `user remove` revokes it alone',
+      ...CLIENT,
+    },
     load: async () => (await import('./dashboard.ts')).dashboard,
   },
   {

@@ -7,12 +7,24 @@ import { CommandError, type Run, report, textFlag, UsageError } from '../command
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { roleOf } from './secrets.ts'
 
+interface Made {
+  readonly token: string
+}
+
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
   const user = roamingTokenOf(target.token)
   if (user !== null && textFlag(invocation, 'role') !== null)
     throw new UsageError('--role needs the topic or the admin token, but this is a roaming token')
+  const added = textFlag(invocation, 'user')
+  if (added !== null && role === 'admin')
+    throw new UsageError('--user takes --role read or write, but the role is admin')
+  const tokenOf = async (client: Client): Promise<string> => {
+    if (added === null) return user?.token ?? roleToken(client, role)
+    const grants = { [role]: [{ from: '', to: null }, { bucket: '*' }] }
+    return ((await client.admin('users.add', { name: added, ...grants })) as Made).token
+  }
   const isTerminal = !invocation.json && invocation.io.stdout.isTTY === true
   const printLink = async (at: Target, query = ''): Promise<number> => {
     const link = await withClientAt(
@@ -23,14 +35,16 @@ export const dashboard: Run = async (invocation) => {
         followLeader: false,
         operator: true,
       },
-      async (client) => (user ? linkOf(at.urls, user.token) : dashboardLink(client, at.urls, role)),
+      async (client) => linkOf(at.urls, await tokenOf(client)),
     )
     const url = link.replace('#', `${query}#`)
     if (isTerminal)
       invocation.io.stdout.write(
-        `Open this link. It holds ${user ? 'your' : `the ${role}`} token: keep it secret.\n`,
+        `Open this link. It holds ${added ? `${added}'s` : user ? 'your' : `the ${role}`} token: keep it secret.\n`,
       )
-    return report(invocation, user ? { url } : { url, role }, [url])
+    return report(invocation, added ? { url, role, user: added } : user ? { url } : { url, role }, [
+      url,
+    ])
   }
   const { finder, ended: _, ...direct } = target
   if (namesAddresses(invocation) || (target.token !== null && !finder)) return printLink(target)
@@ -61,8 +75,11 @@ export async function dashboardLink(
   urls: readonly string[],
   role: ClientRole,
 ): Promise<string> {
-  const { token } = (await client.admin('token', { role })) as { readonly token: string }
-  return linkOf(urls, token)
+  return linkOf(urls, await roleToken(client, role))
+}
+
+async function roleToken(client: Client, role: ClientRole): Promise<string> {
+  return ((await client.admin('token', { role })) as Made).token
 }
 
 function linkOf(urls: readonly string[], token: string): string {

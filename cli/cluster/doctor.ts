@@ -16,6 +16,7 @@ import { identityOf, joinCommand } from '../data/local-data.ts'
 import { missingFile } from '../service/startable.ts'
 import { commandFor, installedServices, serviceCommand } from '../service/systemd.ts'
 import type { Unit } from '../service/unit.ts'
+import { accessChecks } from './access-checks.ts'
 import {
   type Check,
   check,
@@ -62,7 +63,7 @@ export const doctor: Run = async (invocation) => {
   ])
   checks.push(...proxies, ...asked.map((one) => one.check))
   const statuses = asked.flatMap(({ status }) => status ?? [])
-  checks.push(...statuses.flatMap(networkUserChecks))
+  checks.push(...accessChecks(statuses))
   const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))
   for (const status of byCluster.values()) checks.push(...clusterChecks(status))
   if (statuses.length === 0) {
@@ -162,19 +163,6 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
     const detail = `${name} runs, but does not answer: ${message}`
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
-}
-
-function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
-  if (networkUsers.length === 0) return []
-  const detail = `${name} admits callers without credentials by --network-user ${networkUsers.join(',')}. Every program in these networks has that user's grants`
-  return [
-    check(
-      'access',
-      'warning',
-      detail,
-      step('Check that the user exists, and what it may do', 'raft-p2p user list'),
-    ),
-  ]
 }
 
 function answered(status: NodeStatus): Asked {

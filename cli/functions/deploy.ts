@@ -46,6 +46,8 @@ const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
 const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine', 'share-with']
 
+const ALL_KEYS =
+  'on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: raft-p2p config set access=strict'
 const NO_ADDRESS = 'For other machines, deploy it again with --port 8080, or give it a domain.'
 
 export const deploy: Run = async (invocation) => {
@@ -80,6 +82,9 @@ export const deploy: Run = async (invocation) => {
     printWarnings(invocation, project)
     printWarnings(invocation, { warnings: await checkTokens(access, plan, code) })
     for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
+    // Scripts compare the output of a single module's deploy, so only a person is told.
+    const isUnconfined = present.version === 0 && engine === 'built-in' && !access.confinesApps
+    if (isUnconfined && invocation.io.stderr.isTTY) warn(invocation.io, ALL_KEYS)
     const deleted = deletedClasses(present, project)
     if (switchFlag(invocation, 'dry-run'))
       printWarnings(invocation, await checkRelease(access, project, choices))

@@ -11,7 +11,7 @@ import { type Entry, nameOf, wordOf } from '../declaration.ts'
 export const NEVER_SUGGESTED = new Set([
   ...['del', 'leave', 'recover', 'rejoin', 'stop', 'abandon', 'break', 'off', 'prune', 'remove'],
   ...['replace', 'restore', 'revoke', 'rm', 'rotate', 'uninstall', 'unset', 'user token'],
-  ...['purge', 'salvage', 'mend'],
+  ...['purge', 'salvage', 'mend', 'unshare'],
 ])
 
 export function unknownCommand(word: string, table: readonly Entry[]): UsageError {

@@ -17,7 +17,14 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
     ...['dht', 'bootstrap', 'dht-port', 'no-lan', 'no-local', 'no-punch', 'peer', 'no-relay'],
     'relay-rate',
   ],
-  'TLS and access': ['tls-cert', 'tls-key', 'tls-client-ca', 'require-token', 'network-user'],
+  'TLS and access': [
+    'tls-cert',
+    'tls-key',
+    'tls-client-ca',
+    'access',
+    'require-token',
+    'network-user',
+  ],
   'Files and S3': [
     ...['s3', 's3-domain', 'objects-dir', 'zone', 'capacity', 'repair-after', 'repair-rate'],
     'scrub-interval',

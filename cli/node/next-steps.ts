@@ -56,6 +56,12 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
       program,
       `backup schedule ~/raft-p2p-backups --key-file ~/raft-p2p-backup.key${data}`,
     )
+  if (node.status().access?.open.length)
+    add(
+      'Require a token of local programs, and limit apps and roaming users to their grants',
+      program,
+      `config set access=strict${data}`,
+    )
   if (process.platform === 'linux')
     add(
       'Run it as a service, from boot on',

@@ -21,6 +21,7 @@ import {
 } from '../../protocol/users.ts'
 import {
   CommandError,
+  EXIT,
   type Invocation,
   markDone,
   type Run,
@@ -30,6 +31,7 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { CLIENT_CONFIGS, REGION } from './client-configs.ts'
 import { type ObjectPath, pathOf, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
@@ -52,6 +54,17 @@ export const access: Run = async (invocation) => {
     await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
     const own = named === null && !isReadOnly ? await roamingUser(client, token) : undefined
     const user = own ?? named ?? defaultUser(path, isReadOnly)
+    const endsSecret = s3Secret !== null && (await hasOtherSecret(client, user, s3Secret))
+    const loss = `The present S3 secret of ${user} ends for good, and the clients that use it are cut off.`
+    const what = [
+      own
+        ? `This prints the keys of ${own}.`
+        : `This lets the user ${user} ${isReadOnly ? 'only read' : 'read and write'} ${pathText(path)}.`,
+      ...(endsSecret ? [loss] : []),
+    ]
+    // After a secret on stdin, no answer can follow there.
+    const isMinor = !endsSecret || textFlag(invocation, 'secret-file') === '-'
+    if (!(await mayProceed(invocation, { what, isMinor, wasUnasked: true }))) return EXIT.ok
     const others = own
       ? []
       : await grant(invocation, client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
@@ -59,6 +72,7 @@ export const access: Run = async (invocation) => {
     if (s3Secret !== null) {
       await client.admin('users.secret', { name: user, s3Secret })
       markDone(invocation, 'its secret key is set')
+      if (endsSecret) warn(invocation.io, `the earlier S3 secret of ${user} has ended`)
     }
     const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
     const granted = own
@@ -97,6 +111,18 @@ export const access: Run = async (invocation) => {
   })
 }
 
+async function hasOtherSecret(client: Client, user: string, secret: string): Promise<boolean> {
+  const known = await userOf(client, user)
+  if (!known?.hasToken && !known?.hasPassword) return false
+  return (await ask(client, 'credentials', { user })).secretKey !== secret
+}
+
+async function userOf(client: Client, name: string): Promise<UserInfo | undefined> {
+  return (await client.admin('users.show', { name }).catch((error) => {
+    if (error?.code !== 'not-found') throw error
+  })) as UserInfo | undefined
+}
+
 /** An administrator does not count, because its own keys would open every bucket. */
 async function roamingUser(client: Client, token: string | null): Promise<string | undefined> {
   const name = roamingTokenOf(token)?.name
@@ -124,9 +150,7 @@ async function grant(
   bucket: string,
   isReadOnly: boolean,
 ): Promise<string[]> {
-  const user = (await client.admin('users.show', { name }).catch((error) => {
-    if (error?.code !== 'not-found') throw error
-  })) as UserInfo | undefined
+  const user = await userOf(client, name)
   if (user !== undefined && !user.hasToken && !user.hasPassword) {
     throw new CommandError(
       'bad-request',

@@ -1,14 +1,23 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
 
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
-import { CommandError, EXIT, type Run, report, switchFlag, UsageError } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+} from '../command.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
-import { bucketOf, pathOf, pathText } from './paths.ts'
-import { ask, withFiles } from './requests.ts'
+import { bucketOf, type ObjectPath, pathOf, pathText } from './paths.ts'
+import { ask, pagesOf, withFiles } from './requests.ts'
 
 export const create: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
@@ -64,22 +73,49 @@ export function setPublic(isPublic: boolean): Run {
       throw new UsageError(
         `a prefix is taken literally, and must not end with a star: ${pathText(path)}`,
       )
-    await withFiles(invocation, 'write', (client) =>
-      prefix === ''
-        ? ask(client, 'setPublic', { bucket, isPublic })
-        : ask(client, 'setPublicPrefix', { ...path, isPublic }),
-    )
     const subject = prefix === '' ? `The bucket ${bucket}` : `The prefix ${pathText(path)}`
+    const endsAcls = switchFlag(invocation, 'acls')
+    const what = [
+      `This requires credentials for ${pathText(path)}.`,
+      ...(endsAcls ? ['Each object there loses its ACL public-read, for good.'] : []),
+    ]
+    if (!(await mayProceed(invocation, { what, isMinor: !endsAcls }))) return EXIT.ok
+    const closed = await withFiles(invocation, 'write', async (client) => {
+      if (prefix === '') await ask(client, 'setPublic', { bucket, isPublic })
+      else await ask(client, 'setPublicPrefix', { ...path, isPublic })
+      if (!endsAcls) return null
+      markDone(invocation, `${pathText(path)} is private, except for objects with a public ACL`)
+      return closeObjects(client, path)
+    })
     const isLimited = bucket.startsWith(APP_BUCKET_PREFIX) && !prefix.startsWith(R2_PREFIX)
-    return report(invocation, { bucket, ...(prefix && { prefix }), isPublic }, [
+    const value = { bucket, ...(prefix && { prefix }), isPublic, ...(endsAcls && { closed }) }
+    const acls = endsAcls
+      ? `Objects that have lost the ACL public-read: ${closed}.`
+      : 'An object that was stored with the ACL public-read stays public, unless you add --acls.'
+    return report(invocation, value, [
       isPublic
         ? `${subject} is public: anybody who reaches an S3 port may read its objects.`
-        : `${subject} is private. An object that was stored with the ACL public-read stays public.`,
+        : `${subject} is private. ${acls}`,
       ...(isPublic && isLimited
         ? [`In a function's bucket, that holds only for the R2 objects, under ${R2_PREFIX}`]
         : []),
     ])
   }
+}
+
+/** In a private bucket or prefix, only its ACL makes an object public. Returns how many had one. */
+async function closeObjects(client: Client, path: ObjectPath): Promise<number> {
+  let count = 0
+  for await (const { files } of pagesOf(client, path, '')) {
+    for (const { key } of files.filter(({ isPublic }) => isPublic)) {
+      await ask(client, 'closeObject', { bucket: path.bucket, key }).then(
+        () => count++,
+        // The object was deleted meanwhile.
+        (error) => error?.code === 'not-found' || Promise.reject(error),
+      )
+    }
+  }
+  return count
 }
 
 export const remove: Run = async (invocation) => {

@@ -1,7 +1,7 @@
 /** The commands for buckets and the files in them. */
 
 import type { CommandGroup } from '../declaration.ts'
-import { CLIENT, DESTRUCTIVE, YES } from '../flags.ts'
+import { CLIENT, DESTRUCTIVE, DRY_RUN, YES } from '../flags.ts'
 
 const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
 const STALL = {
@@ -31,6 +31,7 @@ export const BUCKET: CommandGroup = {
         'secret-file FILE': 'keep an existing S3 secret, with its access key as --user; - is stdin',
         'read-only': 'grant only reading and listing',
         'endpoint URL': "print this address, such as a proxy's, in place of a node's",
+        ...DESTRUCTIVE,
         ...CLIENT,
       },
       load: async () => (await import('./access.ts')).access,
@@ -51,7 +52,11 @@ export const BUCKET: CommandGroup = {
     {
       usage: 'bucket private <path>',
       help: 'require credentials for BUCKET or BUCKET/PREFIX again',
-      flags: CLIENT,
+      flags: {
+        acls: 'also take the ACL public-read from each object there',
+        ...DESTRUCTIVE,
+        ...CLIENT,
+      },
       load: async () => (await import('./bucket.ts')).setPublic(false),
     },
     {
@@ -128,6 +133,12 @@ export const FILES: CommandGroup = {
         ...CLIENT,
       },
       load: async () => (await import('./files.ts')).rm,
+    },
+    {
+      usage: 'files unshare <link>',
+      help: 'revoke one link to a file that the dashboard has made',
+      flags: { ...DRY_RUN, ...CLIENT },
+      load: async () => (await import('./unshare.ts')).unshare,
     },
     {
       usage: 'files where <path>',

@@ -16,6 +16,7 @@ const CHANGES: readonly RequestType[] = [
   'createBucket',
   'setPublic',
   'setPublicPrefix',
+  'closeObject',
   'origins',
   'deleteBucket',
   'remove',

@@ -78,7 +78,9 @@ export class NodeLink {
   }
 
   /** Returns null if the node does not take the connection, or falls silent. */
-  async open(service: ProxyService): Promise<Duplex | null> {
+  async open(service: ProxyService, s3Port?: number): Promise<Duplex | null> {
+    // The apps refuse the pages that this proxy serves from buckets.
+    if (service === 'apps' && s3Port) this.tunnels.note({ s3Port })
     let watch: NodeJS.Timeout | undefined
     const silence = new Promise<null>((resolve) => {
       watch = setInterval(() => this.isSuspect && resolve(null), NOTE_MS / 4)

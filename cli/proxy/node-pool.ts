@@ -90,7 +90,7 @@ export class NodePool {
    * Returns null if no node takes the connection. No byte of the caller has been sent before this
    * resolves, so trying another node repeats no request.
    */
-  async open(service: ProxyService): Promise<Duplex | null> {
+  async open(service: ProxyService, s3Port?: number): Promise<Duplex | null> {
     const tried = new Set<NodeLink>()
     for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; ) {
       const { links } = this
@@ -100,7 +100,7 @@ export class NodePool {
         await pause(POLL_MS)
         continue
       }
-      const stream = await link.open(service)
+      const stream = await link.open(service, s3Port)
       if (stream !== null) return stream
       if (!link.isSuspect) tried.add(link)
     }

@@ -69,7 +69,13 @@ export async function runProxy(
     const ports: Ports = {}
     for (const service of PROXY_SERVICES) {
       const port = wanted[service]
-      if (port !== undefined) ports[service] = await listen(pool, service, port, stop.signal)
+      if (port !== undefined)
+        ports[service] = await listen(
+          service,
+          port,
+          stop.signal,
+          (socket) => void serve(pool, service, socket, ports),
+        )
     }
     onEndingSignal(() => stop.abort(null))
     await follow(invocation, pool, stop.signal, () => ready(ports))
@@ -129,13 +135,13 @@ async function follow(
 
 /** It also listens on ::1, where browsers try `localhost` first. */
 async function listen(
-  pool: NodePool,
   service: ProxyService,
   wanted: number,
   signal: AbortSignal,
+  accept: (socket: Socket) => void,
 ): Promise<number> {
   const open = async (host: string, port: number): Promise<number> => {
-    const server = createServer({ noDelay: true }, (socket) => void serve(pool, service, socket))
+    const server = createServer({ noDelay: true }, accept)
     signal.addEventListener('abort', () => server.close())
     await once(server.listen({ host, port, exclusive: true }), 'listening')
     return (server.on('error', () => {}).address() as AddressInfo).port
@@ -153,9 +159,14 @@ async function listen(
   }
 }
 
-async function serve(pool: NodePool, service: ProxyService, socket: Socket): Promise<void> {
+async function serve(
+  pool: NodePool,
+  service: ProxyService,
+  socket: Socket,
+  ports: Ports,
+): Promise<void> {
   socket.on('error', () => {})
-  const stream = await pool.open(service)
+  const stream = await pool.open(service, ports.s3)
   if (stream !== null) {
     // An answer without a length would look whole after an orderly close. Deno cannot reset.
     if (!('Deno' in globalThis))

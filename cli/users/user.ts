@@ -5,6 +5,7 @@
 
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
+import { callerPrefixOf } from '../../protocol/access-setting.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROAMING_LEVEL, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
 import {
@@ -18,6 +19,7 @@ import {
   UsageError,
 } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
+import { checkName } from '../functions/names.ts'
 import { mayProceed, type Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
@@ -39,7 +41,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
   const hasGrants = read.length + write.length > 0
   if (action === 'grant' && !hasGrants)
     throw new UsageError(
-      'user grant needs --read, --write, --read-range, --write-range, --read-bucket or --write-bucket',
+      'user grant needs --read, --write, --read-range, --write-range, --read-bucket, --write-bucket or --app',
     )
   return withClient(
     invocation,
@@ -126,7 +128,14 @@ function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write
       `--${access}-range takes two keys with one ".." between them, not ${JSON.stringify(text)}`,
     )
   }
-  return [...prefixes, ...ranges.map(rangeOf), ...buckets.map((bucket) => ({ bucket }))]
+  const apps = access === 'read' ? ((flags.app as readonly string[] | undefined) ?? []) : []
+  for (const app of apps) if (app !== '*') checkName(app)
+  return [
+    ...prefixes,
+    ...apps.map(callerPrefixOf),
+    ...ranges.map(rangeOf),
+    ...buckets.map((bucket) => ({ bucket })),
+  ]
 }
 
 function tableOf(users: readonly UserInfo[]): string[] {

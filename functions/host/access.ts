@@ -2,9 +2,15 @@
  * An admin connection to the cluster for managing and running functions, with the tokens that were
  * valid when it was opened.
  */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
-import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../../protocol/host-ports.ts'
+import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
+import {
+  appTokenOf,
+  EARLIER_TOKENS_OPERATION,
+  type EarlierTokens,
+} from '../../protocol/host-ports.ts'
 
 export interface Access {
   readonly client: Client
@@ -14,24 +20,44 @@ export interface Access {
   readonly adminToken: string
   /** The token with which the functions access the cluster. */
   readonly writeToken: string
+  /** Whether functions on the built-in engine get only the grants of their users. */
+  readonly confinesApps?: boolean
+}
+
+interface TokenAnswer {
+  readonly token: string
+  readonly isStrict?: boolean
 }
 
 const LEASE_MS = 30_000
 
 export async function accessOf(client: Client): Promise<Access> {
-  const adminToken = await tokenOf(client, 'admin')
-  return { client, adminToken, writeToken: await tokenOf(client, 'write') }
+  const { token: adminToken, confinesApps } = await adminAccessOf(client)
+  const { token: writeToken } = await tokenOf(client, 'write')
+  return { client, adminToken, writeToken, confinesApps }
 }
 
 /**
  * Rejects if the admin token was rotated since the connection was opened, because signatures made
- * with the old token must not be accepted.
+ * with the old token must not be accepted. Returns the present value of `confinesApps`.
  */
-export async function confirmAccess({ client, adminToken }: Access): Promise<void> {
-  if ((await tokenOf(client, 'admin')) !== adminToken)
-    throw new Error(
-      "the cluster's tokens were renewed meanwhile: a node fetches the new ones by itself, and a command must be run again",
-    )
+export async function confirmAccess({ client, adminToken }: Access): Promise<boolean> {
+  const { token, confinesApps } = await adminAccessOf(client)
+  if (token === adminToken) return confinesApps
+  throw new Error(
+    "the cluster's tokens were renewed meanwhile: a node fetches the new ones by itself, and a command must be run again",
+  )
+}
+
+/** Returns the token with which a function on the built-in engine reaches the cluster. */
+export function tokenOfFunction(access: Access, name: string): string {
+  return access.confinesApps ? appTokenOf(name, access.adminToken) : access.writeToken
+}
+
+/** A member of an earlier feature level would refuse the token of a function's user. */
+async function adminAccessOf(client: Client): Promise<{ token: string; confinesApps: boolean }> {
+  const { token, isStrict = false } = await tokenOf(client, 'admin')
+  return { token, confinesApps: isStrict && (await client.status()).featureLevel >= ACCESS_LEVEL }
 }
 
 /** A node before 0.4.0 knows none. */
@@ -64,6 +90,6 @@ export async function keepLease(
   }
 }
 
-async function tokenOf(client: Client, role: 'admin' | 'write'): Promise<string> {
-  return ((await client.admin('token', { role })) as { readonly token: string }).token
+async function tokenOf(client: Client, role: 'admin' | 'write'): Promise<TokenAnswer> {
+  return (await client.admin('token', { role })) as TokenAnswer
 }

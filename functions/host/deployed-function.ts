@@ -20,7 +20,7 @@ import { isStateful } from '../store/workerd-bindings.ts'
 import type { WorkerdEngine } from '../workerd/engine.ts'
 import { Routes } from '../workerd/placement/routes.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
-import type { Access } from './access.ts'
+import { type Access, tokenOfFunction } from './access.ts'
 import { FunctionProcess } from './function-process.ts'
 import { IdleAssets } from './idle-assets.ts'
 import type { FunctionStatus } from './presence.ts'
@@ -216,9 +216,9 @@ export class DeployedFunction {
       void this.#tryUntilServed(this.#newest)
     }
     if (access === before.access) return
-    // The host has reconnected. A process that holds an outdated write token must be replaced.
+    // The host has reconnected. A process that holds an outdated token must be replaced.
     const holdsToken = this.running instanceof FunctionProcess
-    if (holdsToken && access.writeToken !== before.access.writeToken)
+    if (holdsToken && this.#token !== tokenOfFunction(before.access, record.name))
       this.#replace(null, REPLACED_MS_MAX)
     this.#listen()
   }
@@ -309,11 +309,11 @@ export class DeployedFunction {
     this.#sleep?.abort()
     try {
       version.packed ??= await packedSourceOf(this.deployment.access.client, version.record)
-      const { writeToken } = this.deployment.access
+      const token = this.#token
       const process = this.#spawn(version, version.packed)
       await process.ready
       version.hasRun = true
-      if (writeToken === this.deployment.access.writeToken) return process
+      if (token === this.#token) return process
       process.kill()
       return this.#start(version)
     } catch (error) {
@@ -327,6 +327,10 @@ export class DeployedFunction {
       this.#parts.changed()
       return null
     }
+  }
+
+  get #token(): string {
+    return tokenOfFunction(this.deployment.access, this.record.name)
   }
 
   #spawn(version: Version, packed: Uint8Array): Running {
@@ -368,7 +372,7 @@ export class DeployedFunction {
       return process
     }
     const { name, bindings, settings, secrets } = record
-    const token = this.deployment.access.writeToken
+    const token = this.#token
     const start = { ...source, name, bindings, settings, secrets, urls, token, tls, trustedProxies }
     return new FunctionProcess({
       start: { ...start, isDrill: this.#parts.isDrill },

@@ -7,7 +7,7 @@ import { randomUUID, timingSafeEqual } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
 import { listenOnLoopback, takeHead } from '../../base/streams.ts'
 import { type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
-import { ANY_APP } from '../../protocol/proxy.ts'
+import { ANY_APP, USUAL_S3_PORTS } from '../../protocol/proxy.ts'
 import { VISITORS } from '../caller.ts'
 
 const HEAD_MS_MAX = 5000
@@ -26,12 +26,20 @@ export async function openEntrance(
       VISITOR_HEAD_BYTES,
     ).catch(() => null)
     clearTimeout(late)
-    const [, name = '', address = '', ...domains] = `${head}`.trimEnd().split(' ')
+    const [, name = '', from = '', ...marks] = `${head}`.trimEnd().split(' ')
     const isNode =
       head?.length === VISITOR_HEAD_BYTES &&
       timingSafeEqual(head.subarray(0, secret.length), Buffer.from(secret))
     if (!isNode || !(name === ANY_APP || serves(name))) return void socket.destroy()
-    VISITORS.set(socket, { name, address, domains })
+    const [address = '', s3Port] = name === ANY_APP ? from.split(':') : [from]
+    const proxy = {
+      s3Ports: [...USUAL_S3_PORTS, ...(s3Port ? [Number(s3Port)] : [])],
+      user: marks[0],
+    }
+    VISITORS.set(
+      socket,
+      name === ANY_APP ? { name, address, domains: [], proxy } : { name, address, domains: marks },
+    )
     setImmediate(() => {
       if (socket.destroyed) return
       socket.write(proof)

@@ -17,8 +17,17 @@ import {
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
-import { decodeRecordText, FUNCTIONS_PREFIX, keyOf, nameIn, sealRecord } from '../store/record.ts'
+import {
+  decodeRecordText,
+  engineOf,
+  FUNCTIONS_PREFIX,
+  type FunctionRecord,
+  keyOf,
+  nameIn,
+  sealRecord,
+} from '../store/record.ts'
 import { functionNames, storedAt } from '../store/versions.ts'
+import { prepareAccount } from '../workerd/account.ts'
 import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
@@ -29,6 +38,7 @@ import { openEntrance } from './entrance.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
 import { announce, type FunctionStatus, type Presence } from './presence.ts'
 import { problemOf, reportToNode } from './problems.ts'
+import { ProxyCallers } from './proxy-callers.ts'
 import { Router } from './router.ts'
 
 export interface HostParts extends FunctionSettings {
@@ -80,7 +90,9 @@ export class FunctionHost {
       parts.spareFolder,
       parts.mend,
     )
+    const callers = new ProxyCallers(() => this.#client as Client)
     this.#router = new Router({
+      mayCall: (user, name) => callers.mayCall(user, name),
       functions: this.#functions,
       trustedProxies: parts.trustedProxies ?? [],
       loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
@@ -294,14 +306,29 @@ export class FunctionHost {
   }
 
   /**
+   * A function may be older than the setting that gives it a user. The first attempt fails if
+   * another host has just added that user.
+   */
+  async #prepareUser({ client }: Access, record: FunctionRecord): Promise<void> {
+    await prepareAccount(client, record)
+      .catch(() => prepareAccount(client, record))
+      .catch((error) => {
+        if (error?.retriable !== false) throw error
+        this.#log(record.name, `its user lacks grants: ${error.message}`)
+      })
+  }
+
+  /**
    * Reads the function's record from the store, and starts or replaces the function. Ends it if the
    * record is missing or not validly signed.
    */
   async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
     const item = await storedAt(access, name)
+    const record = item?.record ?? null
+    if (access.confinesApps && record !== null && engineOf(record) === 'built-in')
+      await this.#prepareUser(access, record)
     await confirmAccess(access)
     signal.throwIfAborted()
-    const record = item?.record ?? null
     if (item !== null && record === null) this.#unsigned.add(name)
     else this.#unsigned.delete(name)
     const present = this.#functions.get(name)
@@ -334,7 +361,8 @@ export class FunctionHost {
 async function confirmAlways(access: Access, signal: AbortSignal): Promise<never> {
   for (;;) {
     await pause(TOKENS_MS, null, { signal })
-    await confirmAccess(access)
+    if ((await confirmAccess(access)) !== access.confinesApps)
+      throw new Error('the setting `access` has changed')
   }
 }
 

@@ -31,6 +31,8 @@ export interface RouterParts {
   /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
   readonly trustedProxies: readonly string[]
+  /** Whether the user with this mark may call the function through a proxy. */
+  readonly mayCall: (user: string, name: string) => Promise<boolean>
 }
 
 const PORT_DEFAULT = 7790
@@ -233,7 +235,8 @@ export class Router {
     outgoing?: ServerResponse,
   ): Promise<void> {
     const { socket, method, headers } = incoming
-    if (VISITORS.get(socket)?.name === ANY_APP && isFromForeignPage(method, headers))
+    const proxy = VISITORS.get(socket)?.proxy
+    if (proxy && isFromForeignPage(method, headers, proxy.s3Ports))
       return refused(403, FOREIGN_PAGE)
     if (!(await this.#parts.loaded()))
       return refused(503, 'this node does not know the functions yet')
@@ -241,6 +244,16 @@ export class Router {
     if (found === undefined) return refused(404, 'there is no function at this path')
     if (isMisdirected(incoming, found.record.hosts))
       return refused(421, 'Host must be the domain for which this connection was opened')
+    if (proxy?.user !== undefined) {
+      const { name } = found.record
+      const mayCall = await this.#parts.mayCall(proxy.user, name).catch(() => null)
+      if (mayCall === null) return refused(503, 'this node cannot look up users now')
+      if (!mayCall)
+        return refused(
+          403,
+          `this user needs a grant for the app: raft-p2p user grant USER --app ${name}`,
+        )
+    }
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
       if (outgoing && found.isAsleep && (await found.serveAsset(incoming, outgoing))) return

@@ -1,5 +1,5 @@
 /**
- * The user and the bucket of a function on workerd. They outlast the function, so a later deploy
+ * The user and the bucket of a function on workerd, or of any function under strict access. They outlast the function, so a later deploy
  * under the same name finds its data.
  */
 import { hash } from 'node:crypto'
@@ -9,6 +9,7 @@ import { FUNCTION_USER_PREFIX } from '../../protocol/host-ports.ts'
 import { APP_BUCKET_PREFIX, isBucketName } from '../../protocol/objects.ts'
 import type { GrantedKeys, UserInfo } from '../../protocol/users.ts'
 import { prefixesOfNamespace } from '../bindings/kv-namespace.ts'
+import { blobsPrefix } from '../store/blobs.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 
@@ -54,8 +55,12 @@ export async function prepareAccount(
   const write = [ownPrefixOf(name), ...new Set(namespaces), { bucket }].filter(
     (keys) => !granted.has(JSON.stringify(keys)),
   )
-  if (write.length > 0)
-    await client.admin(known ? 'users.grant' : 'users.add', { name: user, write })
+  // On the built-in engine, the function's own process reads its assets.
+  const needsAssets = bindings.assets && !bindings.workerd
+  const read =
+    needsAssets && !granted.has(JSON.stringify(blobsPrefix(name))) ? [blobsPrefix(name)] : []
+  if (read.length + write.length > 0)
+    await client.admin(known ? 'users.grant' : 'users.add', { name: user, read, write })
   if (!isStateful(bindings.workerd)) return
   const { head: buckets } = await askFiles(client, 'buckets', {})
   if (buckets.some((one) => one.name === bucket)) return

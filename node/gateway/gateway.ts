@@ -107,6 +107,8 @@ export interface GatewayOptions extends TokenEpochs {
   /** Takes over the link of a proxy that is admitted. */
   readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
   readonly openFiles?: OpenFiles | undefined
+  /** Returns the text of REVOKED_LINKS_NOTE. */
+  readonly revokedLinks?: () => string
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
   /**
@@ -199,6 +201,7 @@ export class Gateway {
       roleAccess: (request) => this.#access(request),
       isProxied: (socket) => this.#isProxied(socket),
     })
+    this.#store.isStrict = keyValue && options.access === 'strict'
     this.#store.users.locator = options.locator
     this.#store.users.onChange = (call, change, isCertain) =>
       options.log('info', 'access.changed', { ...describeChange(call, change), isCertain })
@@ -224,6 +227,7 @@ export class Gateway {
       limits,
       keyValue,
       openFiles: options.openFiles,
+      revokedLinks: options.revokedLinks,
       isProxied: (socket) => this.#isProxied(socket),
       userAccess: this.#userAccess,
       tokens: () => this.#accessOptions,
@@ -327,6 +331,7 @@ export class Gateway {
   renewTokens(tokens: TokenEpochs): void {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
+    this.#store.isStrict = this.#options.keyValue !== false && tokens.access === 'strict'
     this.#clients.renew(tokens)
     this.#endExpired()
   }
@@ -386,6 +391,7 @@ export class Gateway {
     this.#clients.accept(socket, {
       ...admitted,
       openFiles: this.#options.openFiles,
+      guardsApps: () => store.isStrict,
       manageUsers: (operation, args) =>
         store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
     })
@@ -638,13 +644,13 @@ export class Gateway {
     this.#upgraded.add(socket)
     this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => {
       if (this.#closing !== null) return webSocket.close(1001)
-      const { role, epoch, user } = admitted
+      const { role, epoch, user, isSameUser } = admitted
       const origin = originOf(request.socket.remoteAddress ?? '')
       const leaseHolder = this.#isProxied(request.socket)
         ? undefined
         : this.#leaseHolders?.open(request.socket, user)
       useBinaryFrames(webSocket, { bytesMax: this.#limits.frameBytesMax })
-      this.#acceptClient(webSocket, { role, epoch, user, origin, leaseHolder })
+      this.#acceptClient(webSocket, { role, epoch, user, isSameUser, origin, leaseHolder })
     })
   }
 

@@ -20,8 +20,8 @@ export async function runNodeOperation(
 ): Promise<unknown> {
   if (name === 'token') {
     const { role = 'write' } = (args ?? {}) as { readonly role?: keyof Tokens }
-    const { tokens, epoch } = node.tokens()
-    return { role, epoch, token: tokens[role] }
+    const { tokens, epoch, access } = node.tokens()
+    return { role, epoch, token: tokens[role], ...(access === 'strict' && { isStrict: true }) }
   }
   if (name === 'flags')
     return (args as { readonly shared?: unknown } | null)?.shared === true

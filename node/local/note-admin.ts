@@ -7,6 +7,7 @@ import {
   NOTE_SET_OPERATION,
   NOTES_LEVEL,
   RESTART_NOTE,
+  REVOKED_LINKS_NOTE,
 } from '../../protocol/notes.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
@@ -16,7 +17,8 @@ import type { Runtime } from '../runtime/runtime.ts'
 function isName(name: unknown): name is string {
   return (
     typeof name === 'string' &&
-    (name.startsWith(DOMAIN_NOTE) || name === WEBHOOK_NOTE || name === RESTART_NOTE)
+    (name.startsWith(DOMAIN_NOTE) ||
+      [WEBHOOK_NOTE, RESTART_NOTE, REVOKED_LINKS_NOTE].includes(name))
   )
 }
 const isRead = objectOf({ name: isName })

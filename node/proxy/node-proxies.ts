@@ -2,8 +2,10 @@
  * Serves the links of `raft-p2p proxy`. Their streams lead to ports at which a caller has no rights
  * but those of its own token or keys.
  */
+
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { integer } from '../../base/pure/shapes.ts'
 import { splice, takeHead } from '../../base/streams.ts'
 import { ANY_APP, PROXY_ADDRESS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
@@ -15,7 +17,7 @@ import type { NodeObjects } from '../objects/node-objects.ts'
 import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
 
 /** It returns null if this node cannot serve the connection. */
-type Dial = () => Promise<Duplex | null>
+type Dial = (link: Link) => Promise<Duplex | null>
 
 interface NodeProxiesParts {
   readonly nodeKey: string
@@ -32,8 +34,11 @@ interface Link {
   readonly tunnels: Tunnels
   caller: Pick<Caller, 'role' | 'epoch' | 'user'>
   silentTicks: number
+  /** The port at which the proxy serves S3, if it has told that. */
+  s3Port?: number
 }
 
+const isPort = integer(1, 65_535)
 const SILENT_TICKS_MAX = 60
 const CLOSE = { stopping: 1001, unauthorised: 4401 }
 
@@ -42,15 +47,22 @@ export class NodeProxies implements Feature {
   readonly #links = new Set<Link>()
   readonly #services: Readonly<Partial<Record<ProxyService, Dial>>>
   #isDraining = false
+  #isStrict: boolean
 
   constructor(parts: NodeProxiesParts) {
     this.#parts = parts
     const { listenForApi, store } = parts
+    this.#isStrict = parts.tokens().access === 'strict'
     this.#services = {
       api: onLoopback(listenForApi),
       ...(store && {
         s3: onLoopback(() => store.objects.listenForProxies()),
-        apps: () => store.apps.open(ANY_APP, PROXY_ADDRESS, []),
+        apps: ({ caller: { user, role }, s3Port }) =>
+          store.apps.open(
+            ANY_APP,
+            s3Port ? `${PROXY_ADDRESS}:${s3Port}` : PROXY_ADDRESS,
+            this.#isStrict && user && role !== 'admin' ? [user.name] : [],
+          ),
       }),
     }
   }
@@ -58,7 +70,10 @@ export class NodeProxies implements Feature {
   accept(socket: WebSocketOverChannel, caller: Link['caller']): void {
     const tunnels = new Tunnels({
       socket,
-      noted: ({ sentMs }) => this.#report(link, typeof sentMs === 'number' ? sentMs : undefined),
+      noted: ({ sentMs, s3Port }) => {
+        if (isPort(s3Port)) link.s3Port = s3Port
+        else this.#report(link, typeof sentMs === 'number' ? sentMs : undefined)
+      },
       opened: (stream) => void this.#serve(link, stream),
     })
     const link: Link = { socket, tunnels, caller, silentTicks: 0 }
@@ -83,7 +98,13 @@ export class NodeProxies implements Feature {
 
   /** It cannot wait for the tick, because a link that misses an epoch is refused. */
   renewTokens(): void {
-    for (const link of this.#links) this.#isStillAdmitted(link)
+    const wasStrict = this.#isStrict
+    this.#isStrict = this.#parts.tokens().access === 'strict'
+    for (const link of this.#links) {
+      // An open connection to the apps keeps the rights that it began with.
+      if (this.#isStillAdmitted(link) && link.caller.user && this.#isStrict !== wasStrict)
+        link.socket.close(CLOSE.stopping, 'the setting `access` has changed')
+    }
   }
 
   drain(): void {
@@ -119,7 +140,7 @@ export class NodeProxies implements Feature {
     const service = PROXY_SERVICES.find((one) => one === name)
     const dial =
       service && !this.#isDraining && this.#isStillAdmitted(link) && this.#services[service]
-    const far = dial ? await dial().catch(() => null) : null
+    const far = dial ? await dial(link).catch(() => null) : null
     if (far === null) return void stream.destroy()
     stream.write(ACCEPTED)
     splice(stream, far)

@@ -81,6 +81,7 @@ export class Admission {
    */
   readonly #uninvited = new Map<PeerId, number>()
   #access = ''
+  #recoveredSetting: unknown
   #recovered: AccessRecord | undefined
   #interimSecret: string | undefined
 
@@ -145,6 +146,16 @@ export class Admission {
    */
   recovered(record: ConfigurationRecord | null): void {
     this.#recovered = record?.access
+    this.#recoveredSetting = record?.settings.access
+  }
+
+  /**
+   * The setting `access` of the newest configuration. The committed one may be older after a
+   * restart, and must not reopen what was closed.
+   */
+  get accessSetting(): unknown {
+    const record = this.#parts.replica()?.raft.log.configuration?.record
+    return record ? record.settings.access : this.#recoveredSetting
   }
 
   /** The secrets that clients must prove knowledge of. */
@@ -177,7 +188,7 @@ export class Admission {
 
   #noteAccess(): void {
     const access = this.clientAccess
-    const text = `${access.present.epoch} ${access.present.secret} ${access.earlier?.epoch}`
+    const text = `${access.present.epoch} ${access.present.secret} ${access.earlier?.epoch} ${this.accessSetting}`
     if (text === this.#access) return
     this.#access = text
     this.#parts.node.accessChanged?.()

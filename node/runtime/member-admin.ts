@@ -5,9 +5,11 @@
  * To *revoke* the members' secret is to declare it invalid, because a removed member knows it. To
  * *renew* it is to replace it by a new one.
  */
+
 import { decodeJson } from '../../base/json.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
+import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import type { NoteChange } from '../../protocol/notes.ts'
 import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
@@ -109,10 +111,8 @@ export class MemberAdmin {
     if (verb === 'settings') return this.#set(given)
     const record = this.#parts.config()?.record
     // A leader of an earlier release would call the request malformed.
-    if (verb === 'away' && record !== undefined && featureLevelOf(record) < AWAY_LEVEL) {
-      const message = `this needs feature level ${AWAY_LEVEL}, but the cluster uses ${featureLevelOf(record)}; upgrade and start all members first`
-      return Promise.reject(asError(errorBody('unsupported', message)))
-    }
+    if (verb === 'away' && record !== undefined && featureLevelOf(record) < AWAY_LEVEL)
+      return needsLevel(AWAY_LEVEL, record)
     return this.#change(name, { ...given, verb, revoke: undefined })
   }
 
@@ -275,7 +275,11 @@ export class MemberAdmin {
    */
   #set(args: Readonly<Record<string, unknown>>): Promise<unknown> {
     try {
-      const settings = readSettings(args.settings, this.#parts.config()?.record.settings ?? {})
+      const record = this.#parts.config()?.record
+      const settings = readSettings(args.settings, record?.settings ?? {})
+      const isClosing = ![undefined, 'open', record?.settings.access].includes(settings.access)
+      if (isClosing && record !== undefined && featureLevelOf(record) < ACCESS_LEVEL)
+        return needsLevel(ACCESS_LEVEL, record)
       return this.#change('config.set', { ...args, settings, verb: 'settings' })
     } catch (error) {
       if (!(error instanceof UsageError)) throw error
@@ -324,4 +328,9 @@ function rejected(message: string): Promise<never> {
 
 function asError(body: ErrorBody): Error {
   return Object.assign(new Error(body.message), body)
+}
+
+function needsLevel(level: number, record: ConfigurationRecord): Promise<never> {
+  const message = `this needs feature level ${level}, but the cluster uses ${featureLevelOf(record)}; upgrade and start all members first`
+  return Promise.reject(asError(errorBody('unsupported', message)))
 }

@@ -266,6 +266,10 @@ export class Runtime implements Service, TransportEvents {
     return this.#admission.clientAccess
   }
 
+  get accessSetting(): unknown {
+    return this.#admission.accessSetting
+  }
+
   /** The replicated settings, null before there are any. */
   get settings(): Readonly<Record<string, unknown>> | null {
     return this.#replica?.committed?.settings ?? null

@@ -121,6 +121,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   createBucket: ['bucket', 'isPublic'],
   setPublic: ['bucket', 'isPublic'],
   setPublicPrefix: ['bucket', 'key', 'isPublic'],
+  closeObject: ['bucket', 'key'],
   origins: ['bucket', 'origins', 'isAllowed'],
   deleteBucket: ['bucket'],
   list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions'],
@@ -242,6 +243,10 @@ export class FileSession {
         return publishBucket(store, caller, request)
       case 'setPublicPrefix':
         return publishPrefix(store, caller, request)
+      case 'closeObject': {
+        const { bucket, key } = request
+        return store.change(caller, { type: 'setAcl', bucket, key, isPublic: false })
+      }
       case 'origins':
         return changeOrigins(store, caller, request)
       case 'deleteBucket':

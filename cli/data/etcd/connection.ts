@@ -14,6 +14,7 @@ const METHODS = {
   'Lease/LeaseLeases': ['Empty', 'LeaseLeasesResponse'],
   'Lease/LeaseTimeToLive': ['LeaseRequest', 'LeaseResponse'],
   'Auth/Authenticate': ['AuthenticateRequest', 'AuthenticateResponse'],
+  'Auth/AuthStatus': ['Empty', 'AuthStatusResponse'],
   'Auth/RoleList': ['Empty', 'AuthRolesResponse'],
   'Auth/RoleGet': ['AuthRoleRequest', 'AuthRoleGetResponse'],
   'Auth/UserList': ['Empty', 'AuthUsersResponse'],
@@ -46,6 +47,15 @@ export class EtcdConnection {
     this.#session = connect(target.url, { secureContext: target.secureContext }).on(
       'error',
       () => {},
+    )
+  }
+
+  /** etcd 3.4 lacks this call. There only a token shows that authentication is enabled. */
+  hasAuthentication(): Promise<boolean> {
+    return this.call<{ enabled: boolean }>('Auth/AuthStatus').then(
+      ({ enabled }) => enabled,
+      (error) =>
+        error.code === 'etcd-refused' ? 'token' in this.#metadata : Promise.reject(error),
     )
   }
 

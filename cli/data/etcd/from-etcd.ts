@@ -44,14 +44,18 @@ export const fromEtcd: Run = async (invocation) => {
   const [target, settings] = [targetOf(invocation), settingsOf(invocation)]
   const { machine, findings } = await withOutput(invocation, file, async (write) => {
     const etcd = new EtcdConnection(target)
-    const imported = await copy(invocation, etcd).finally(() => etcd.close())
+    const [imported, hasAuthentication] = await copy(invocation, etcd)
+      .then(async (state) => [state, await etcd.hasAuthentication()] as const)
+      .finally(() => etcd.close())
     if (!switchFlag(invocation, 'skip-unsupported')) requireSupported(imported.findings)
+    // Such an etcd has refused a certificate that names no user.
+    const all = { ...(hasAuthentication && { access: 'certificates' }), ...settings }
     requireRoom(imported.machine.bytes, settings.maxStateBytes)
     await withProgress(
       invocation,
       { label: 'saving', unit: 'bytes', total: null },
       async (advance) => {
-        for (const bytes of backupOf(imported.machine, settings)) {
+        for (const bytes of backupOf(imported.machine, all)) {
           await write(bytes)
           advance(bytes.length)
         }

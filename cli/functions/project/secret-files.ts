@@ -35,7 +35,7 @@ const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58}|rp1phrase:[\w%])/
 const HEX_KEY = /^\W*([\da-f]{64})\s*$/
 /** 32 bytes in base64url end in one of 16 characters. */
 const TOKEN = String.raw`[\w-]{42}[AEIMQUYcgkosw048](?![\w-])`
-export const USER_TOKEN = new RegExp(String.raw`(?<![\w.])(user|login\.[\w-]+)\.${TOKEN}`)
+export const USER_TOKEN = new RegExp(String.raw`(?<![\w.])(user|(login|app)\.[\w-]+)\.${TOKEN}`)
 const ROLE_TOKEN = new RegExp(
   String.raw`(RAFT_P2P_TOKEN\W{1,4}|/(\?[\w=]+)?#token=|"role":\s*"(read|write|admin)",\s*"token":\s*"|"(admin|write)Token":\s*")${TOKEN}`,
 )

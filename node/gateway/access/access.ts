@@ -40,6 +40,8 @@ export interface Caller {
    * in the data directory.
    */
   readonly isSameUser?: true
+  /** Set when the caller has only a client certificate without a name. */
+  readonly isNameless?: true
   /**
    * Set when the caller watches with a ticket. Returns a signed extension of the ticket's lifetime,
    * to append to the id of each server-sent event. The browser sends the last id back when it
@@ -72,13 +74,19 @@ export const TOKEN_EXPIRED =
 export const USER_REVOKED =
   'this user was revoked or removed, or its token, password or role has changed'
 
+export const ACCESS_CLOSED = 'the setting `access` now requires a token or a user of this caller'
+
 /** Returns why a caller that was admitted earlier is not valid any more, or null if it is. */
 export function whyExpired(
-  caller: Pick<Caller, 'role' | 'epoch' | 'user'> | null,
+  caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'> | null,
   valid: TokenEpochs,
 ): string | null {
   if (caller === null) return null
   if (isLockedOut(caller)) return USER_REVOKED
+  const { access = 'open' } = valid
+  const isAnyCertificate = caller.isNameless || caller.user?.rank === 'writer'
+  if ((caller.isSameUser && access === 'strict') || (isAnyCertificate && access !== 'open'))
+    return ACCESS_CLOSED
   const { epoch } = caller
   if (epoch === undefined || valid.epoch === undefined) return null
   return epoch === valid.epoch || epoch === valid.earlier?.epoch ? null : TOKEN_EXPIRED
@@ -152,9 +160,10 @@ export function createClaims(options: AccessOptions): (request: Asking) => Claim
       const { role, epoch } = found
       return { caller: { role, origin, ...(epoch === undefined ? {} : { epoch }) }, proved: true }
     }
-    const reason = options.requireToken
-      ? 'this node demands one of every caller'
-      : whyNotLocal(request)
+    const reason =
+      options.requireToken || options.access === 'strict'
+        ? 'this node demands one of every caller'
+        : whyNotLocal(request)
     if (reason !== null) return tokenNeeded(reason)
     const foreign = whyForeignPage(request)
     if (foreign !== null) return refuse('forbidden-origin', foreign)

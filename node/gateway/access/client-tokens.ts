@@ -4,6 +4,7 @@
  */
 
 import type { DerivedTopic } from '../../../options/topic.ts'
+import type { AccessSetting } from '../../../protocol/access-setting.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import { clientKeyOf, provesKey } from '../../../protocol/secure/client-key.ts'
 import type { ClientAccess, Epoch } from '../../members/member-secret.ts'
@@ -25,6 +26,8 @@ export interface TokenEpochs {
    * clients must not get it.
    */
   readonly clientKey?: Uint8Array | null
+  /** Who is admitted without one of these tokens. The default is `open`. */
+  readonly access?: AccessSetting
 }
 
 export function clientTokens(

@@ -8,6 +8,7 @@ import { createHmac, randomBytes } from 'node:crypto'
 import { BlockList, isIP, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { NetworkUser } from '../../../options/network-users.ts'
+import { APP_TOKEN_PREFIX, appTokenOf, FUNCTION_USER_PREFIX } from '../../../protocol/host-ports.ts'
 import {
   capabilityOfUser,
   NO_SUCH_USER,
@@ -71,6 +72,7 @@ export class UserAccess {
   readonly access: Access = (request, takesAnyCertificate = false) => {
     const { roleAccess, networkUsers } = this.#parts
     const token = tokenOf(request)
+    if (token?.startsWith(APP_TOKEN_PREFIX)) return this.#byAppToken(token, request)
     if (token !== null)
       return isOfUser(token)
         ? this.#byToken(token, request.headers.origin ?? null)
@@ -78,7 +80,9 @@ export class UserAccess {
     // The node itself is at the other end of such a socket.
     if (this.#parts.isProxied(request.socket))
       return tokenNeeded('the caller comes through `raft-p2p proxy`')
-    const judged = this.#byCertificate(request, takesAnyCertificate) ?? roleAccess(request)
+    const { access = 'open' } = this.#parts.options()
+    const judged =
+      this.#byCertificate(request, takesAnyCertificate && access === 'open') ?? roleAccess(request)
     if (networkUsers.length === 0) return judged
     const orByNetwork = (one: Judged): Judged | Promise<Judged> =>
       one instanceof Refusal && one.message !== USER_REVOKED
@@ -162,6 +166,21 @@ export class UserAccess {
     }, NO_SUCH_USER)
   }
 
+  /** Such a token is derived from the admin token, so it ends with that token's epoch. */
+  #byAppToken(token: string, request: Asking): Judged | Promise<Judged> {
+    const options = this.#parts.options()
+    const [, app = ''] = token.split('.')
+    const signer = [options, ...(options.earlier ? [options.earlier] : [])].find(({ tokens }) =>
+      isSameText(token, appTokenOf(app, tokens.admin)),
+    )
+    if (signer === undefined) return this.#parts.roleAccess(request)
+    const { epoch } = signer
+    return this.orCaughtUp(() => {
+      const caller = this.#callerOf(FUNCTION_USER_PREFIX + app, BY_NAME, null)
+      return caller && { ...caller, role: 'write', ...(epoch !== undefined && { epoch }) }
+    }, USER_REVOKED)
+  }
+
   #holderOf(token: string): Account | null {
     const users = this.#parts.service.users?.()
     if (token.startsWith(USER_TOKEN_PREFIX)) return users?.userWithToken(hashOfToken(token)) ?? null
@@ -185,7 +204,7 @@ export class UserAccess {
     // browser's request is ignored.
     const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
     if (name === null) return null
-    if (!isName(name)) return takesAny ? { role: 'write', origin: null } : null
+    if (!isName(name)) return takesAny ? { role: 'write', origin: null, isNameless: true } : null
     if (!takesAny && this.userOf(name, BY_NAME_OR_WRITER).rank === 'writer') return null
     return this.orCaughtUp(
       () => this.#callerOf(name, takesAny ? BY_NAME_OR_WRITER : BY_NAME, null),

@@ -1,6 +1,6 @@
 /**
  * Authenticates callers of the etcd API by the rules of every other route (access/access.ts). A
- * client certificate that names no user gives the write role.
+ * client certificate that names no user gives the write role, if the setting `access` is `open`.
  */
 import { type Access, type Asking, type Caller, USER_REVOKED } from '../access/access.ts'
 import { Refusal } from '../requests/refusal.ts'

@@ -179,6 +179,7 @@ export class GrpcCall implements StreamListener {
     const call = backend.store.begin({
       cutOff: reader.cutOff,
       user: this.caller?.user,
+      isAdmin: this.caller?.role === 'admin',
       address: this.#parts.address,
       reader,
       traced:

@@ -15,6 +15,7 @@ const GONE = 'the client has gone'
 
 export interface CallOptions {
   readonly user?: User | undefined
+  readonly isAdmin?: boolean
   readonly address?: string | undefined
   /** Ends the connection of a client that does not take its answers. */
   readonly cutOff: () => void
@@ -41,6 +42,7 @@ export class Call {
    * keys, and before the caller is known.
    */
   user: User | undefined
+  isAdmin: boolean
   /** The client's address, for log messages. */
   readonly address: string | undefined
   #expired: Refusal | null = null
@@ -60,9 +62,10 @@ export class Call {
 
   constructor(
     reads: ReadScheduler,
-    { cutOff, reader, idempotencyKey, traced, user, address }: CallOptions,
+    { cutOff, reader, idempotencyKey, traced, user, isAdmin = false, address }: CallOptions,
   ) {
     this.user = user
+    this.isAdmin = isAdmin
     this.address = address
     this.reader = reader ?? reads.open(cutOff)
     this.#ownsReader = reader === undefined

@@ -7,6 +7,7 @@
  * budget (read-scheduler.ts). WebSocket clients send requests that are already encoded, in sessions
  * of their own: they share the checks and the budget, and skip this interface.
  */
+
 import { encodeBriefly } from '../../../protocol/bytes.ts'
 import {
   type Consistency,
@@ -47,6 +48,7 @@ import {
 import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { refusalOfAppKeys } from './app-keys.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
@@ -97,6 +99,8 @@ export class Store {
   /** The same keys and leases, with etcd's semantics. */
   readonly etcd: EtcdStore
   readonly users: UserStore
+  /** Whether the setting `access` is `strict`. */
+  isStrict = false
   readonly #service: Service
   readonly #writer: SessionWriter
 
@@ -115,7 +119,7 @@ export class Store {
     })
     this.users = new UserStore({
       service,
-      write: (call, operation) => this.#write(call, operation),
+      write: (call, operation) => this.#submit(call, operation),
       catchUp: (call) => this.#prepareEncoded(call, new Uint8Array(0), 'linearizable'),
     })
     this.etcd = new EtcdStore({
@@ -311,11 +315,16 @@ export class Store {
     return checkedOperation(() => encodeMultiKeyOperation(operation), this.limits)
   }
 
+  #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
+    const refusal = this.isStrict && !call.isAdmin ? refusalOfAppKeys(operation) : null
+    return refusal === null ? this.#submit(call, operation) : Promise.reject(new Refusal(refusal))
+  }
+
   /**
    * Writes under the call's idempotency key if it has one, and otherwise in the node's shared
    * session. Returns the state machine's result.
    */
-  async #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
+  async #submit(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
     // A node that knows no users may merely lag. It catches up, or it would forward a user's write
     // without an envelope.

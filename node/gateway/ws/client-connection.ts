@@ -12,6 +12,7 @@ import {
   encodeClaimStatus,
   HOLD_LEASES,
   HOLDS_CHANGES,
+  operationOf,
   type Request,
   readRequests,
 } from '../../../protocol/protocol.ts'
@@ -19,6 +20,7 @@ import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Backup, Service, ServiceAnswer } from '../../service.ts'
 import {
+  ACCESS_CLOSED,
   isLockedOut,
   refusalWithout,
   TOKEN_EXPIRED,
@@ -28,6 +30,7 @@ import {
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { refusalOfAppKeys } from '../requests/app-keys.ts'
 import { answerClaimPoll } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
 import { requireBoundedJson } from '../requests/json-bounds.ts'
@@ -83,6 +86,10 @@ export interface AdmittedClient {
   /** Runs an operation on users in the name of this client. */
   readonly manageUsers?: (operation: UserOperation, args: unknown) => Promise<object>
   readonly role: ClientRole
+  /** Set for a local program without a token. */
+  readonly isSameUser?: true | undefined
+  /** Whether only administrators may change apps at present. */
+  readonly guardsApps?: () => boolean
   /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
   /**
@@ -177,7 +184,8 @@ export class ClientConnection {
     this.#writer.ping()
   }
 
-  renew({ epoch, earlier, clientKey = null }: TokenEpochs): void {
+  renew({ epoch, earlier, clientKey = null, access }: TokenEpochs): void {
+    if (this.#admitted.isSameUser && access === 'strict') return this.#expire(ACCESS_CLOSED)
     if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
     // A client that connected with the topic gets the new epoch's key, but only if the client's own
     // epoch is the one just before.
@@ -306,6 +314,9 @@ export class ClientConnection {
     const { requestId, command } = request
     const checked = refusalWithout(this.#role, 'write') ?? checks.command(command, limits)
     if ('code' in checked) return this.send(errorAnswer(requestId, checked))
+    const guarded = this.#role !== 'admin' && this.#admitted.guardsApps?.() && operationOf(checked)
+    const refusal = guarded ? refusalOfAppKeys(guarded) : null
+    if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
     const timeoutMs = this.#timeout(request.timeoutMs)
     if (isOpening(command)) {
       this.#batches.submit()

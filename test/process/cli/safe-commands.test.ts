@@ -43,7 +43,7 @@ let db: Client
 
 /** These need another cluster or a stopped node, so the tests of their subjects run them dry. */
 const ELSEWHERE =
-  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|layout drain|functions (vacuum|mend))/
+  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|files unshare|layout drain|functions (vacuum|mend))/
 
 const attempt = (line: string) => raft(line.split(' '), { env, cwd, input: 'sesame' })
 
@@ -108,6 +108,8 @@ test('each dry run says what would go, and changes nothing', async () => {
     'import keys.json': 'puts 2 keys, and so overwrites 1 key',
     'import keys.json --namespace one': 'overwrites 0 keys',
     'bucket remove empty': 'empty bucket',
+    'bucket private full --acls': 'loses its ACL',
+    'bucket access full --user ada --secret-file app.js': 'S3 secret of ada ends',
     'files rm full/app.js': 'removes full/app.js',
     'files rm full --recursive --yes': 'removes 1 object',
     'files resume-collection': 'not on hold',
@@ -157,6 +159,7 @@ test('a terminal is asked, but not a script that was started on one', async () =
   for (const line of [
     ...['del --prefix a/', 'functions remove shop', 'functions unset shop KEY', 'token rotate'],
     ...['bucket remove empty', 'user token ada', 'domain remove a.test', 'alerts off'],
+    `bucket access full --user ada --secret-file ${join(cwd, 'app.js')}`,
     `import ${join(cwd, 'keys.json')}`,
   ])
     assert.is((await onTerminal([...line.split(' '), '--data', data], 'no')).exit?.code, 1, line)

@@ -67,6 +67,7 @@ settings('the rules are those of the flags, also together with what is there', (
 
 settings('each one has a flag', () => {
   assert.equal([...SETTING_FLAGS].sort(), [
+    'access',
     'admit',
     'election',
     'expect',

@@ -255,6 +255,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'logTimeMs'
         | 'network'
         | 'networkUsers'
+        | 'access'
         | 'electionMs'
         | 'lostQuorum'
         | 'objects'
@@ -273,6 +274,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       logTimeMs: WHOLE,
       network: ref('Network'),
       networkUsers: list(TEXT),
+      access: object({ setting: TEXT, open: list(TEXT) }),
       electionMs: WHOLE,
       lostQuorum: ref('LostQuorum'),
       objects: ref('Objects'),

@@ -1,6 +1,8 @@
 /** Lists the running apps, each with the addresses that may work for this caller. */
+
 import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
+import { callerPrefixOf } from '../../../../protocol/access-setting.ts'
 import { rangeOf } from '../../../../protocol/protocol.ts'
 import type { Service } from '../../../service.ts'
 import { hostnameOf, isLoopbackHost, urlOf } from '../../access/access.ts'
@@ -19,16 +21,17 @@ export const APPS_OPERATION: Operation = {
 
 export function sendApps(parts: AppParts, exchange: Exchange): void {
   const { request, call } = exchange
-  const { reports = [], memberId } = parts.service.status()
+  const { reports = [], memberId, access } = parts.service.status()
+  const isStrict = access?.setting === 'strict'
   const isProxied = parts.isProxied(request.socket)
   const asked = hostnameOf(request.headers.host ?? '') ?? ''
   const apps = new Map<string, string[]>()
   for (const report of reports) {
     const isOwn = report.memberId === memberId
     for (const { name, urls = [] } of report.functions ?? []) {
-      // Every caller behind a proxy can use every app, whatever its grants.
-      if (!isProxied && call.user?.mayRead(rangeOf(Buffer.from(`functions/${name}`))) === false)
-        continue
+      // Unless access is strict, every caller behind a proxy can use every app.
+      const needed = isProxied ? isStrict && callerPrefixOf(name) : `functions/${name}`
+      if (needed && call.user?.mayRead(rangeOf(Buffer.from(needed))) === false) continue
       const usable = isProxied ? [] : urls.flatMap((url) => usableUrl(url, isOwn, asked) ?? [])
       const known = apps.get(name) ?? []
       apps.set(name, isOwn ? [...usable, ...known] : [...known, ...usable])

@@ -2,7 +2,9 @@
  * Downloads of objects, and links to them. This port is the dashboard's origin, so an object must
  * only ever leave it as an attachment, and never with its stored headers.
  */
+
 import { isUtf8 } from 'node:buffer'
+import { revokedLinkOf } from '../../../../protocol/notes.ts'
 import {
   decodeMessage,
   encodeMessage,
@@ -26,6 +28,7 @@ import { type TicketParts, ticketFor, validMsOf } from './watch-tickets.ts'
 
 export interface FileParts extends TicketParts {
   readonly openFiles?: OpenFiles | undefined
+  readonly revokedLinks?: (() => string) | undefined
 }
 
 export const FILE_PATH = '/v1/files'
@@ -78,6 +81,8 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
   const { ask, close } = sessionOf(parts, exchange)
   try {
     const { key, size } = (await ask('open', objectInQuery(exchange))).head as FileInfo
+    // That read has brought this node up to date, so it knows of every earlier revocation.
+    refuseRevoked(parts, exchange)
     // The first piece precedes the headers, so that an object without a reachable copy gets an
     // error.
     const ahead = [await ask('read')]
@@ -103,6 +108,14 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
     close()
     throw error
   }
+}
+
+function refuseRevoked({ revokedLinks }: FileParts, { target }: Exchange): void {
+  const ticket = target.query.get('ticket')
+  if (ticket === undefined) return
+  const link = revokedLinkOf(Buffer.from(ticket).toString('latin1'))
+  if (revokedLinks?.().split(' ').includes(link))
+    throw refuse('unauthorised', 'this link was revoked; ask its sender for a new one')
 }
 
 /** The session checks the arguments and the caller's grants, as it does for `raft-p2p files`. */

@@ -63,6 +63,7 @@ export class Exchange {
   identify(caller: Caller): void {
     this.#caller = caller
     this.call.user = caller.user
+    this.call.isAdmin = caller.role === 'admin'
   }
 
   get answered(): boolean {

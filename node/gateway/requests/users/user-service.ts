@@ -277,6 +277,11 @@ function unlessDenied(answer: ServiceAnswer): ServiceAnswer {
  * Returns the status without the fields that reveal other users, or the number, size or content of
  * the store's keys.
  */
-function withoutCounts({ keys: _, networkUsers: __, ...status }: NodeStatus): NodeStatus {
+function withoutCounts({
+  keys: _,
+  networkUsers: __,
+  access: ___,
+  ...status
+}: NodeStatus): NodeStatus {
   return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
 }

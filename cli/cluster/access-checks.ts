@@ -1,0 +1,37 @@
+/** The `access` checks of `doctor`: who gets more than an operator may expect. */
+
+import type { NodeStatus } from '../../client/client.ts'
+import { step } from '../../diagnosis/diagnosis.ts'
+import { ACCESS_LEVEL, GAPS, type Gap } from '../../protocol/access-setting.ts'
+import { type Check, check } from './machine-checks.ts'
+
+export function accessChecks(statuses: readonly NodeStatus[]): Check[] {
+  return [...statuses.flatMap(networkUserChecks), ...gapChecks(statuses)]
+}
+
+function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
+  if (networkUsers.length === 0) return []
+  const detail = `${name} admits callers without credentials by --network-user ${networkUsers.join(',')}. Every program in these networks has that user's grants`
+  const look = step('Check that the user exists, and what it may do', 'raft-p2p user list')
+  return [check('access', 'warning', detail, look)]
+}
+
+/** A node before 0.6.0 reports nothing, and neither does one to a user with narrow grants. */
+function gapChecks(statuses: readonly NodeStatus[]): Check[] {
+  const known = statuses.filter(({ access, clusterId }) => access && clusterId !== null)
+  if (known.length === 0) return []
+  const open = new Set(known.flatMap(({ access }) => access?.open ?? []))
+  const isMixed = known.some(({ featureLevel }) => featureLevel < ACCESS_LEVEL)
+  if (open.size === 0) {
+    const setting = known[0]?.access?.setting
+    return isMixed && setting === 'strict'
+      ? [check('access', 'warning', 'access is strict only once all members run 0.6.0 or later')]
+      : [check('access', 'ok', `access is ${setting}, and leaves nothing open`)]
+  }
+  const close = step(
+    `${isMixed ? 'Upgrade all members. Then, i' : 'I'}f no program relies on that, close it all`,
+    'raft-p2p config set access=strict',
+  )
+  const texts = [...open].map((gap) => GAPS[gap as Gap] ?? gap)
+  return [check('access', 'warning', `access is not strict: ${texts.join('; ')}`, close)]
+}

@@ -1,0 +1,55 @@
+/** `files unshare`: revokes one link to a file, as the dashboard makes them. */
+
+import { holderOfTicket } from '../../node/gateway/access/tickets.ts'
+import { Refusal } from '../../node/gateway/requests/refusal.ts'
+import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
+import { NOTE_CHARS_MAX, REVOKED_LINKS_NOTE, revokedLinkOf } from '../../protocol/notes.ts'
+import { CommandError, EXIT, type Run, report, UsageError } from '../command.ts'
+import { changeNote } from '../connect/notes.ts'
+import { withClient } from '../connect/with-client.ts'
+import { mayProceed } from '../output/confirm.ts'
+import { pathText } from './paths.ts'
+
+/** An expired link stays in the list for this long, because a node's clock may be behind. */
+const KEPT_MS = 24 * 3_600_000
+
+export const unshare: Run = async (invocation) => {
+  const query = new URLSearchParams(/\?([^#\s]*)/.exec(invocation.args[0] ?? '')?.[1])
+  const [bucket, key, ticket] = ['bucket', 'key', 'ticket'].map((name) => query.get(name))
+  if (!bucket || !key || !ticket)
+    throw new UsageError(
+      'a link must have "bucket", "key" and "ticket" in its query, but this one has not',
+      "Put the whole link in quotes. A presigned S3 URL ends only with its user's keys",
+    )
+  return withClient(invocation, 'admin', async (client) => {
+    const { featureLevel } = await client.status()
+    if (featureLevel < ACCESS_LEVEL)
+      throw new CommandError(
+        'unsupported',
+        `this needs feature level ${ACCESS_LEVEL}, but the cluster uses ${featureLevel}`,
+        'Upgrade all members first',
+      )
+    // A mistyped link would be revoked in vain, and the real one would go on working.
+    const { token: read } = (await client.admin('token', { role: 'read' })) as { token: string }
+    const shown = { ticket, lastEventId: '', origin: null, scope: JSON.stringify({ bucket, key }) }
+    const holder = holderOfTicket({ tokens: { read, write: '', admin: '' } }, shown)
+    if (holder instanceof Refusal)
+      throw new CommandError('not-found', holder.message.replace(/;.*/, ''))
+    const path = pathText({ bucket, key })
+    const what = [`This revokes one link to ${path}.`]
+    if (!(await mayProceed(invocation, { what, isMinor: true }))) return EXIT.ok
+    await changeNote(client, REVOKED_LINKS_NOTE, (text) => withLink(text, revokedLinkOf(ticket)))
+    return report(invocation, { bucket, key }, [`This link to ${path} is revoked.`])
+  })
+}
+
+function withLink(text: string, link: string): string {
+  const kept = text.split(' ').filter((one) => Number.parseInt(one, 10) + KEPT_MS > Date.now())
+  const next = [...new Set([...kept, link])].join(' ')
+  if (next.length <= NOTE_CHARS_MAX) return next
+  throw new CommandError(
+    'too-large',
+    `${kept.length} links are revoked and have not expired, which is the limit`,
+    'End all links and tokens instead: raft-p2p token rotate --revoke',
+  )
+}

@@ -1,0 +1,37 @@
+/** Decides whether the user behind a proxy may call an app, under strict access. */
+
+import type { Client } from '../../client/client.ts'
+import { callerPrefixOf } from '../../protocol/access-setting.ts'
+import { domainMark } from '../../protocol/host-ports.ts'
+import type { UserInfo } from '../../protocol/users.ts'
+import { usersOf } from '../workerd/account.ts'
+
+/** A change of grants takes effect after at most this long. */
+const FRESH_MS = 1000
+
+export class ProxyCallers {
+  readonly #admin: () => Client
+  #users: Promise<ReadonlyMap<string, UserInfo>> | null = null
+
+  constructor(admin: () => Client) {
+    this.#admin = admin
+  }
+
+  /** `mark` is the `domainMark` of the user's name. Rejects if the cluster does not answer. */
+  async mayCall(mark: string, app: string): Promise<boolean> {
+    this.#users ??= usersOf(this.#admin())
+      .then((users) => new Map(users.map((one) => [domainMark(one.name), one])))
+      .finally(() => setTimeout(() => this.#forget(), FRESH_MS).unref())
+    const key = callerPrefixOf(app)
+    const { grants = [] } = (await this.#users).get(mark) ?? {}
+    return grants.some(({ access, keys }) => {
+      if (access === 'write') return false
+      if (typeof keys === 'string') return key.startsWith(keys)
+      return 'from' in keys && keys.from <= key && (keys.to === null || key < keys.to)
+    })
+  }
+
+  #forget(): void {
+    this.#users = null
+  }
+}

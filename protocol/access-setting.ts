@@ -1,0 +1,30 @@
+/** The setting `access` (docs/operating/security.md#strict-access), and what it leaves open. Pure. */
+
+/**
+ * `certificates` closes only the gap of that name. A migration from an etcd with authentication
+ * begins with it.
+ */
+export const ACCESS_SETTINGS = ['open', 'certificates', 'strict'] as const
+export type AccessSetting = (typeof ACCESS_SETTINGS)[number]
+
+/** Members of an earlier feature level would ignore the setting. */
+export const ACCESS_LEVEL = 6
+
+/** What the releases before 0.6.0 allow, and `strict` refuses. */
+export const GAPS = {
+  'local-programs':
+    "programs of the node's user, such as a reverse proxy or a tunnel, read and write without a token",
+  certificates: 'a client certificate that names no user reads and writes all keys',
+  'built-in-apps': 'apps on the built-in engine read and write all keys',
+  'app-keys': 'a write token can remove an app, or bring back an earlier version',
+  'roaming-users': 'every roaming user can call every app',
+} as const
+export type Gap = keyof typeof GAPS
+
+/** A user that may read this prefix may call the app through a proxy. No key is stored there. */
+export const CALLERS_PREFIX = 'functions/.callers/'
+
+/** `*` stands for all apps. */
+export function callerPrefixOf(app: string): string {
+  return app === '*' ? CALLERS_PREFIX : `${CALLERS_PREFIX}${app}/`
+}

@@ -107,14 +107,15 @@ test('public ACLs, a link to a file and a link to the dashboard can each be ende
 
 test('doctor names what is open, and its advice closes all of it, also after a restart', async () => {
   tokenless = new Client([url.replace('http', 'ws')], { followLeader: false })
+  const writer = bearing(await said('token'))
   const state = async () => [
     await statusOf(`${url}/v1/kv/other`),
     await n1.until('', () => true, 'shop'),
     await statusOf(`${proxy.apps}/fn/shop/`),
-    (await n1.attempt(['del', 'functions/none'])).stderr.includes('admin token'),
+    (await http(url, '/v1/kv/functions/x', { method: 'PUT', headers: writer, body: '1' })).status,
   ]
   await tokenless.put('other', '1')
-  assert.equal(await state(), [200, ['done', 'done'], 200, false])
+  assert.equal(await state(), [200, ['done', 'done'], 200, 200])
   const { detail, steps } = await accessCheck()
   assert.match(detail, /without a token.*built-in engine.*remove an app.*roaming user/)
 
@@ -122,7 +123,7 @@ test('doctor names what is open, and its advice closes all of it, also after a r
   assert.instance(await tokenless.get('other', { timeoutMs: 1000 }).catch((error) => error), Error)
   await n1.until('', ([, other]) => other !== 'done', 'shop')
   await eventually('the proxy', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 403)
-  assert.equal(await state(), [401, ['done', 'unauthorised'], 403, true])
+  assert.equal(await state(), [401, ['done', 'unauthorised'], 403, 401])
   assert.is((await accessCheck()).result, 'ok')
   assert.match(await said('user grant laptop --app shop'), 'call the app shop')
   await eventually('the grant', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 200)

@@ -41,7 +41,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
   const hasGrants = read.length + write.length > 0
   if (action === 'grant' && !hasGrants)
     throw new UsageError(
-      'user grant needs --read, --write, --read-range, --write-range, --read-bucket, --write-bucket or --app',
+      'user grant needs --read, --write, --read-range, --write-range, --read-bucket, --write-bucket or --call',
     )
   return withClient(
     invocation,
@@ -128,7 +128,7 @@ function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write
       `--${access}-range takes two keys with one ".." between them, not ${JSON.stringify(text)}`,
     )
   }
-  const apps = access === 'read' ? ((flags.app as readonly string[] | undefined) ?? []) : []
+  const apps = access === 'read' ? ((flags.call as readonly string[] | undefined) ?? []) : []
   for (const app of apps) if (app !== '*') checkName(app)
   return [
     ...prefixes,

@@ -251,7 +251,7 @@ export class Router {
       if (!mayCall)
         return refused(
           403,
-          `this user needs a grant for the app: raft-p2p user grant USER --app ${name}`,
+          `this user needs a grant for the app: raft-p2p user grant USER --call ${name}`,
         )
     }
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)

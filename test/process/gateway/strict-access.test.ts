@@ -112,7 +112,7 @@ test('doctor names what is open, and its advice closes all of it, also after a r
     await statusOf(`${url}/v1/kv/other`),
     await n1.until('', () => true, 'shop'),
     await statusOf(`${proxy.apps}/fn/shop/`),
-    (await http(url, '/v1/kv/functions/x', { method: 'PUT', headers: writer, body: '1' })).status,
+    (await http(url, '/v1/kv/functions/x/y', { method: 'PUT', headers: writer, body: '1' })).status,
   ]
   await tokenless.put('other', '1')
   assert.equal(await state(), [200, ['done', 'done'], 200, 200])
@@ -125,7 +125,7 @@ test('doctor names what is open, and its advice closes all of it, also after a r
   await eventually('the proxy', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 403)
   assert.equal(await state(), [401, ['done', 'unauthorised'], 403, 401])
   assert.is((await accessCheck()).result, 'ok')
-  assert.match(await said('user grant laptop --app shop'), 'call the app shop')
+  assert.match(await said('user grant laptop --call shop'), 'call the app shop')
   await eventually('the grant', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 200)
   assert.is(await statusOf(`${proxy.apps}/fn/site/a.txt`), 403)
 

@@ -38,8 +38,6 @@ import { parseNetworkUser } from '../options/network-users.ts'
 import { sharedFlags } from '../options/shared-flags.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
-import { ACCESS_SETTINGS, type AccessSetting } from '../protocol/access-setting.ts'
-import { REVOKED_LINKS_NOTE } from '../protocol/notes.ts'
 import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { keysFingerprint } from './backup/user-keys.ts'
@@ -51,7 +49,6 @@ import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
 import { Certificate } from './gateway/certificate.ts'
 import { Gateway } from './gateway/gateway.ts'
 import type { User } from './gateway/requests/users/user-service.ts'
-import { accessStatusOf } from './local/access-status.ts'
 import { withRemedy } from './local/damage-remedy.ts'
 import { lazyDelegate } from './local/delegate.ts'
 import { checkInvite, claimTopic } from './local/directory-checks.ts'
@@ -61,6 +58,7 @@ import { handOver } from './local/hand-over.ts'
 import { addIPv6 } from './local/ipv6.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
+import { accessSettingOf, accessStatusOf, revokedLinksOf } from './local/node-access.ts'
 import { runNodeOperation } from './local/node-admin.ts'
 import { checkStoredData, memoryGauge } from './local/node-memory.ts'
 import { NodeNetwork } from './local/node-network.ts'
@@ -308,7 +306,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         },
         store?.objects.openFiles,
       ),
-      revokedLinks: () => this.#runtime.notes[REVOKED_LINKS_NOTE] ?? '',
+      revokedLinks: () => revokedLinksOf(this.#runtime),
       locator: derived,
       acceptProxy: (socket, caller) => proxies.accept(socket, caller),
       etcdVersion: options.etcdVersion,
@@ -624,7 +622,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     )
     features.add({ admin: (name, args) => runNoteOperation(runtime, name, args) })
     features.add({
-      status: () => ({ access: accessStatusOf(this.#access, this.#options, runtime.users()) }),
+      status: () => ({ access: accessStatusOf(runtime, this.#options) }),
     })
     features.add({
       showAlarms: (alarms) =>
@@ -724,13 +722,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   #tokens(): ReturnType<typeof clientTokens> {
-    return { ...clientTokens(this.#derived, this.#runtime.clientAccess), access: this.#access }
-  }
-
-  /** A value that only a later release knows counts as the strictest one. */
-  get #access(): AccessSetting {
-    const given = this.#runtime.accessSetting ?? this.#options.access ?? 'open'
-    return ACCESS_SETTINGS.find((one) => one === given) ?? 'strict'
+    return {
+      ...clientTokens(this.#derived, this.#runtime.clientAccess),
+      access: accessSettingOf(this.#runtime, this.#options),
+    }
   }
 
   #renewTokens(): void {

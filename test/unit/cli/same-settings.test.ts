@@ -53,6 +53,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'files put': ['-', 'films/k'],
   'files get': ['films/k', `${FOLDER}/fetched`],
   'files rm': ['films/k'],
+  'files unshare': ['/v1/files?bucket=films&key=k&ticket=1.a'],
   'files where': ['films/k'],
   'snapshot restore': ['-'],
   'snapshot save': [`${FOLDER}/backup`],

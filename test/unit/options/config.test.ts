@@ -84,6 +84,7 @@ test('every flag is an environment variable and a key of the file', () => {
     'max-voters': '9',
     'replace-after': '1h',
     admit: 'approve',
+    access: 'strict',
     capacity: '1GB',
     'repair-after': '2h',
     'restore-points': '1h:2d',

@@ -1,15 +1,32 @@
-/** Tells `doctor` what the setting `access` leaves open on this node. */
+/** Who may use this node beyond the holders of tokens: the setting `access`, and revoked links. */
 
 import type { NodeOptions } from '../../options/config.ts'
-import { type AccessSetting, GAPS, type Gap } from '../../protocol/access-setting.ts'
+import {
+  ACCESS_SETTINGS,
+  type AccessSetting,
+  GAPS,
+  type Gap,
+} from '../../protocol/access-setting.ts'
+import { REVOKED_LINKS_NOTE } from '../../protocol/notes.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { NodeStatus, UserDirectory } from '../service.ts'
 
-/** A gap counts only where somebody can use it. */
+/** A value that only a later release knows counts as the strictest one. */
+export function accessSettingOf(runtime: Runtime, options: NodeOptions): AccessSetting {
+  const given = runtime.accessSetting ?? options.access ?? 'open'
+  return ACCESS_SETTINGS.find((one) => one === given) ?? 'strict'
+}
+
+export function revokedLinksOf(runtime: Runtime): string {
+  return runtime.notes[REVOKED_LINKS_NOTE] ?? ''
+}
+
+/** Tells `doctor` what is open. A gap counts only where somebody can use it. */
 export function accessStatusOf(
-  setting: AccessSetting,
+  runtime: Runtime,
   options: NodeOptions,
-  users: UserDirectory | null,
 ): NonNullable<NodeStatus['access']> {
+  const setting = accessSettingOf(runtime, options)
   const hasKeys = !options.machine && !options.machineExec
   const isOpen: Record<Gap, boolean> = {
     // Only Linux tells who is at the other end of a connection.
@@ -17,7 +34,7 @@ export function accessStatusOf(
     certificates: setting === 'open' && options.tlsClientCa !== null,
     'built-in-apps': Boolean(options.functions),
     'app-keys': hasKeys,
-    'roaming-users': hasRoaming(users),
+    'roaming-users': hasRoaming(runtime.users()),
   }
   const gaps = Object.keys(GAPS) as Gap[]
   return { setting, open: setting === 'strict' ? [] : gaps.filter((gap) => isOpen[gap]) }

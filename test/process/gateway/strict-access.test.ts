@@ -7,7 +7,13 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Client } from '../../../client/client.ts'
 import { freePort } from '../../support/free-port.ts'
-import { cleanUp, eventually, http, temporaryDirectory } from '../../support/process/harness.ts'
+import {
+  cleanUp,
+  eventually,
+  http,
+  ROOT,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { startProxy } from '../../support/process/proxy.ts'
 import { raw } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
@@ -135,6 +141,8 @@ test('doctor names what is open, and its advice closes all of it, also after a r
   assert.equal(await n1.until('', ([own]) => own === 'done', 'shop'), ['done', 'unauthorised'])
   assert.is((await n1.send('a.txt', 'site')).text, 'a')
   await said('functions remove site')
+  await n1.raft('deploy', join(ROOT, 'examples/visits'))
+  assert.is((await n1.send('', 'visits')).text, 'visit number 1\n')
   await said('config set access=open')
   await n1.until('', ([, other]) => other === 'done', 'shop')
   assert.is(await statusOf(`${url}/v1/kv/other`), 200)

@@ -25,7 +25,7 @@ test('only an administrator changes the keys of apps, in any way', async () => {
       await isDone(db.delete(key)),
       await isDone(db.deleteRange({ prefix: key })),
       await isDone(db.deleteRange({ from: 'a', to: `${key}0` })),
-      await isDone(db.txn({ else: [['put', key, '1']] })),
+      await isDone(db.txn({ do: [], else: [['put', key, '1']] })),
       await isOk(`PUT /v1/kv/${key}`, 1),
       await isOk(`PUT /v1/kv/${key}`, 1, { 'idempotency-key': `${Math.random()}` }),
       await isOk('POST /v3/kv/put', { key: b64(key) }),

@@ -398,7 +398,7 @@ const OPTIONS = {
   objectsDir: {
     flag: 'objects-dir',
     ...text('DIR'),
-    help: 'folder for the data of files, and for restore points, which hold all keys and secrets unencrypted; without it objects.d in the data directory',
+    help: 'folder for the data of files, and for restore points, which hold all keys unencrypted; without it objects.d in the data directory',
   },
   zone: {
     flag: 'zone',

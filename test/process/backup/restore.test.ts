@@ -275,7 +275,7 @@ test('a drill is silent, and stays apart from the living cluster', async () => {
   const module = join(temporaryDirectory(), 'module.js')
   writeFileSync(module, CALLER.replace('NAME', 'module'))
   await ops.run(
-    `raft-p2p deploy ${module} && raft-p2p deploy ${projectOf('project', CALLER.replace('NAME', 'project'), {})}`,
+    `raft-p2p deploy module ${module} && raft-p2p deploy ${projectOf('project', CALLER.replace('NAME', 'project'), {})}`,
   )
   await ops.run(`raft-p2p functions allow project ${outside}`)
   for (const name of ['project', 'module'])

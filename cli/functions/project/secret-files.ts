@@ -74,10 +74,7 @@ export function secretAt(path: string): Secret | null {
   if (VARIABLES.test(name)) return { what: 'local variables', certainty: 'certain' }
   if (name.toLowerCase() === '.git') return { what: 'a Git repository', certainty: 'certain' }
   const stat = statSync(path, { throwIfNoEntry: false })
-  if (stat?.isFile() && stat.size <= SEARCHED_BYTES_MAX) {
-    const found = contentsOf(readFileSync(path), path).flatMap((one) => secretIn(one) ?? [])
-    return found.find(({ certainty }) => certainty !== 'possible') ?? found[0] ?? null
-  }
+  if (stat?.isFile() && stat.size <= SEARCHED_BYTES_MAX) return secretInFile(path)
   const has = (entry: string): boolean => existsSync(join(path, entry))
   if (has(CONFIG_FILE) || has(`${CONFIG_FILE}.copy`))
     return { what: 'backups', certainty: 'certain' }
@@ -88,6 +85,14 @@ export function secretAt(path: string): Secret | null {
 /** Whether the content is a page or a script, which may need a token to reach the cluster. */
 export function isProgram({ path, text }: Content): boolean {
   return PAGE_OR_CODE.test(path) && SYNTAX.test(text)
+}
+
+/** An archive of source code often has sample keys, so it can always be requested by name. */
+function secretInFile(path: string): Secret | null {
+  const [own = null, ...packed] = contentsOf(readFileSync(path), path).map(secretIn)
+  if (own !== null && own.certainty !== 'possible') return own
+  const inside = packed.find((one) => one !== null && one.certainty !== 'possible')
+  return inside ? { ...inside, certainty: 'likely' } : own
 }
 
 function secretIn(content: Content): Secret | null {

@@ -3,6 +3,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { deflateRawSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type BuildRequest, planOf } from '../../../../cli/functions/project/plan.ts'
@@ -104,6 +105,21 @@ test('no secret is published, by name, content or link, even on request', async 
     await refusalOf({ 'index.html': '', 'identity.json': '', topic: '' }),
     'is a data directory',
   )
+})
+
+test('an archive with a secret is published only by name', async () => {
+  const zipOf = (text: string): Buffer => {
+    const [head, data] = [Buffer.alloc(30), deflateRawSync(text)]
+    head.write('PK\x03\x04')
+    head.writeUInt16LE(8, 8)
+    head.writeUInt16LE(1, 26)
+    return Buffer.concat([head, Buffer.from('a'), data])
+  }
+  const zips = { 'a.zip': zipOf('a'), 'b.zip': Buffer.concat([zipOf('a'), zipOf(randomTopic())]) }
+  const filesWith = async (list: string) =>
+    (await plan(folderOf({ ...zips, 'index.html': '', '.assetsignore': list }))).files
+  assert.equal(await filesWith('!*.zip'), ['/a.zip', '/index.html'])
+  assert.equal(await filesWith('!b.zip'), ['/a.zip', '/b.zip', '/index.html'])
 })
 
 test('folders that link to each other are read once more, and no further', async () => {

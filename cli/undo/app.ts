@@ -24,7 +24,7 @@ import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/a
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
-import { type DatabaseFile, databaseFileOf } from '../../objects/databases/format.ts'
+import { databaseFileOf } from '../../objects/databases/format.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { checkAddressesAreFree } from '../functions/addresses.ts'
@@ -141,8 +141,7 @@ export class AppUndo {
       if (kind === 'same' || !isDatabaseFile(key)) return
       tally.isOpaque = true
       const file = version === ABSENT ? null : databaseFileOf(key)
-      if (file && isNewer(file, tally.databases.get(file.folder)))
-        tally.databases.set(file.folder, file)
+      if (file && tally.lacks(file)) tally.databases.set(file.folder, file)
     }
     await undoFiles(pass, whole(from), whole(to), { isInternal, note })
     if (from === to && pass.planned) await undoLateMerges(pass, whole(to))
@@ -236,11 +235,6 @@ export class AppUndo {
   #namespaceFor(id: string): string {
     return this.#old.name === this.#name ? id : `${id}-${this.#name}`
   }
-}
-
-/** A merge or a snapshot stores no later position of the log, whereas a write or a start does. */
-export function isNewer(file: DatabaseFile, other: DatabaseFile | undefined): boolean {
-  return other === undefined || (file.session - other.session || file.end - other.end) > 0
 }
 
 function isInternal(key: string): boolean {

@@ -1,7 +1,7 @@
 /** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
-import type { DatabaseFile } from '../../objects/databases/format.ts'
+import { type DatabaseFile, isBefore } from '../../objects/catalog/database-files.ts'
 import type { Revival } from '../../protocol/points.ts'
 import { failureOf } from '../command.ts'
 import { PlannedVersions } from '../output/planned.ts'
@@ -43,6 +43,12 @@ export class Tally {
   readonly defer = (error: unknown): undefined => {
     if (!['quota', 'disk-full'].includes(failureOf(error).code)) throw error
     this.refusal = error
+  }
+
+  /** Whether the file is beyond all of `databases`. A write or a start is, but a merge is not. */
+  lacks(file: DatabaseFile): boolean {
+    const newest = this.databases.get(file.folder)
+    return newest === undefined || isBefore(newest, file)
   }
 
   note(kind: keyof Counts, name: string, isVisible = true): void {

@@ -8,7 +8,7 @@ import { rollout } from '../functions/rollout.ts'
 import { pathOf } from '../objects/paths.ts'
 import { withProgress } from '../output/progress.ts'
 import { atAnyEnd } from '../signals.ts'
-import { AppUndo, isNewer } from './app.ts'
+import { AppUndo } from './app.ts'
 import { insist } from './calls.ts'
 import { type Counts, type Pass, Tally } from './differences.ts'
 import { undoFiles } from './files.ts'
@@ -129,7 +129,7 @@ export class Restoration {
   /** A database goes back only as a whole, so the rows that are newer than the plan cannot stay. */
   async #requireSameDatabases(command: string): Promise<void> {
     const files = [...(await this.#compare()).databases.values()]
-    if (!files.some((one) => isNewer(one, this.plan.databases.get(one.folder)))) return
+    if (!files.some((one) => this.plan.lacks(one))) return
     throw new CommandError(
       'compare-failed',
       `${this.#job.wanted.to} has used its databases since the plan, so nothing was changed`,

@@ -34,14 +34,16 @@ const refusing = (method: string, folder: string) => (site: Site) => {
 }
 
 const TABLE: Record<string, Row> = {
-  'a delete of more than the share of points': {
+  'points that together exceed their share': {
     kind: 'points-evicted',
     target: 'folder',
     async provoke(site) {
       await site.run('layout set n1 --capacity 100MB')
       await site.run('config set restore-points-share=2')
-      await site.cluster.put('film', 3e6)
-      await site.run('points take')
+      for (const bytes of [1.5e6, 1.4e6]) {
+        await site.cluster.put('film', bytes)
+        await site.run('points take')
+      }
       await site.cluster.put('film', 1)
     },
   },

@@ -182,6 +182,12 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",
   'cli/functions/project/asset-rules.ts': "the user's own files; any error of a line is a warning",
   'cli/functions/project/config.ts': 'copies values that it has parsed',
+  'cli/functions/project/file-contents.ts':
+    "the user's own archives; what it cannot unpack is empty",
+  'cli/functions/project/project-text.ts': 'finds the line of an error that decodeText has thrown',
+  'cli/functions/project/project-text.ts#isPresent': 'asks the file system',
+  'cli/functions/project/secret-files.ts#isProgram': 'matches two patterns, and returns no value',
+  'cli/objects/unshare.ts': 'the expiry of links that it has written itself',
   'cli/functions/project/site/pages-functions.ts': 'the address of its own file',
   'cli/functions/project/site/pages-imports.ts': 'URLs that the runtime has read',
   'cli/functions/project/site/pages-runtime.ts': 'URLs that the runtime has read',

@@ -196,8 +196,11 @@ for (const bytes of [300_000, 20_000]) {
 }
 
 test('a restored cluster does not inherit points-evicted', async () => {
-  const { ops, node } = await living('--capacity 10MB --restore-points-share 1')
-  await ops.run('raft-p2p points take && raft-p2p files rm films/one')
+  const { ops, node } = await living('--capacity 10MB --restore-points-share 5')
+  for (const _ of [1, 2])
+    await ops.run(
+      'raft-p2p points take && raft-p2p files rm films/one && raft-p2p files put film films/one',
+    )
   await ops.until('a', ({ findings }) => findings.some(({ kind }) => kind === 'points-evicted'))
   await backUp(ops)
   await node.stop()

@@ -137,7 +137,7 @@ access('every native request needs a grant or a role', async () => {
     md5: hash('md5', ''),
     user: 'tester',
     ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },
-    ...{ blob: 'a'.repeat(24), chunk: chunkName('a'.repeat(24), 0) },
+    ...{ blob: 'a'.repeat(24), blobs: [], chunk: chunkName('a'.repeat(24), 0) },
     ...{ isDryRun: true, isMissingOnly: false, start: 0, origins: [], isAllowed: true },
   }
   const answered = async ({ token }: { token: string }) => {

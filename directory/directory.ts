@@ -12,7 +12,6 @@ import { isTemporaryName } from '../base/files/atomic-file.ts'
 import { homeFolder } from '../base/files/home.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
-import { isGenerated, TOPIC_PREFIX } from '../protocol/secure/topic.ts'
 import type { Disk, HostDisk } from './disk.ts'
 import {
   DRILL_FILE,
@@ -22,6 +21,7 @@ import {
   RESEEDED_FOLDER,
   RESEEDING_FOLDER,
   SNAPSHOT_FOLDER,
+  TOPIC_FILE,
 } from './file-names.ts'
 import { membershipIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, liveLockEntry } from './lock.ts'
@@ -35,7 +35,6 @@ const LEFT_FILE = 'left'
  * out (`join --stay-left`).
  */
 export const RETIRED_PREFIX = 'retired-'
-const TOPIC_FILE = 'topic'
 const ENDPOINT_FILE = 'endpoint.json'
 /**
  * Lists the *program's folders*, one per line: those that a program which embeds the node keeps in
@@ -382,36 +381,6 @@ export function openProgramFolders(
 }
 
 /**
- * Stores the topic. It is a secret, so the file has mode 0600, and the topic appears in no path
- * name.
- */
-export function writeTopic(disk: HostDisk, directory: string, topic: string): void {
-  disk.replace(topicPath(directory), new TextEncoder().encode(`${topic}\n`))
-}
-
-/** Returns null when the topic file is missing, or is plainly damaged. */
-export function readTopic(disk: HostDisk, directory: string): string | null {
-  const text = topicFileText(disk, directory)
-  if (text === null) return null
-  const topic = text.replace(/\n$/, '')
-  // Only a generated topic has a checksum. A phrase without its line break was cut off.
-  if (isGenerated(topic)) return topic
-  const isSpoilt =
-    topic.startsWith(TOPIC_PREFIX) || isGenerated(TOPIC_PREFIX + topic.slice(TOPIC_PREFIX.length))
-  return isSpoilt || topic === text || topic === '' ? null : topic
-}
-
-/** Returns what the topic file has, also if that is no topic. */
-export function topicFileText(disk: HostDisk, directory: string): string | null {
-  const bytes = readSmall(disk, topicPath(directory))
-  return bytes === null ? null : new TextDecoder().decode(bytes)
-}
-
-export function topicPath(directory: string): string {
-  return `${directory}/${TOPIC_FILE}`
-}
-
-/**
  * The file is written once the node listens, and removed when it stops. Only the lock tells whether
  * the node still runs.
  */
@@ -433,7 +402,7 @@ export function removeEndpoint(disk: Disk, directory: string): void {
   disk.remove(`${directory}/${ENDPOINT_FILE}`)
 }
 
-function readSmall(disk: Disk, path: string): Uint8Array | null {
+export function readSmall(disk: Disk, path: string): Uint8Array | null {
   const bytes = disk.read(path)
   return bytes === null || bytes.length > SMALL_FILE_BYTES_MAX ? null : bytes
 }

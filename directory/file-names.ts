@@ -27,3 +27,4 @@ export const FUNCTIONS_FOLDER = 'functions.d'
 export const INVITATION_FILE = 'cluster.invitation'
 /** Marks the directory that `backup restore --drill` has made. */
 export const DRILL_FILE = 'drill.txt'
+export const TOPIC_FILE = 'topic'

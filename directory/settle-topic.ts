@@ -17,9 +17,9 @@ import {
   type WrittenTopic,
   writtenTopic,
 } from '../protocol/secure/written-topic.ts'
-import { readTopic } from './directory.ts'
 import { listNodes } from './local-nodes.ts'
 import { nodeDisk } from './node-disk.ts'
+import { readTopic } from './stored-topic.ts'
 
 export interface DataLocation {
   /** The directory that the user named. */

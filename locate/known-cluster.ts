@@ -18,7 +18,6 @@ import {
   type Endpoint,
   holdsNode,
   type NodeDirectory,
-  readTopic,
 } from '../directory/directory.ts'
 import { membershipIn } from '../directory/identity-file.ts'
 import { listNodes } from '../directory/local-nodes.ts'
@@ -333,11 +332,14 @@ function targetOf(nodes: readonly Listening[], token: string | null, env: Env): 
   const isMember = ({ path }: Listening): boolean => membershipIn(nodeDisk, path) === 'member'
   const [first, ...more] = [...nodes.filter(isMember), ...nodes.filter((node) => !isMember(node))]
   const urls = [first, ...more].flatMap((node) => node?.endpoint.url ?? [])
-  const topic = first === undefined ? null : readTopic(nodeDisk, first.path)
   return {
     urls,
     ...credentialsOf(first === undefined ? [] : [first, ...more], token),
-    proof: proofOf(topic, env),
+    async proof() {
+      // Imported lazily: a command that has the node's token needs no topic.
+      const { readTopic } = await import('../directory/stored-topic.ts')
+      return proofOf(first === undefined ? null : readTopic(nodeDisk, first.path), env)()
+    },
   }
 }
 

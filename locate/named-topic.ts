@@ -6,9 +6,10 @@
  */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
-import { dataRoot, readTopic, topicPath } from '../directory/directory.ts'
+import { dataRoot } from '../directory/directory.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { hasDataOf, topicInText } from '../directory/settle-topic.ts'
+import { readTopic, topicPath } from '../directory/stored-topic.ts'
 import { openStretchCache } from '../directory/topic-cache.ts'
 import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
 import {

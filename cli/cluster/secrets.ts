@@ -9,8 +9,9 @@ import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
 import { durationText } from '../../diagnosis/finding.ts'
-import { dataRoot, takeDirectory, writeTopic } from '../../directory/directory.ts'
+import { dataRoot, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { writeTopic } from '../../directory/stored-topic.ts'
 import {
   derive,
   findCluster,

@@ -9,9 +9,7 @@ import {
   holdsDrill,
   listSlots,
   RETIRED_PREFIX,
-  readTopic,
   slotsFolder,
-  writeTopic,
 } from '../../directory/directory.ts'
 import {
   DRILL_FILE,
@@ -23,6 +21,7 @@ import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { recordDirectory } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { readTopic, writeTopic } from '../../directory/stored-topic.ts'
 import { derive, topicHere, topicNamed } from '../../locate/find-cluster.ts'
 import {
   clusterOfSettings,

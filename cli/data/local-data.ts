@@ -3,14 +3,10 @@
  * only one on this machine that fits.
  */
 
-import {
-  holdsNode,
-  type NodeDirectory,
-  readTopic,
-  takeDirectory,
-} from '../../directory/directory.ts'
+import { holdsNode, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
+import { readTopic } from '../../directory/stored-topic.ts'
 import {
   localNodes,
   namesAddresses,

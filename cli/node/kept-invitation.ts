@@ -3,10 +3,11 @@
  * directory, so that a machine which has lost its data still knows that its cluster exists.
  */
 import { join } from 'node:path'
-import { APPLICATION_FOLDER, readTopic } from '../../directory/directory.ts'
+import { APPLICATION_FOLDER } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { readTopic } from '../../directory/stored-topic.ts'
 import { topicInFile } from '../../locate/topic-file.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { meantTopic, spelledTopic } from '../../protocol/secure/written-topic.ts'

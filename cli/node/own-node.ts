@@ -5,16 +5,11 @@
 
 import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
-import {
-  archive,
-  hasLeft,
-  type NodeDirectory,
-  readTopic,
-  takeDirectory,
-} from '../../directory/directory.ts'
+import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { readTopic } from '../../directory/stored-topic.ts'
 import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'

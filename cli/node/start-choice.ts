@@ -10,11 +10,10 @@ import {
   holdsDrill,
   holdsNode,
   type NodeDirectory,
-  readTopic,
-  topicPath,
 } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { readTopic, topicPath } from '../../directory/stored-topic.ts'
 import { inviteOf, parseTopic, randomTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Io, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'

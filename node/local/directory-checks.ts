@@ -3,19 +3,12 @@
  * started with another.
  */
 
-import {
-  archivesIn,
-  holdsDrill,
-  holdsNode,
-  readTopic,
-  topicFileText,
-  topicPath,
-  writeTopic,
-} from '../../directory/directory.ts'
+import { archivesIn, holdsDrill, holdsNode } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { moveInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { readTopic, topicFileText, topicPath, writeTopic } from '../../directory/stored-topic.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { copyId, succeeds } from '../founding/succession.ts'

@@ -7,9 +7,10 @@ import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { type Endpoint, readEndpoint, readTopic, writeTopic } from '../../../directory/directory.ts'
+import { type Endpoint, readEndpoint } from '../../../directory/directory.ts'
 import { type DirectoryRecord, parseDirectoryRecord } from '../../../directory/local-nodes.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
+import { readTopic, writeTopic } from '../../../directory/stored-topic.ts'
 import { openStretchCache } from '../../../directory/topic-cache.ts'
 import type { EntryId } from '../../../node/raft/types.ts'
 import { type IdentityRecord, openIdentity, readIdentity } from '../../../node/storage/identity.ts'
@@ -355,7 +356,7 @@ const FILES: readonly AnyRow[] = [
   }),
   row<Uint8Array, string>({
     name: 'topic file',
-    covers: ['directory/directory.ts#readTopic'],
+    covers: ['directory/stored-topic.ts#readTopic'],
     kind: 'bytes',
     values: phrase,
     encode: (topic) => {

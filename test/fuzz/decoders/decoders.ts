@@ -187,6 +187,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/functions/project/project-text.ts': 'finds the line of an error that decodeText has thrown',
   'cli/functions/project/project-text.ts#isPresent': 'asks the file system',
   'cli/functions/project/secret-files.ts#isProgram': 'matches two patterns, and returns no value',
+  'directory/directory.ts#readSmall': 'returns the bytes of a file',
   'cli/objects/unshare.ts': 'the expiry of links that it has written itself',
   'cli/functions/project/site/pages-functions.ts': 'the address of its own file',
   'cli/functions/project/site/pages-imports.ts': 'URLs that the runtime has read',

@@ -21,7 +21,7 @@ parts('completion offers commands, actions, flags, choices and contexts', () => 
     offersFor(TABLE, line.split(' '), () => ['shop']).map(([word]) => word)
   assert.equal(new Set(offered('')), new Set(TABLE.map(({ usage }) => usage.split(' ')[0])))
   for (const [line, words] of Object.entries({
-    'snapshot ': ['save', 'restore', 'from-etcd'],
+    'snapshot ': ['save', 'purge', 'restore', 'from-etcd'],
     'snapshot restore file --na': ['--name'],
     'members --timeout 1s --json re': ['replace', 'remove'],
     'client --conn': ['--connect'],

@@ -16,15 +16,14 @@ import {
   listSlots,
   markLeft,
   readEndpoint,
-  readTopic,
   removeEndpoint,
   takeDirectory,
   writeEndpoint,
-  writeTopic,
 } from '../../../../directory/directory.ts'
 import { acquireLock, isLocked } from '../../../../directory/lock.ts'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
 import { StorageError } from '../../../../directory/storage-error.ts'
+import { readTopic, writeTopic } from '../../../../directory/stored-topic.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const STARTERS = 20

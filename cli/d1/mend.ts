@@ -2,50 +2,96 @@
  * `functions mend`: lets a database open whose log has a gap. In 0.5.0 a late write could replace a
  * merged batch, and the changes that were only in that batch are gone.
  */
+import type { Client } from '../../client/client.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
-import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
+import { CommandError, EXIT, type Invocation, markDone, type Run, report } from '../command.ts'
+import { withAccess } from '../functions/functions.ts'
 import { checkName } from '../functions/names.ts'
-import { ask, filesAt, withFiles } from '../objects/requests.ts'
+import { whilePaused } from '../functions/stopping.ts'
+import type { ObjectPath } from '../objects/paths.ts'
+import { filesAt } from '../objects/requests.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { takePoint } from '../undo/safety-point.ts'
 import type { LaneFile } from './copy/replay.ts'
 import { withSqlite } from './copy/sqlite-file.ts'
 import { StoredObject } from './copy/stored-object.ts'
 import { withWorkFolder } from './copy/work-folder.ts'
 
+const WHOLE = 'Its log is whole.'
+
 export const mend: Run = (invocation) => {
   const [name = '', id = ''] = invocation.args
   checkName(name)
   const bucket = bucketOf(name)
-  return withFiles(invocation, 'admin', async (client) => {
+  return withAccess(invocation, async (access) => {
+    const { client } = access
     const files = await filesAt(client, { bucket, key: OBJECTS_PREFIX })
     const key = files
       .map((one) => databaseFileOf(one.key)?.folder)
       .find((one) => one?.endsWith(`/${id}/`))
     if (key === undefined)
       throw new CommandError('not-found', `${name} has no stored object with the id ${id}`)
-    return withWorkFolder(async (folder) => {
-      const object = new StoredObject({ invocation, client, folder, advance() {} }, { bucket, key })
-      const gap = await object.fetchAroundGap()
-      if (gap === null)
-        return report(invocation, { name, id, hasGap: false }, ['Its log is whole.'])
-      const isBridged = gap.across !== null && (await areSound(gap.across))
-      const what = [
-        `The log of the object ${id} of ${name} lacks some writes from after ${new Date(gap.sinceMs).toISOString()}.`,
-        isBridged
-          ? "It keeps all later writes, and passes SQLite's integrity check. Those of the gap may be missing, also in part."
-          : 'The later writes do not make a sound database without them, so it goes back to that time.',
-      ]
-      const value = { name, id, hasGap: true, sinceMs: gap.sinceMs, keepsLaterWrites: isBridged }
-      if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok
-      await ask(client, 'takePoint', { reason: `before functions mend ${name}` })
-      markDone(invocation, 'a restore point has the damaged log')
-      await object.store((isBridged && gap.across) || gap.before)
-      return report(invocation, value, [
-        ...what,
-        'It opens again. An earlier restore point or backup may have the missing writes.',
-      ])
+    const path = { bucket, key }
+    const planned = await withMending(invocation, client, path, async (mending) => mending)
+    if (planned === null) return report(invocation, { name, id, hasGap: false }, [WHOLE])
+    const { sinceMs, isBridged } = planned
+    const what = [
+      `The log of the object ${id} of ${name} lacks some writes from after ${new Date(sinceMs).toISOString()}.`,
+      isBridged
+        ? "It keeps all later writes, and passes SQLite's integrity check. Those of the gap may be missing, also in part."
+        : 'The later writes do not make a sound database without them, so it goes back to that time.',
+    ]
+    const value = { name, id, hasGap: true, sinceMs, keepsLaterWrites: isBridged }
+    if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok
+    // A gap stops only the next takeover. An owner that ran on would write behind the new snapshot.
+    const isMended = await whilePaused(invocation.io, access, name, (confirm) =>
+      withMending(invocation, client, path, async (mending) => {
+        if (mending.sinceMs !== sinceMs || mending.isBridged !== isBridged)
+          throw new CommandError(
+            'compare-failed',
+            'the log has changed since the plan, so nothing was changed',
+            'Run the command again',
+          )
+        await takePoint(client, `before functions mend ${name}`)
+        markDone(invocation, 'a restore point has the damaged log')
+        await mending.store(confirm)
+        return true
+      }),
+    )
+    if (isMended === null) return report(invocation, { name, id, hasGap: false }, [WHOLE])
+    return report(invocation, value, [
+      ...what,
+      'It opens again. An earlier restore point or backup may have the missing writes.',
+    ])
+  })
+}
+
+interface Mending {
+  readonly sinceMs: number
+  /** Whether the writes after the gap can stay. */
+  readonly isBridged: boolean
+  /** It works only while `work` runs. */
+  store(confirm: () => Promise<void>): Promise<void>
+}
+
+/** Fetches the object. Returns null without calling `work` if its log has no gap. */
+function withMending<T>(
+  invocation: Invocation,
+  client: Client,
+  path: ObjectPath,
+  work: (mending: Mending) => Promise<T>,
+): Promise<T | null> {
+  return withWorkFolder(async (folder) => {
+    const object = new StoredObject({ invocation, client, folder, advance() {} }, path)
+    const gap = await object.fetchAroundGap()
+    if (gap === null) return null
+    const bridged = gap.across !== null && (await areSound(gap.across)) ? gap.across : null
+    return work({
+      sinceMs: gap.sinceMs,
+      isBridged: bridged !== null,
+      store: (confirm) => object.store(bridged ?? gap.before, confirm),
     })
   })
 }

@@ -95,7 +95,7 @@ export class StoredObject {
     )
   }
 
-  /** Returns null unless the log has a gap. An object with one cannot open, so nothing changes. */
+  /** Returns null unless the log has a gap. */
   async fetchAroundGap(): Promise<Gap | null> {
     this.#session = await this.#openSession()
     const replay = this.#replay
@@ -140,7 +140,7 @@ export class StoredObject {
   }
 
   /** Stores a snapshot that hides all files of the fetched session. A later session ignores it. */
-  async store(lanes: readonly LaneFile[], confirm = async (): Promise<void> => {}): Promise<void> {
+  async store(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
     const { invocation, client, folder, advance } = this.#place
     const [{ bucket }, session] = [this.#path, this.#session]
     if (session === 0)

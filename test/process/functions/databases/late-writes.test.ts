@@ -116,6 +116,22 @@ for (const [bytes, outcome, kept] of [
     }))
 }
 
+test('a log that is mended while its object is open loses no later write', () =>
+  asAdmin(app.node, async (admin) => {
+    const insert = (times: number) =>
+      app.ask(call('repeat', "INSERT INTO notes VALUES ('a')", times), 'shop')
+    const before = await restart()
+    await insert(127)
+    const path = { bucket, key: `${(await batchesOf(admin)).at(-1)?.key}` }
+    const stray = await getFile(admin, path)
+    await insert(3)
+    await untilMerged(admin)
+    await putFile(admin, path, stray)
+    await app.raft('functions', 'mend', 'shop', `${path.key.split('/')[3]}`)
+    await insert(20)
+    assert.is(await restart(), before + 150)
+  }))
+
 test("an S3 client's PUT arrives after its retry and its next version", () =>
   asAdmin(app.node, async (admin) => {
     await app.raft('bucket', 'create', 'docs')

@@ -76,8 +76,6 @@ export class Restoration {
     const isFinal = this.plan.counts.removed > 0 && switchFlag(invocation, 'without-point')
     if ((app !== null || isFinal) && noun === 'backup')
       this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
-    if (app !== null && wasAsked)
-      await this.#requireSameDatabases(wanted.commandAt(id, { yes: true }))
     let isRunning = true
     const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
     const advice = (): string => `${this.wayBack} Finish it with: ${command}`.trim()
@@ -85,10 +83,12 @@ export class Restoration {
       if (isRunning && hasBegun()) warn(invocation.io, `the restore is not finished. ${advice()}`)
     })
     const restoring = { is: 'restoring', point: noun === 'point' ? id : NO_POINT, command } as const
-    let isPlanFinal = wasAsked
-    // No one has confirmed this plan, so what the app writes until it has stopped goes back too.
+    let isPlanFinal = false
+    // The app has stopped. If no one has confirmed the plan, what it wrote until then goes back too.
     const secureApp = async (): Promise<void> => {
-      if (!isPlanFinal) this.plan = await this.#compare()
+      if (isPlanFinal) return
+      if (wasAsked) await this.#requireSameDatabases(wanted.commandAt(id, { yes: true }))
+      else this.plan = await this.#compare()
       await this.#secure()
       isPlanFinal = true
     }

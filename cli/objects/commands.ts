@@ -159,7 +159,11 @@ export const FILES: CommandGroup = {
     {
       usage: 'files salvage [bucket]',
       help: 'go back to the newest complete version of each file and database that has lost a chunk; exit code 1 if some have none',
-      flags: { ...DESTRUCTIVE, ...CLIENT },
+      flags: {
+        'without-point': 'take no restore point first, although a member is down',
+        ...DESTRUCTIVE,
+        ...CLIENT,
+      },
       load: async () => (await import('./salvage.ts')).salvage,
     },
     {

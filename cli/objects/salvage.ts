@@ -10,8 +10,18 @@ import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { FALLBACKS_LEVEL } from '../../objects/catalog/changes.ts'
 import { unitOf } from '../../objects/catalog/fallbacks.ts'
 import type { EarlierVersion, FileRequests } from '../../protocol/objects.ts'
-import { CommandError, EXIT, failureOf, markDone, type Run, report, warn } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  warn,
+} from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { safetyPoint } from '../undo/safety-point.ts'
 import { bucketOf, type ObjectPath, pathText } from './paths.ts'
 import { ask, withFiles, withoutDoubt } from './requests.ts'
 
@@ -58,6 +68,14 @@ export const salvage: Run = (invocation) => {
       `What was written to them since is given up. If ${down.join(' or ') || 'a former member'} can return with its disk, wait for that instead.`,
     ]
     if (!(await mayProceed(invocation, { what, value: { offers, lost } }))) return EXIT.ok
+    // The returning member would otherwise delete the only copy of the newest version.
+    if (down.length > 0 && !switchFlag(invocation, 'without-point')) {
+      const id = await safetyPoint(client, 'before files salvage')
+      warn(
+        invocation.io,
+        `point ${id} has the newest versions, in case ${down.join(' or ')} returns`,
+      )
+    }
     const [salvaged, changed]: [typeof offers, typeof offers] = [[], []]
     for (const offer of offers) {
       const { bucket, key, version } = offer

@@ -2,6 +2,7 @@
  * Converts a clone of the state to an earlier feature level, for the `backup run` of an earlier
  * release (docs/internals/backups.md). That release must restore the result whole. Pure.
  */
+import { updateStore } from '../../objects/catalog/rows.ts'
 import { rangeOf } from '../../protocol/protocol.ts'
 import type { ConfigurationRecord } from '../raft/types.ts'
 import type { Keyspace } from './kv/keyspace.ts'
@@ -26,6 +27,8 @@ const STEPS: Readonly<Record<number, StepDown>> = {
     keyspace({ objects }) {
       for (const prefix of ['l', 'F', 'O', 'R'])
         for (const key of Array.from(objects.scan(prefix), (row) => row.key)) objects.delete(key)
+      // 0.5.0 would never remove this field, whereas this version does.
+      updateStore(objects.catalog, { keepsFound: undefined as never })
     },
   },
   // Segments of points and marks of members may stay, because a restore drops points and members.

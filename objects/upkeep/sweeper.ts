@@ -62,11 +62,13 @@ export class Sweeper {
 
   /**
    * A node whose log is full never learns of deletes, although they would make the room that it
-   * needs. So it asks the leader about all its files.
+   * needs. So it asks the leader about all its files. The stand-by of an only voter does not: after
+   * the loss of that voter, its own catalog would name the versions that it has deleted (rule 66).
    */
   async #sweepAll(store: string): Promise<void> {
     const [host, copies] = [this.#host, this.#copies]
-    const [{ leader }, startMs] = [host.view(), host.nowMs()]
+    const [{ leader, members }, startMs] = [host.view(), host.nowMs()]
+    if (members.filter(({ isVoter }) => isVoter).length === 1 && leader !== host.view().self) return
     if (leader === undefined || this.#sweptAllMs > copies.collectedMs + FREEING_MS) return
     for await (const [, names] of copies.own.shards(store)) {
       await host.sleep(names.length * PAUSE_MS_PER_CHUNK)

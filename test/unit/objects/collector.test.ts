@@ -52,4 +52,24 @@ test('after a take-over, the unknown chunks of an old disk stay for 7 days of ru
   }
 })
 
+test("a member whose log is full deletes by the leader's word, unless one voter is all there is", async () => {
+  for (const isVoter of [true, false]) {
+    const host = new FakeHost()
+    const store = host.randomId()
+    host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
+    const members = [1, 2].map((memberId) => {
+      return { memberId, isReachable: true, isVoter: isVoter || memberId === 2 }
+    })
+    host.cluster = { self: 1, isLeader: false, leader: 2, members }
+    host.room = { ...host.room, isLogFull: true }
+    const path = pathOf({ store, name: chunkName(host.randomId(), 0) })
+    host.files.set(path, Uint8Array.of(1))
+    const objects = new ObjectStore(host)
+    objects.copies.unknownTo = async (_, names) => names
+    runUpkeep(objects)
+    await host.run(3000)
+    assert.is(host.files.has(path), !isVoter)
+  }
+})
+
 test.run()

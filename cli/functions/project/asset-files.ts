@@ -27,6 +27,8 @@ const FILES_MAX = 20_000
  */
 const TOTAL_BYTES_MAX = 128 * MIB
 const NAMES_SHOWN_MAX = 20
+/** The archives that file-contents.ts cannot unpack. */
+const UNSEARCHED = /\.(t?xz|t?bz2|t?zst|lz4|lzma|7z|rar)$/i
 /**
  * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold
  * secrets, which wrangler would publish with `"directory": "."`.
@@ -138,6 +140,11 @@ function publishedIn(
     sizes.delete(name)
   }
   list.refuseSlips([...sizes.keys()])
+  const packed = [...sizes.keys()].filter((name) => UNSEARCHED.test(name) && !list.names(name))
+  if (packed.length > 0)
+    warnings.push(
+      `these archives are published, but cannot be searched for secrets: ${packed.slice(0, NAMES_SHOWN_MAX).join(', ')}. To end this warning, name each in ${IGNORE_FILE}, with a ! before it to publish it`,
+    )
   warnings.push(...reportOf(left, directory))
   return sizes
 }

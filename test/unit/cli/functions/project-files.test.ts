@@ -208,4 +208,10 @@ test('a line of _headers that is probably a slip gets a warning', async () => {
   assert.equal((await outcomeOf({ ...FILES, _headers: indented })).warnings, [])
 })
 
+test('an archive that cannot be searched gets a warning, unless a line names it', async () => {
+  const files = { ...FILES, 'saved.xz': 'packed' }
+  assert.match((await outcomeOf(files)).warnings.join(), 'cannot be searched for secrets: saved.xz')
+  assert.equal((await outcomeOf({ ...files, '.assetsignore': '!saved.xz' })).warnings, [])
+})
+
 test.run()

@@ -77,7 +77,7 @@ export function setPublic(isPublic: boolean): Run {
     const endsAcls = switchFlag(invocation, 'acls')
     const what = [
       `This requires credentials for ${pathText(path)}.`,
-      ...(endsAcls ? ['Each object there loses its ACL public-read, for good.'] : []),
+      ...(endsAcls ? ['Each object there loses its ACL public-read.'] : []),
     ]
     if (!(await mayProceed(invocation, { what, isMinor: !endsAcls }))) return EXIT.ok
     const closed = await withFiles(invocation, 'write', async (client) => {

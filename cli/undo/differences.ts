@@ -27,6 +27,8 @@ export class Tally {
   readonly versions = new PlannedVersions()
   /** For each database of an app that differs, its newest file. */
   readonly databases = new Map<string, DatabaseFile>()
+  /** Counts the files that return with the ACL public-read, and are not public now. */
+  publicCount = 0
   /** The least by which the state grows. */
   growthBytes = 0
   readonly #advance: (count: number) => void

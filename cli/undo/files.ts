@@ -2,6 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { persistently, SLOW } from '../../node/backup/cluster-calls.ts'
+import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { encodeMessage, type FileInfo, type FileRequests } from '../../protocol/objects.ts'
@@ -72,6 +73,8 @@ class Batch {
   readonly #extras: Pick<OldFile, 'key' | 'version'>[] = []
   /** By how much the state grows at least, if the key differs. */
   readonly #growths = new Map<string, number>()
+  /** The keys that become public if they differ. */
+  readonly #published = new Set<string>()
   #bytes = 0
 
   constructor(pass: Pass, bucket: string, app: AppFiles | undefined) {
@@ -89,6 +92,7 @@ class Batch {
     if (row === null) this.#extras.push({ key, version })
     else this.#olds.push({ key, row, version })
     this.#bytes += row?.length ?? 0
+    if (row && !now?.isPublic && decodeObject(row).attributes.isPublic) this.#published.add(key)
     // The data of a small file may be in the state now, and may go to the disks when it returns.
     const freedBytes = now && now.size <= INLINE_BYTES_MAX ? now.size : 0
     const rows = Number(row !== null) - Number(now !== null)
@@ -125,6 +129,7 @@ class Batch {
     if (this.#app) this.#app.note(found, key, version)
     else tally.note(found, name)
     if (planned !== null || found === 'same') return
+    if (this.#published.has(key)) tally.publicCount++
     tally.growthBytes += this.#growths.get(key) ?? 0
     if (!isInternal) tally.versions.set(name, version)
   }

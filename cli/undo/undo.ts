@@ -1,5 +1,6 @@
 /** `undo`: chooses a restore point or a backup, compares it with the present, and asks. */
 import type { Client } from '../../client/client.ts'
+import { counted } from '../../diagnosis/objects.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { stoppedText } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
@@ -118,7 +119,7 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
     throw choices ? new CommandError(code, message, choices.lines.join('\n')) : error
   })
   const { app } = restoration
-  const { total, counts, visible, examples, isOpaque } = restoration.plan
+  const { total, counts, visible, examples, isOpaque, databases, publicCount } = restoration.plan
   const choices =
     isOpaque || (invocation.json && total > 0 && total === counts.same)
       ? null
@@ -136,6 +137,10 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
   const plan = [
     `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
     ...(app?.notes ?? examples),
+    ...(app && databases.size > 0 ? ['Its databases go back to that time.'] : []),
+    ...(publicCount > 0
+      ? [`Anybody can read ${counted(publicCount, 'file')} again, by the ACL public-read.`]
+      : []),
   ]
   const dryRun = switchFlag(invocation, 'dry-run')
   const result = { [noun]: id, ...counts, dryRun, pointBefore: null }

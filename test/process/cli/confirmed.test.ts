@@ -221,6 +221,13 @@ test('a confirmed command takes the longest key and value, and passes over a loc
     assert.ok((await admin.get(key)) === value)
   }))
 
+test('the plan of an undo says that a file becomes public again', async () => {
+  await cluster.put('acl/open', 10, { 'x-amz-acl': 'public-read' })
+  const id = await take()
+  await cluster.run('bucket private bucket/acl/ --acls')
+  assert.match(await cluster.run(`undo files bucket/acl/ --at ${id}`), 'Anybody can read 1 file')
+})
+
 test('a lease that has gained a key since the plan stays', () =>
   asAdmin(cluster.n(1), async (admin) => {
     const { lease } = await admin.grantLease(600_000)

@@ -188,7 +188,7 @@ async function archiveLeft({ path }: NodeDirectory): Promise<string> {
 export const rejoin: Run = (invocation) =>
   inStoppedNode(invocation, nothingArchived, async (path) => {
     const identity = identityOf(path)
-    const isLastCopy = identity !== null && isOnlyMember(identity)
+    const isLastCopy = identity !== null && !identity.successor && isOnlyMember(identity)
     const what = [
       `${identity?.name ?? 'The node'}, the node of ${path}, gives up its membership in its cluster. Its data is archived in the same directory.`,
       isLastCopy ? LAST_COPY : 'Its next start enters as a new member, without that data.',

@@ -76,7 +76,7 @@ test('an old voter that starts beside its successor takes no write, then or late
     'has replaced the cluster of this node',
   )
   await home.lead('cellar')
-  await home.run('raft-p2p rejoin --data attic')
+  assert.match(await home.run('raft-p2p rejoin --data attic'), 'as a new member')
   await home.start('attic')
   await home.until('attic', ({ keys, members }) => keys === 1 && members.length === 2)
 })

@@ -106,7 +106,10 @@ export async function withBackups(
   await repository.giveTo(clusterId)
   markDone(invocation, `${location} is taken from the old cluster`)
   if (schedule === null)
-    return [old, `It has taken ${location} over. The old cluster had no schedule of backups.`]
+    return [
+      old,
+      `It has taken ${location} over. The backup has no schedule, so it makes no backups.`,
+    ]
   if (settings === null)
     return [
       old,

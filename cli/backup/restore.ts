@@ -18,6 +18,7 @@ import {
   nullIfDamaged,
   PATHS,
   type Repository,
+  SALVAGED,
   type StoredBackup,
 } from '../../node/backup/repository.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
@@ -92,7 +93,12 @@ export const restore: Run = async (given) => {
         const tokens = backup.tokens.map((one) => FORMER_TOKEN + one)
         setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...tokens])
         dropPoints(catalog)
-        lines.push(await topicLine(invocation, destination, old, backup))
+        // Without the old secret, the tokens do not tell whether the topic is the old one.
+        lines.push(
+          old.record.reason === SALVAGED
+            ? 'Role tokens and generated S3 keys stay valid only under the old topic, and if the secret was never rotated.'
+            : await topicLine(invocation, destination, old, backup),
+        )
       }
       const folder = objectsDir ?? join(path, OBJECTS_FOLDER)
       const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))

@@ -41,6 +41,8 @@ import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-c
 /** The file of a segment is padded to a multiple of this, so that its size says little. */
 const PADDING_BYTES = 4096
 export const MISSING_LISTED_MAX = 1000
+/** The reason of the configuration that a salvage makes in place of a lost one. */
+export const SALVAGED = 'salvaged'
 const isManifest = objectOf({
   atMs: integer(0),
   clusterId: hex(32),

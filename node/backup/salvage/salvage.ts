@@ -36,7 +36,13 @@ import {
   SNAPSHOT_TRAILER_BYTES,
 } from '../../storage/snapshots/snapshot-format.ts'
 import type { SnapshotMeta } from '../../storage/snapshots/snapshots.ts'
-import { nullIfDamaged, PATHS, type Repository, type StoredBackup } from '../repository.ts'
+import {
+  nullIfDamaged,
+  PATHS,
+  type Repository,
+  SALVAGED,
+  type StoredBackup,
+} from '../repository.ts'
 import { isKnown, itemsIn, LOST, type Patchy, piecesIn, recordsIn } from './intact-records.ts'
 import { rebuildCatalog } from './rebuilt-catalog.ts'
 
@@ -185,8 +191,10 @@ async function headFor(
   }
   const member = { nodeKey: '0'.repeat(64), storageId: '0'.repeat(32), name: 'lost', urls: [] }
   const payload = encodeConfigurationRecord({
-    ...{ clusterId, foundingSet: [member.nodeKey], settings: {}, featureLevel: FEATURE_LEVEL },
-    reason: 'salvaged',
+    ...{ clusterId, foundingSet: [member.nodeKey], featureLevel: FEATURE_LEVEL },
+    // The lost setting may have been this one.
+    settings: { access: 'strict' },
+    reason: SALVAGED,
     configuration: {
       ...{ voters: [UNUSED_MEMBER_ID], votersOutgoing: [], learners: [] },
       members: [{ ...member, memberId: UNUSED_MEMBER_ID }],
@@ -194,7 +202,11 @@ async function headFor(
     },
   })
   const meta = { clusterId, index, term: 1, configuration: { index, payload } }
-  return [{ meta, logTimeMs: 0 }, [`${lost}, so set them again. ${rotate}.`]]
+  const lines = [
+    `${lost}, so set them again. If you have ever rotated the secret, do so again: until then the topic alone admits nodes.`,
+    'Access is strict now. If it was not, run: raft-p2p config set access=open',
+  ]
+  return [{ meta, logTimeMs: 0 }, lines]
 }
 
 /** So many of the smallest segments hold the largest configuration. */

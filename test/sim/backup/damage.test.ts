@@ -289,7 +289,8 @@ test('a whole file of format 1 is salvaged around a lost piece, also without ano
     for (const piece of [pieces[0], pieces.at(-2)]) lose(other.folder, piece)
     const data = temporaryDirectory()
     const said = await outputOf(`backup restore ${other.target} --salvage --data ${data}`, 1)
-    assert.match(said, 'so set them again')
+    assert.match(said, /so set them again.*Access is strict now/s)
+    assert.not.match(said, 'NEW topic')
     const node = await nodeIn(data)
     const found = []
     for await (const { key, value } of (await node.client()).list('key/'))

@@ -50,7 +50,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/leases.ts',
     find: 'lease.isExtended || ',
     replace: '',
-    seed: 29,
+    seed: 30,
   },
   {
     name: 'etcd: a read does not see the put before it in its transaction',

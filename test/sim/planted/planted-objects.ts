@@ -41,7 +41,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'begun: Promise.resolve()',
     breaks,
     objectTroubles: ['late writes'],
-    seed: 4,
+    seed: 10,
   },
   {
     name: 'objects: a post is answered before its chunk is written',
@@ -77,7 +77,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'died > from',
     breaks,
     objectTroubles: ['backups'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: a revived blob stays kept',
@@ -239,7 +239,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'this.isSound(id)',
     breaks,
     objectTroubles: ['growth'],
-    seed: 25,
+    seed: 33,
   },
   {
     name: 'objects: a copy does not count its references',

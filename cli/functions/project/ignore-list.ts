@@ -107,7 +107,10 @@ export class IgnoreList {
       .replaceAll(/\p{Cf}/gu, '')
       .replace(/\s+(#|\/\/).*/, '')
       .replaceAll(/[^\S ]/g, ' ')
-      .replaceAll(/^(\s*- )?[\s"'`\u2018\u2019\u201c\u201d]*|[\s"'`\u2018\u2019\u201c\u201d,;]+$/g, '')
+      .replaceAll(
+        /^(\s*- )?[\s"'`\u2018\u2019\u201c\u201d]*|[\s"'`\u2018\u2019\u201c\u201d,;]+$/g,
+        '',
+      )
     const path = bare
       .replaceAll(/[\\/]+/g, '/')
       .replace(/^\.\//, '/')

@@ -1,4 +1,6 @@
-/** The setting `access` (docs/operating/security.md#strict-access), and what it leaves open. Pure. */
+/**
+ * The setting `access` (docs/operating/security.md#strict-access), and what it leaves open. Pure.
+ */
 
 /**
  * `certificates` closes only the gap of that name. A migration from an etcd with authentication

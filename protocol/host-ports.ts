@@ -32,8 +32,9 @@ export const TUNNEL_HEAD_BYTES = 128
 
 /**
  * A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS MARK...`, padded to this
- * size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK is that of a user
- * whose grants limit the apps. A host of 0.5.0 ignores the port, and refuses all requests with a MARK.
+ * size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK is that of a
+ * user whose grants limit the apps. A host of 0.5.0 ignores the port, and refuses all requests with
+ * a MARK.
  */
 export const VISITOR_HEAD_BYTES = 192
 

@@ -106,8 +106,8 @@ export interface PointRequests {
   ]
   /**
    * Begins the upload of an object of a backup, whose row is the request's body. `write` and
-   * `commit` follow, as after `create`. `version` is a condition as in `reviveFiles`. A node of 0.4.0
-   * lacks the request.
+   * `commit` follow, as after `create`. `version` is a condition as in `reviveFiles`. A node of
+   * 0.4.0 lacks the request.
    */
   importFile: [
     {

@@ -21,7 +21,9 @@ export const ANY_APP = '*'
 export const FOREIGN_PAGE =
   'the proxy takes requests for localhost or 127.0.0.1, and none from the pages of other sites'
 
-/** Files are served at these ports of a machine with a proxy or a node, unless flags say otherwise. */
+/**
+ * Files are served at these ports of a machine with a proxy or a node, unless flags say otherwise.
+ */
 export const USUAL_S3_PORTS = [PROXY_PORTS.s3, 7780]
 
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>

@@ -6,7 +6,9 @@ export const PURGE_LEVEL = 6
 export const PURGE_NOTE = 'purge'
 /** The admin operation that begins a purge. */
 export const PURGE_OPERATION = 'snapshot.purge'
-/** The admin operation that answers with `{ pending }`, the ids of the members that are not done. */
+/**
+ * The admin operation that answers with `{ pending }`, the ids of the members that are not done.
+ */
 export const PURGE_PENDING_OPERATION = 'snapshot.purge-pending'
 
 export const isPurge = objectOf({

@@ -1,4 +1,6 @@
-/** The part of `backup verify` that reads both files of each pair, and with `--repair` mends them. */
+/**
+ * The part of `backup verify` that reads both files of each pair, and with `--repair` mends them.
+ */
 import { inParallel } from '../../base/in-parallel.ts'
 import { PARALLEL_CHUNKS } from '../../node/backup/cluster-calls.ts'
 import { mend } from '../../node/backup/mending.ts'

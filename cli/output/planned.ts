@@ -8,8 +8,8 @@ const EXAMPLES_MAX = 5
 export const ABSENT = 0
 
 /**
- * The keys or files that a plan changes, each with the version that it has found. A key's version is
- * its revision. The caller makes each write conditional on that version, and calls `keep` if the
+ * The keys or files that a plan changes, each with the version that it has found. A key's version
+ * is its revision. The caller makes each write conditional on that version, and calls `keep` if the
  * condition fails.
  */
 export class PlannedVersions {

@@ -190,7 +190,8 @@ export class AppUndo {
       if (this.#planned !== undefined) requireAsPlanned(this.#planned, present)
       const draft = this.#draftOver(present)
       const before = present?.stopped
-      // An interrupted undo needs a point too, for what others have written to its keys and objects.
+      // An interrupted undo needs a point too, for what others have written to its keys and
+      // objects.
       if (present === null || before?.is === 'copy' || (before && !before.isWhole)) await secure()
       else {
         // The function stops before the point, so that this has its last acknowledged write.

@@ -84,7 +84,8 @@ export class Restoration {
     })
     const restoring = { is: 'restoring', point: noun === 'point' ? id : NO_POINT, command } as const
     let isPlanFinal = false
-    // The app has stopped. If no one has confirmed the plan, what it wrote until then goes back too.
+    // The app has stopped. If no one has confirmed the plan, what it wrote until then goes back
+    // too.
     const secureApp = async (): Promise<void> => {
       if (isPlanFinal) return
       if (wasAsked) await this.#requireSameDatabases(wanted.commandAt(id, { yes: true }))

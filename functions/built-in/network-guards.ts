@@ -1,6 +1,6 @@
 /**
- * Takes the network from a function in a drill, which has the real secrets of outside services. Like
- * file-guards.ts, it patches the built-in modules, and stops mistakes and not hostile code.
+ * Takes the network from a function in a drill, which has the real secrets of outside services.
+ * Like file-guards.ts, it patches the built-in modules, and stops mistakes and not hostile code.
  */
 import dgram from 'node:dgram'
 import { syncBuiltinESMExports } from 'node:module'

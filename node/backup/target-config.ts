@@ -1,4 +1,6 @@
-/** The configuration of a target. It is stored twice, because nothing can be read without its salt. */
+/**
+ * The configuration of a target. It is stored twice, because nothing can be read without its salt.
+ */
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJson } from '../../base/json.ts'
 import {

@@ -71,7 +71,9 @@ const FIELDS = {
    * (own-copy.ts).
    */
   isCopy: optional(flag),
-  /** The cluster that has replaced this node's, if that is why it is `removed` (own-successor.ts). */
+  /**
+   * The cluster that has replaced this node's, if that is why it is `removed` (own-successor.ts).
+   */
   successor: optional(hex(32)),
   /**
    * The highest feature level that log and snapshots may hold; 1 when absent. The file stores it as

@@ -76,9 +76,10 @@ export interface LogStorage {
    */
   compact(to: Index): void
   /**
-   * Retires all files that the log has now: each further save begins a new one, and `compact` deletes
-   * them instead of writing into them again. The returned function says what the last of them waits
-   * for: a save, a compaction up to an index, or with null nothing. A log in memory lacks this.
+   * Retires all files that the log has now: each further save begins a new one, and `compact`
+   * deletes them instead of writing into them again. The returned function says what the last of
+   * them waits for: a save, a compaction up to an index, or with null nothing. A log in memory
+   * lacks this.
    */
   retire?(): () => 'save' | Index | null
   /** Idempotent. Waits for the save in flight. */

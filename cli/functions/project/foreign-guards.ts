@@ -1,4 +1,6 @@
-/** Finds the files by which other web servers keep visitors out. None of them has an effect here. */
+/**
+ * Finds the files by which other web servers keep visitors out. None of them has an effect here.
+ */
 
 import { basename } from 'node:path'
 import { UsageError } from '../../command.ts'

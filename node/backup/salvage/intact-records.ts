@@ -41,7 +41,8 @@ export function* piecesIn(file: Patchy): Generator<Patchy | typeof LOST> {
     file.bytes.toString('latin1', at, at + PIECE_MAGIC.length) === PIECE_MAGIC
       ? at + PIECE_HEADER_BYTES + file.bytes.readUInt32BE(at + PIECE_MAGIC.length)
       : Number.POSITIVE_INFINITY
-  // A value may contain the magic too, but no chain of pieces leads from there to the end or a loss.
+  // A value may contain the magic too, but no chain of pieces leads from there to the end or a
+  // loss.
   const beginsChain = (start: number): boolean => {
     let at = start
     while (at < end && isHeadKnown(at)) at = next(at)
@@ -107,9 +108,9 @@ export interface EncodedItem {
 }
 
 /**
- * Yields the items of a record, whose keys follow `after`. Nothing marks the start of an item. After
- * a loss it therefore goes on where a chain of items with ascending keys leads exactly to the end of
- * the record, or to the next loss.
+ * Yields the items of a record, whose keys follow `after`. Nothing marks the start of an item.
+ * After a loss it therefore goes on where a chain of items with ascending keys leads exactly to the
+ * end of the record, or to the next loss.
  */
 export function* itemsIn(record: Patchy, after: Uint8Array): Generator<EncodedItem | typeof LOST> {
   const [{ bytes }, view] = [record, viewOf(record.bytes)]

@@ -1,6 +1,8 @@
 // timeout: 200 s
 // long
-/** What a node leaves open by default, what `access=strict` closes, and what can be revoked alone. */
+/**
+ * What a node leaves open by default, what `access=strict` closes, and what can be revoked alone.
+ */
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'uvu'

@@ -1,8 +1,9 @@
 // timeout: 300 s
 // long
 /**
- * Rule 67: each small file of a data directory in turn gets a flipped bit, is cut off, is emptied and
- * is deleted. The node starts with all its data, or names the file and a remedy that leads there.
+ * Rule 67: each small file of a data directory in turn gets a flipped bit, is cut off, is emptied
+ * and is deleted. The node starts with all its data, or names the file and a remedy that leads
+ * there.
  */
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

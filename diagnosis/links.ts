@@ -36,6 +36,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
   const findings: Finding[] = []
   const byDial = new Map<DialFailure | null, MemberStatus[]>()
   const elsewhere: MemberStatus[] = []
+  const unresolved: MemberStatus[] = []
   for (const member of gone) {
     const unreached = unreachedOf(status, member)
     // The alarm `unreachable` covers this member, in more detail.
@@ -51,12 +52,14 @@ export function linkFindings(status: NodeStatus): Finding[] {
       continue
     }
     const heir = heirOf(status, member)
-    const dial = missingLink(status, { from: status, to: member })?.dial ?? null
+    const { dial = null, isUnresolved } = missingLink(status, { from: status, to: member }) ?? {}
     if (heir !== undefined) findings.push(diskLost(status, member, heir))
+    else if (isUnresolved && unreached === undefined) unresolved.push(member)
     else if (unreached !== undefined && unreached.lanAddress === undefined) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
+  if (unresolved.length > 0) findings.push(withoutAddress(status, unresolved))
   if (elsewhere.length > 0) findings.push(behindRouters(status, elsewhere))
   const alive = status.members.filter((member) => !gone.includes(member))
   for (const [at, one] of alive.entries()) {
@@ -211,6 +214,21 @@ function outOfReach(
     ...replacement(status, gone),
   ]
   return finding('member-down', { members, problem, steps })
+}
+
+/** A container's name goes when it stops, so the member may still be the cause. */
+function withoutAddress(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
+  const down = outOfReach(status, gone, 'refused')
+  const { problem } = outOfReach(status, gone, null)
+  const hosts = listed(gone.map(({ url, name }) => /\/\/([^:/]+)/.exec(url ?? '')?.[1] ?? name))
+  return {
+    ...down,
+    problem: `${problem} ${status.name} cannot look up ${hosts}.`,
+    steps: [
+      step(`Check the DNS records, and that the name servers of ${status.name} answer`),
+      ...down.steps,
+    ],
+  }
 }
 
 /**

@@ -8,6 +8,7 @@
 import { createSocket } from 'node:dgram'
 import { createRequire, Module } from 'node:module'
 import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
+import { bootstrapAddress } from './bootstrap-names.ts'
 import type { AnnouncedPeer, HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
 import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
 
@@ -305,6 +306,11 @@ async function create(
   const udx = hasNativeUdx ? null : await udxOverDgram(host, port)
   const node = make(udx === null ? {} : { udx })
   node.on('error', () => {})
+  node.udx.lookup = async (name) => {
+    const address = await bootstrapAddress(name)
+    if (address === null) throw new Error(`${name} has no IPv4 address`)
+    return { host: address }
+  }
   try {
     await node.bind()
     return { node, udx }

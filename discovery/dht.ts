@@ -22,6 +22,7 @@ import {
   sourceAddressTowards,
   urlOf,
 } from './addresses.ts'
+import { bootstrapAddress } from './bootstrap-names.ts'
 import { type DhtNodes, hasNativeUdx, openDhtNodes, publicForbidden } from './dht-nodes.ts'
 import { decodeRecord, encodeRecord, GENERATIONS } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
@@ -371,12 +372,15 @@ export class DhtDiscovery implements Discovery {
    * nodes will see.
    */
   async #chooseHost(self: Announcement, bootstrap: readonly Endpoint[]): Promise<string> {
+    // All names are looked up side by side, before any query's deadline runs.
+    const addresses = await Promise.all(bootstrap.map(({ host }) => bootstrapAddress(host)))
     const [listening] = reachableHosts(self.host)
     if (!isWildcard(self.host) && listening !== undefined) {
       return isHostIPv4(listening) ? listening : LOOPBACK
     }
-    for (const node of bootstrap) {
-      const address = await sourceAddressTowards(node)
+    for (const [at, { port }] of bootstrap.entries()) {
+      const host = addresses[at]
+      const address = host ? await sourceAddressTowards({ host, port }) : null
       if (address !== null && isHostIPv4(address)) return address
     }
     return ownIPv4()[0] ?? LOOPBACK

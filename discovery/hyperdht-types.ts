@@ -34,6 +34,8 @@ export interface QueryOptions {
 
 export interface HyperDhtNode extends EventEmitter {
   bootstrapNodes: Endpoint[]
+  /** dht-rpc resolves the names of bootstrap nodes with this. */
+  readonly udx: { lookup(host: string): Promise<{ host: string }> }
   readonly bootstrapped: boolean
   readonly ephemeral: boolean
   readonly destroyed: boolean

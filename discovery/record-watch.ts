@@ -3,10 +3,10 @@
  * dozens of requests. But every node stores its record at the same few DHT nodes, the *holders*, so
  * one request to one of them shows a newcomer just as well.
  */
-import { lookup } from 'node:dns/promises'
 import { isIPv4 } from 'node:net'
 import b4a from 'b4a'
 import type { Endpoint } from './addresses.ts'
+import { bootstrapAddress } from './bootstrap-names.ts'
 import { lookUpAt } from './dht-nodes.ts'
 import type { AnnouncedPeer, HyperDhtNode } from './hyperdht-types.ts'
 
@@ -89,7 +89,7 @@ export class RecordWatch {
 
   async #askBootstrap({ host, port }: Endpoint): Promise<void> {
     const { client, store, topic, returned } = this.#options
-    const { address } = await lookup(host, 4).catch(() => ({ address: null }))
+    const address = await bootstrapAddress(host)
     if (address === null || (address === store?.host && port === store.port)) return
     if ((await lookUpAt(client, topic, { host: address, port })) !== null) returned()
   }

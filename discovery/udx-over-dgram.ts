@@ -4,7 +4,6 @@
  * node:dgram does not: the sockets are bound beforehand.
  */
 import { createSocket, type Socket } from 'node:dgram'
-import { lookup } from 'node:dns/promises'
 import { EventEmitter, once } from 'node:events'
 import { isHostIPv4, ownAddresses } from './addresses.ts'
 
@@ -56,12 +55,6 @@ export class UdxOverDgram {
     return Object.assign(new EventEmitter(), {
       interfaces: this.networkInterfaces(),
       destroy: () => {},
-    })
-  }
-
-  lookup(host: string, options: { family?: number }): Promise<{ address: string; host: string }> {
-    return lookup(host, { family: options.family ?? 4 }).then(({ address }) => {
-      return { address, host: address }
     })
   }
 

@@ -648,10 +648,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       founding: {
         ...foundingOptions(options, { bootId, machineName }),
         outlook: () => ({
-          sightings: this.#sightings.all(
-            this.#discovery?.view().seen ?? [],
-            this.#transport.silentPeers,
-          ),
+          sightings: this.#sightings.all(this.#discovery?.view().seen ?? [], this.#transport),
           isSearching: this.#discovery?.isSearching() ?? false,
         }),
       },

@@ -17,7 +17,6 @@ import type { ChangeHistory, LongRead } from './state/machine.ts'
 
 export type {
   Alarm,
-  DialFailure,
   LeaderInfo,
   MemberReport,
   MemberStatus,

@@ -533,6 +533,8 @@ export interface MissingLink {
   readonly forMs: number
   /** How the last attempt to connect failed; null when that is unknown. */
   readonly dial: DialFailure | null
+  /** It is true if the last attempt could not look up the host name of that member. */
+  readonly isUnresolved?: boolean
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
+import { LOOK_UP_MS_MAX, NAME_SERVER_MS, needsLookUp } from '../../base/pure/look-up.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
 import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
@@ -49,6 +50,11 @@ export interface Socket {
 
 /** The time limit for opening the socket and receiving the first status. */
 const DIAL_MS = 5_000
+/**
+ * A WebSocket does not show when its look-up has ended. So the dial of a name is *overdue* after
+ * this time: it counts as failed and is repeated, but may still succeed until LOOK_UP_MS_MAX.
+ */
+const NAMED_DIAL_MS = NAME_SERVER_MS + DIAL_MS / 2
 /** After this much silence with answers outstanding, the client sends a liveness probe. */
 const SILENCE_MS = 500
 /**
@@ -128,6 +134,8 @@ export interface ConnectionOwner {
   /** The node answered; requests may be sent. Returns why this node must not be used, or null. */
   introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null
   answered(connection: Connection, call: ClientCall, answer: Answer): void
+  /** The dial takes too long, but goes on. `introduced` or `ended` follows. */
+  overdue(connection: Connection, failure: ConnectionFailure): void
   /** Called after all answers of a frame have been delivered. */
   answersRead(connection: Connection): void
   leader(connection: Connection, leader: LeaderInfo): void
@@ -212,7 +220,9 @@ export class Connection {
       if (event.error?.code === 'untrusted') this.#end(untrusted(`${url}: ${this.#problem}`))
     }
     socket.onclose = (event) => this.#end(failureOf(event, this.#problem, url))
-    this.#timer = setTimeout(() => this.#end(notReached(`${url} did not answer in time`)), DIAL_MS)
+    this.#timer = needsLookUp(new URL(url).hostname)
+      ? setTimeout(() => this.#overdue(), NAMED_DIAL_MS)
+      : setTimeout(() => this.#end(notReached(`${url} did not answer in time`)), DIAL_MS)
   }
 
   /** Whether no answer is outstanding, apart from long polls. */
@@ -334,6 +344,13 @@ export class Connection {
     if (this.#phase === 'ended') return []
     this.flush()
     return this.#release(true)
+  }
+
+  #overdue(): void {
+    const cause = this.#phase === 'dialling' ? ', or a name server did not' : ''
+    const failure = notReached(`${this.url} did not answer in time${cause}`)
+    this.#timer = setTimeout(() => this.#end(failure), LOOK_UP_MS_MAX - NAMED_DIAL_MS)
+    this.#owner.overdue(this, failure)
   }
 
   #opened(): void {

@@ -89,6 +89,8 @@ export class Connector implements ConnectionOwner {
    */
   readonly #dials = new Set<Connection>()
   #round: string[] = []
+  /** Dials of earlier rounds that may still be waiting for a name server. */
+  readonly #overdue = new Set<Connection>()
   #failures: ConnectionFailure[] = []
   #rounds = 0
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -159,8 +161,7 @@ export class Connector implements ConnectionOwner {
     this.#stopReturnTimer()
     clearTimeout(this.#timer)
     clearTimeout(this.#drainTimer)
-    for (const connection of this.#dials) connection.close()
-    this.#dials.clear()
+    this.#closeDials()
     this.#scouts.close()
     this.#candidate?.close()
     this.#next?.close()
@@ -195,6 +196,7 @@ export class Connector implements ConnectionOwner {
     for (const url of introduction.memberUrls) this.#options.addresses.learn(url)
     this.#options.addresses.noteMembers(introduction.nodeKeys)
     this.#dials.delete(connection)
+    this.#overdue.delete(connection)
     if (this.#candidate === connection) this.#candidate = null
     if (this.#current !== null && this.#scouts.has(connection)) {
       this.#lookAround()
@@ -205,6 +207,14 @@ export class Connector implements ConnectionOwner {
     else connection.close()
     if (introduction.leader !== null) this.leader(connection, introduction.leader)
     return null
+  }
+
+  overdue(connection: Connection, failure: ConnectionFailure): void {
+    this.#scouts.failed(connection)
+    if (!this.#dials.delete(connection)) return
+    this.#overdue.add(connection)
+    this.#failures.push(failure)
+    this.#dialNext()
   }
 
   answered(connection: Connection, call: ClientCall, answer: Answer): void {
@@ -263,6 +273,7 @@ export class Connector implements ConnectionOwner {
   ended(connection: Connection, failure: ConnectionFailure, unanswered: ClientCall[]): void {
     if (this.#closed) return
     this.#scouts.ended(connection)
+    this.#overdue.delete(connection)
     if (this.#candidate === connection) this.#candidate = null
     if (this.#next === connection) {
       this.#next = null
@@ -303,6 +314,12 @@ export class Connector implements ConnectionOwner {
     const connection = this.#dial(url)
     if (connection !== null) this.#dials.add(connection)
     this.#timer = setTimeout(() => this.#dialNext(), connection === null ? 0 : STAGGER_MS)
+  }
+
+  #closeDials(): void {
+    for (const connection of [...this.#dials, ...this.#overdue]) connection.close()
+    this.#dials.clear()
+    this.#overdue.clear()
   }
 
   #endRound(): void {
@@ -350,8 +367,7 @@ export class Connector implements ConnectionOwner {
     this.#scouts.close(connection)
     this.#candidate?.close()
     this.#candidate = null
-    for (const other of this.#dials) other.close()
-    this.#dials.clear()
+    this.#closeDials()
     this.#events.connected()
     this.#events.flushSoon()
   }

@@ -91,6 +91,15 @@ export class Scouts {
   ended(connection: Connection): void {
     if (!this.has(connection)) return
     this.#connections.delete(connection.url)
+    this.#noteFailure(connection)
+  }
+
+  /** Its dial is overdue, so that no call waits for it any longer. */
+  failed(connection: Connection): void {
+    if (this.has(connection)) this.#noteFailure(connection)
+  }
+
+  #noteFailure(connection: Connection): void {
     const isFirst = !this.#failedMs.has(connection.url)
     this.#failedMs.set(connection.url, performance.now())
     if (isFirst) this.#searchOn()

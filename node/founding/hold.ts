@@ -25,6 +25,8 @@ export interface Sighting {
   readonly url: string
   readonly source: 'lan' | 'dht' | 'seeds'
   readonly sign: keyof typeof WAIT_MS_MAX
+  /** The last dial could not look up its host name. */
+  readonly isUnresolved?: boolean
 }
 
 /** What discovery shows at present, linked nodes included. */
@@ -89,8 +91,10 @@ function describe(sightings: readonly Sighting[]): string {
   return shown.join(' ') + (more > 0 ? ` There is no link to ${more} more.` : '')
 }
 
-function sentenceOf({ nodeKey, url, source, sign }: Sighting): string {
+function sentenceOf({ nodeKey, url, source, sign, isUnresolved }: Sighting): string {
   const node = `Node ${nodeKey?.slice(0, 8)} at ${url}`
+  if (isUnresolved)
+    return `The name in --peer ${url} cannot be looked up: check its spelling, and the name servers of this machine.`
   if (source === 'seeds')
     return `No node answers at --peer ${url}: none runs there, or a firewall is in the way.`
   if (source === 'lan')

@@ -3,6 +3,7 @@ import type { Hint } from '../../discovery/discovery.ts'
 import type { SeenNode } from '../../discovery/nat.ts'
 import type { Sighting } from '../founding/hold.ts'
 import { dropOldest } from '../transport/links/known-starts.ts'
+import type { WebSocketTransport } from '../transport/web-socket-transport.ts'
 
 /** A blank node asks by mDNS every second, but wireless networks lose many multicast packets. */
 const HEARD_MS = 10_000
@@ -40,10 +41,11 @@ export class Sightings {
     dropOldest(this.#listed, NODES_MAX)
   }
 
-  /**
-   * `seen` are the nodes that the DHT lists, and `silentPeers` the unanswered `--peer` addresses.
-   */
-  all(seen: readonly SeenNode[], silentPeers: readonly string[]): Sighting[] {
+  /** `seen` are the nodes that the DHT lists. */
+  all(
+    seen: readonly SeenNode[],
+    dials: Pick<WebSocketTransport, 'silentPeers' | 'dialFailure'>,
+  ): Sighting[] {
     for (const [nodeKey, { sinceMs, atMs }] of this.#heard) {
       const keptMs = Math.max(HEARD_MS, Math.min(REBOOT_MS, (atMs - sinceMs) / 2))
       if (performance.now() - atMs > keptMs) this.#heard.delete(nodeKey)
@@ -56,7 +58,10 @@ export class Sightings {
       const sign = (answeredMsAgo ?? ANSWER_MS) < ANSWER_MS ? 'running' : 'named'
       all.push({ nodeKey, url, source: 'dht', sign })
     }
-    for (const url of silentPeers) all.push({ nodeKey: null, url, source: 'seeds', sign: 'named' })
+    for (const url of dials.silentPeers) {
+      const isUnresolved = dials.dialFailure(url, Number.POSITIVE_INFINITY) === 'unresolved'
+      all.push({ nodeKey: null, url, source: 'seeds', sign: 'named', isUnresolved })
+    }
     return all
   }
 }

@@ -7,12 +7,16 @@
  */
 import type { Hint } from '../../discovery/discovery.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
+import type { DialFailure } from '../../protocol/status.ts'
 import type { PeerFrame } from '../frames.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import type { Hello } from './links/hello.ts'
 
 export type { PeerFrame } from '../frames.ts'
 export type { Hello } from './links/hello.ts'
+
+/** `unresolved`: the host name has no address, or no name server answers. */
+export type DialProblem = DialFailure | 'unresolved'
 
 export interface Link {
   /** Unique within this process, never reused. */

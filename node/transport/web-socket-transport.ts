@@ -7,6 +7,7 @@ import type { IncomingMessage } from 'node:http'
 import { isIPv4, type LookupFunction } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
+import { LOOK_UP_MS_MAX, needsLookUp } from '../../base/pure/look-up.ts'
 import { bareHost, sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
 import { isAddressHere } from '../../discovery/hint-rules.ts'
 import { parsePeerUrl } from '../../options/addresses.ts'
@@ -17,7 +18,6 @@ import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,
 } from '../../protocol/secure/web-socket-byte-stream.ts'
-import type { DialFailure } from '../../protocol/status.ts'
 import type { DialTarget } from './carriers/dialer.ts'
 import type { Network } from './carriers/network.ts'
 import { systemClock } from './clock.ts'
@@ -25,14 +25,16 @@ import { TRANSPORT_LIMITS } from './limits.ts'
 import { dropOldest } from './links/known-starts.ts'
 import type { Route } from './links/link-addresses.ts'
 import { PeerTransport, type TransportOptions } from './peer-transport.ts'
-import type { Transport } from './transport.ts'
+import type { DialProblem, Transport } from './transport.ts'
 
 export type { TransportOptions } from './peer-transport.ts'
 
 /** How long closing waits for the system to report the end of every socket. */
 const CLOSE_MS_MAX = 1000
 const FAILURES_REMEMBERED_MAX = 1024
-const FAILURE_OF_CODE: Readonly<Record<string, DialFailure>> = {
+const FAILURE_OF_CODE: Readonly<Record<string, DialProblem>> = {
+  ENOTFOUND: 'unresolved',
+  EAI_AGAIN: 'unresolved',
   ECONNREFUSED: 'refused',
   EHOSTUNREACH: 'unreachable',
   ENETUNREACH: 'unreachable',
@@ -48,9 +50,9 @@ export interface WebSocketTransport
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, proved?: () => void): void
   /**
    * Returns how the last dial of this address failed. Returns null if it succeeded, failed more
-   * than `withinMs` ago, or failed in a way that DialFailure does not name.
+   * than `withinMs` ago, or failed in a way that DialProblem does not name.
    */
-  dialFailure(url: string, withinMs: number): DialFailure | null
+  dialFailure(url: string, withinMs: number): DialProblem | null
   readonly workingAddresses: WorkingAddresses
   /** The addresses from `--peer`, as long as no node has answered at any of them. */
   readonly silentPeers: readonly string[]
@@ -88,7 +90,7 @@ class WebSocketNetwork implements Network {
     maxPayload: MESSAGE_BYTES_MAX,
   })
   readonly #open = new Set<WebSocket>()
-  readonly #failures = new Map<string, { readonly failure: DialFailure; readonly atMs: number }>()
+  readonly #failures = new Map<string, { readonly failure: DialProblem; readonly atMs: number }>()
   readonly #routes = new WeakMap<Channel, Route>()
   #allClosed: (() => void) | null = null
 
@@ -115,12 +117,12 @@ class WebSocketNetwork implements Network {
   ): () => void {
     let socket: WebSocket | null = null
     let ended = false
-    let failure: DialFailure | null = null
+    let failure: DialProblem | null = null
     /**
      * The failure to report if the dial times out at this stage. It stays null on Bun, which does
      * not expose its sockets.
      */
-    let ifLate: DialFailure | null = null
+    let ifLate: DialProblem | null = null
     let route: Route | null = null
     const end = (channel: Channel | null): void => {
       if (ended) return
@@ -130,16 +132,17 @@ class WebSocketNetwork implements Network {
       if (channel === null) socket?.terminate()
       connected(channel)
     }
-    // A separate timer is needed, because the handshake timeout of `ws` is not implemented on Bun.
-    const cancel = this.clock.later(this.#handshakeMs, () => {
+    const giveUp = (): void => {
       failure = ifLate
       end(null)
-    })
+    }
+    // The handshake timeout of `ws` would include the look-up, and is not implemented on Bun.
+    const isNamed = needsLookUp(bareHost(url))
+    let cancel = this.clock.later(this.#handshakeMs + (isNamed ? LOOK_UP_MS_MAX : 0), giveUp)
     try {
       socket = new WebSocket(`${url}${PEER_PATH}`, {
         perMessageDeflate: false,
         maxPayload: MESSAGE_BYTES_MAX,
-        handshakeTimeout: this.#handshakeMs,
         // The certificate is not checked, because the other end proves its key and the topic inside
         // the TLS connection.
         rejectUnauthorized: false,
@@ -149,7 +152,13 @@ class WebSocketNetwork implements Network {
         generateMask: () => {},
         finishRequest: (request) => {
           request.on('socket', (tcp) => {
-            ifLate = 'unreachable'
+            ifLate = isNamed ? 'unresolved' : 'unreachable'
+            tcp.once('lookup', () => {
+              if (ended) return
+              ifLate = 'unreachable'
+              cancel()
+              cancel = this.clock.later(this.#handshakeMs, giveUp)
+            })
             tcp.once('connect', () => {
               ifLate = 'silent'
               route = routeAt(tcp)
@@ -196,12 +205,12 @@ class WebSocketNetwork implements Network {
     })
   }
 
-  dialFailure(url: string, withinMs: number): DialFailure | null {
+  dialFailure(url: string, withinMs: number): DialProblem | null {
     const last = this.#failures.get(parsePeerUrl(url) ?? url)
     return last !== undefined && this.clock.nowMs() - last.atMs <= withinMs ? last.failure : null
   }
 
-  #noteDial(url: string, failure: DialFailure | null): void {
+  #noteDial(url: string, failure: DialProblem | null): void {
     this.#failures.delete(url)
     if (failure !== null) this.#failures.set(url, { failure, atMs: this.clock.nowMs() })
     dropOldest(this.#failures, FAILURES_REMEMBERED_MAX)

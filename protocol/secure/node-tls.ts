@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { isIP } from 'node:net'
 import { type ConnectionOptions, checkServerIdentity, connect, type TLSSocket } from 'node:tls'
+import { LOOK_UP_MS_MAX, needsLookUp } from '../../base/pure/look-up.ts'
 import type { TlsTrust } from './tls-trust.ts'
 
 /**
@@ -40,7 +41,8 @@ export function openTls({ ca, fingerprints = [] }: TlsTrust): OpenTls {
     })
     const failed = (error: Error): void => done(explained(error, host))
     socket.once('error', failed)
-    socket.setTimeout(HANDSHAKE_MS_MAX, () =>
+    socket.once('lookup', () => socket.setTimeout(HANDSHAKE_MS_MAX))
+    socket.setTimeout(HANDSHAKE_MS_MAX + (needsLookUp(host) ? LOOK_UP_MS_MAX : 0), () =>
       socket.destroy(
         new Error(
           `no TLS handshake in time: the server has not finished it within ${HANDSHAKE_MS_MAX} ms. Check the address, and that the node runs with --tls-cert`,

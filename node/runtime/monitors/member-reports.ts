@@ -30,7 +30,8 @@ import { AUTOPILOT_ALARMS } from '../../members/autopilot.ts'
 import { MEMBERS_MAX } from '../../raft/configuration.ts'
 import { type Member, type MemberId, type PeerId, peerIdOf } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
-import type { DialFailure, MemberReport } from '../../service.ts'
+import type { MemberReport } from '../../service.ts'
+import type { DialProblem } from '../../transport/transport.ts'
 import { majorityRttMs } from '../leader-placement.ts'
 import type { PeerBook } from '../peer-book.ts'
 import type { Alarms } from './alarms.ts'
@@ -57,7 +58,8 @@ const isAlarm = objectOf<Alarm>({ kind: text(64), detail: text(TEXT_CHARS_MAX), 
 const isMissingLink = objectOf<MissingLink>({
   memberId: integer(1),
   forMs: integer(0),
-  dial: orNull(oneOf<DialFailure>(['refused', 'silent', 'unreachable'])),
+  dial: orNull(oneOf(['refused', 'silent', 'unreachable'])),
+  isUnresolved: optional(flag),
 })
 const isEntryId = objectOf({ term: integer(0), index: integer(0) })
 const isBehind = objectOf<MemberBehind>({
@@ -150,7 +152,7 @@ export type Gauged = Omit<
 export interface Gauges {
   /** Called once for each report. */
   readonly sample: () => Gauged
-  readonly dialFailure: (url: string, withinMs: number) => DialFailure | null
+  readonly dialFailure: (url: string, withinMs: number) => DialProblem | null
 }
 
 export interface MemberReportsParts {
@@ -285,7 +287,9 @@ export class MemberReports {
         if (sinceMs === undefined) return []
         const forMs = Math.round(nowMs - sinceMs)
         const dial = gauges.dialFailure(peers.urlsOf(member)[0] ?? '', forMs)
-        return [{ memberId: member.memberId, forMs, dial }]
+        // Members of earlier releases would refuse a report with another value of `dial`.
+        const cause = dial === 'unresolved' ? { dial: null, isUnresolved: true } : { dial }
+        return [{ memberId: member.memberId, forMs, ...cause }]
       }),
       // The alarms of the autopilot (automatic membership changes) are left out: the leader sends
       // them separately, in its LeaderView.

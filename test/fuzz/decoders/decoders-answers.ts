@@ -55,6 +55,7 @@ function hear(frame: Uint8Array): Heard {
       answered: () => assert.unreachable('nothing was asked'),
       answersRead: () => {},
       leader: (_connection, one) => leaders.push(one),
+      overdue: () => {},
       silent: () => {},
       stalled: () => {},
       ended: (_connection, { code }) => failures.push(code),

@@ -43,6 +43,7 @@ let pairs = 0
 export async function startNameServers(
   records: Readonly<Record<string, string>>,
   host: { readonly prefix: readonly string[] } = { prefix: [] },
+  searchDomain?: string,
 ): Promise<NameServers> {
   // Test files that run side by side may share the namespace.
   const network = `127.${1 + ((process.pid >> 8) % 250)}.${process.pid % 256}`
@@ -57,7 +58,8 @@ export async function startNameServers(
     )
   await said('bound', addresses.length)
   const file = join(temporaryDirectory(), 'resolv.conf')
-  writeFileSync(file, addresses.map((address) => `nameserver ${address}\n`).join(''))
+  const search = searchDomain ? `search ${searchDomain}\noptions ndots:5\n` : ''
+  writeFileSync(file, addresses.map((address) => `nameserver ${address}\n`).join('') + search)
   const mount = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
   let changes = 0
   return {

@@ -144,11 +144,14 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       appliedIndex: WHOLE,
       stalledMs: WHOLE,
       missingLinks: list(
-        object({
-          memberId: COUNT,
-          forMs: WHOLE,
-          dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
-        }),
+        object(
+          {
+            memberId: COUNT,
+            forMs: WHOLE,
+            dial: orNull(oneOfWords('refused', 'silent', 'unreachable')),
+          },
+          { isUnresolved: FLAG },
+        ),
       ),
       alarms: ALARMS,
       directory: TEXT,

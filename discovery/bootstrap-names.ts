@@ -1,0 +1,28 @@
+/**
+ * Remembers the addresses of bootstrap nodes that are given by name. In a small DHT, dht-rpc looks
+ * each name up before each query, one after the other, so a slow name server would use up the
+ * query's deadline. Here only the first use of a name waits for the resolver.
+ */
+import { lookup } from 'node:dns/promises'
+
+/** A use after this time still gets the old answer, and starts a look-up for the next one. */
+const FRESH_MS = { found: 10_000, missing: 1000 }
+
+const known = new Map<string, { address: Promise<string | null>; freshUntilMs: number }>()
+
+/** Returns the IPv4 address of the host, or null if it has none. */
+export function bootstrapAddress(host: string): Promise<string | null> {
+  const before = known.get(host)
+  if (before !== undefined && performance.now() < before.freshUntilMs) return before.address
+  const looking = lookup(host, 4).then(
+    ({ address }) => address,
+    () => null,
+  )
+  const address = before?.address ?? looking
+  known.set(host, { address, freshUntilMs: Number.POSITIVE_INFINITY })
+  void looking.then((found) => {
+    const freshUntilMs = performance.now() + FRESH_MS[found === null ? 'missing' : 'found']
+    known.set(host, { address: looking, freshUntilMs })
+  })
+  return address
+}

@@ -81,11 +81,17 @@ export function roomText(status: NodeStatus): string | null {
 }
 
 /** Example: "50 GiB, 1,000 objects, 2 zones". */
-export function limitsText({ quotaBytes, quotaObjects, zonesMin }: BucketLimits): string {
+export function limitsText({
+  quotaBytes,
+  quotaObjects,
+  zonesMin,
+  staleReads,
+}: BucketLimits): string {
   const texts = [
     quotaBytes !== undefined && sizeText(quotaBytes),
     quotaObjects !== undefined && counted(quotaObjects, 'object'),
     zonesMin === 2 && '2 zones',
+    staleReads === true && 'stale reads when cut off',
   ]
   return texts.filter(Boolean).join(', ') || 'none'
 }

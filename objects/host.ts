@@ -2,13 +2,14 @@
  * All that the object store needs of its surroundings. A node supplies them
  * (node/objects/node-host.ts), and so does the simulator.
  */
-import type { MemberSettings, ObjectRights } from '../protocol/objects.ts'
+import type { MemberSettings, ObjectRights, Staleness } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange, type Outcome } from './catalog/changes.ts'
 import type { Span } from './segments/cutter.ts'
 
 export interface Member {
   readonly memberId: number
+  readonly name?: string
   /** Whether it is this node, or has a link to it. */
   readonly isReachable: boolean
   readonly isVoter?: boolean
@@ -99,6 +100,8 @@ export interface Notes {
   scrubbed: ScrubPosition | undefined
   /** For how long this member has kept the unknown files that it has found (sweeper.ts). */
   keeping?: { readonly member: number; readonly ms: number } | undefined
+  /** When this node was last up to date, by the wall clock. */
+  freshMs?: number | undefined
   /** For how long this node has run since it first saw each restore point. */
   points?: readonly { readonly blob: string; readonly ms: number }[] | undefined
 }
@@ -167,6 +170,8 @@ export interface Host {
   catchUp(): Promise<void>
   /** Like `catchUp`, but also waits until those changes are synced in this node's log. */
   catchUpDurably(): Promise<void>
+  /** Needs no leader. Resolves when this node has applied what it knew before its last start. */
+  lastKnown(): Promise<Staleness>
   /** Runs `look` on this node's catalog, between two changes. */
   read<T>(look: (catalog: Catalog) => T): Promise<T>
   /**

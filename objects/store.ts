@@ -1,8 +1,9 @@
 /**
- * The object store as its front ends see it. Every read and write is linearizable and checked
- * against the caller's grants. It knows no HTTP.
+ * The object store as its front ends see it. Every read and write is checked against the
+ * caller's grants, and is linearizable except in a view from `withReads`. It knows no HTTP.
  */
 
+import { invariant } from '../base/pure/assert.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
 import { admitChange, admitData, refuseHopeless } from './admission.ts'
@@ -38,6 +39,7 @@ import { writeFenced } from './fenced-write.ts'
 import type { ByteRange, Caller, Host } from './host.ts'
 import { PACKED_BYTES_MAX } from './packs/format.ts'
 import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
+import type { StaleReads } from './stale-reads.ts'
 
 const PIECES_MAX = 64
 const SHORT_PAGE_ENTRIES_MAX = 250
@@ -73,12 +75,26 @@ export class ObjectStore {
   readonly host: Host
   readonly copies: Copies
   readonly transfers: Transfers
-  readonly #listings = new Semaphore(1)
+  readonly #listings: Semaphore
+  readonly #reads: StaleReads | null
 
-  constructor(host: Host) {
+  /** Only `withReads` gives `view`. */
+  constructor(host: Host, view?: { readonly of: ObjectStore; readonly reads: StaleReads }) {
     this.host = host
-    this.copies = new Copies(host)
-    this.transfers = new Transfers(host, this.copies)
+    this.copies = view?.of.copies ?? new Copies(host)
+    this.transfers = view?.of.transfers ?? new Transfers(host, this.copies)
+    this.#listings = view ? view.of.#listings : new Semaphore(1)
+    this.#reads = view?.reads ?? null
+  }
+
+  /** Returns a view of this store for one request that only reads. */
+  withReads(reads: StaleReads): ObjectStore {
+    return new ObjectStore(this.host, { of: this, reads })
+  }
+
+  /** Resolves when this node's catalog is current enough for a read. */
+  catchUp(): Promise<void> {
+    return (this.#reads ?? this.host).catchUp()
   }
 
   /** The time for a new object. It has whole seconds, because HTTP dates do. */
@@ -116,7 +132,7 @@ export class ObjectStore {
   }
 
   async buckets(caller: Caller): Promise<BucketInfo[]> {
-    await this.host.catchUp()
+    await this.catchUp()
     const { read } = caller.rights()
     const visible = (await this.host.read((catalog) => catalog.buckets())).filter(({ name }) =>
       touches(read, name),
@@ -149,7 +165,7 @@ export class ObjectStore {
     const isAllowed = (catalog: Catalog): boolean =>
       covers(caller.rights().read, bucket, prefix) ||
       isPublicListing(catalog, { bucket, key: prefix })
-    await this.host.catchUp()
+    await this.catchUp()
     // A long page takes milliseconds to read, and as many to print. Each step gets its own
     // event-loop turn, so that heartbeats are not delayed.
     return this.#listings.run(async () => {
@@ -236,6 +252,7 @@ export class ObjectStore {
 
   /** Returns the outcomes of a change. A change that is refused as a whole has one. */
   async attempt(caller: Caller, change: Change, inline?: Uint8Array): Promise<Outcome[]> {
+    invariant(this.#reads === null, 'a view with stale reads must not write (rule 71)')
     if (!allowsChange(caller.rights(), change)) {
       // This node may not have applied a new grant yet.
       await this.host.catchUp()
@@ -302,7 +319,7 @@ export class ObjectStore {
     isAllowed: (catalog: Catalog) => boolean,
     look: (catalog: Catalog) => T,
   ): Promise<T> {
-    await this.host.catchUp()
+    await this.catchUp()
     return this.#readApplied(bucket, isAllowed, look)
   }
 
@@ -325,6 +342,7 @@ export class ObjectStore {
     range: ByteRange,
     share: Share,
   ): AsyncGenerator<Uint8Array> {
+    if (this.#reads?.staleness) await this.transfers.requireReachable(object.extents, range)
     for await (const bytes of this.transfers.read(object.extents, range, share)) {
       if (!object.attributes.isPublic && !(await this.host.read(isAllowed)))
         throw errorOfOutcome('AccessDenied')

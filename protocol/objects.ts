@@ -9,6 +9,8 @@ import type { DiskStatus } from './status.ts'
 export const OBJECTS_LEVEL = 3
 /** The feature level of zones, capacities and the limits of buckets. */
 export const LAYOUT_LEVEL = 4
+/** The feature level of a bucket's `staleReads`. */
+export const STALE_READS_LEVEL = 6
 /** The bucket of an app, that is a stateful function, has a name with this prefix. */
 export const APP_BUCKET_PREFIX = 'fn-'
 /** The prefix of the R2 objects in an app's bucket. */
@@ -92,6 +94,35 @@ export interface BucketLimits {
   readonly quotaObjects?: number | undefined
   /** With 2, an upload is acknowledged only when it is synced in two zones. */
   readonly zonesMin?: number | undefined
+  /** Whether S3 reads and the dashboard fall back to a stale read when no majority answers. */
+  readonly staleReads?: boolean | undefined
+}
+
+/**
+ * `stale` answers from the node's own catalog. `fallback` does so only when no majority answers,
+ * and only for a bucket with `staleReads`. The default, and all that nodes before 0.6.0 do, is a
+ * linearizable read.
+ */
+export type FileConsistency = (typeof FILE_CONSISTENCIES)[number]
+export const FILE_CONSISTENCIES = ['stale', 'fallback'] as const
+
+interface Reading {
+  readonly consistency?: FileConsistency | undefined
+}
+
+/** An answer may lack the writes of the last `ageMs`, which is null if the node cannot tell. */
+export interface Staleness {
+  readonly ageMs: number | null
+}
+
+interface MaybeStale {
+  readonly stale?: Staleness
+}
+
+/** Returns the HTTP headers that mark a stale answer. */
+export function staleHeadersOf(stale: Staleness | null | undefined): Record<string, string> {
+  if (!stale) return {}
+  return { 'raft-stale': 'true', ...(stale.ageMs !== null && { 'raft-lag-ms': `${stale.ageMs}` }) }
 }
 
 /** The objects that a caller may read and write, as prefixes of `bucket/key` in packed UTF-8. */
@@ -151,7 +182,7 @@ export interface DamagedFile extends Path {
  * last.
  */
 export interface FileRequests extends PointRequests {
-  buckets: [{ readonly listsGrants?: boolean }, readonly BucketInfo[]]
+  buckets: [Reading & { readonly listsGrants?: boolean }, readonly BucketInfo[]]
   createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]
   /**
@@ -168,14 +199,14 @@ export interface FileRequests extends PointRequests {
   deleteBucket: [{ readonly bucket: string }, null]
   /** `next` is the `after` of the next page. */
   list: [
-    {
+    Reading & {
       readonly bucket: string
       readonly prefix: string
       readonly delimiter: string
       readonly after: string
       readonly listsVersions?: boolean
     },
-    {
+    MaybeStale & {
       readonly files: readonly FileInfo[]
       readonly prefixes: readonly string[]
       readonly next: string | null
@@ -199,7 +230,7 @@ export interface FileRequests extends PointRequests {
    * in the state of every member.
    */
   where: [
-    Path,
+    Path & Reading,
     FileInfo & {
       readonly isInline: boolean
       /** From 0.5.0 on, an object that was uploaded in parts has it. */
@@ -225,7 +256,7 @@ export interface FileRequests extends PointRequests {
   write: [object, null]
   commit: [{ readonly md5: string }, FileInfo]
   /** `start` is the offset of the first byte to read, for a download that continues. */
-  open: [Path & { readonly start?: number }, FileInfo]
+  open: [Path & Reading & { readonly start?: number }, FileInfo & MaybeStale]
   /** The body of the answer is the next piece, and is empty at the end. */
   read: [object, null]
   /**
@@ -262,7 +293,9 @@ export interface FileRequests extends PointRequests {
   resumeCollection: [object, null]
   /** Changes the given limits, of which null removes one, and returns all that are set. */
   limitBucket: [
-    { readonly bucket: string } & { readonly [Name in keyof BucketLimits]?: number | null },
+    { readonly bucket: string } & {
+      readonly [Name in keyof BucketLimits]?: NonNullable<BucketLimits[Name]> | null
+    },
     BucketLimits,
   ]
   /**

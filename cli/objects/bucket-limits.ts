@@ -1,14 +1,24 @@
-/** `bucket set`: the quotas of a bucket, and the zones that its uploads wait for. */
+/** `bucket set`: the quotas of a bucket, the zones that its uploads wait for, and its stale reads. */
 import { parseBytes, parseWholeNumber } from '../../base/text/numbers.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
-import { type Run, report, textFlag, UsageError } from '../command.ts'
+import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'
 import { bucketOf } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
 
+const SWITCH = new Map([
+  ['on', true],
+  ['off', false],
+])
 const FLAGS = [
   ['quotaBytes', 'max-size', 'a size such as 50GB, or none', parseBytes],
   ['quotaObjects', 'max-objects', 'a whole number, or none', parseWholeNumber],
   ['zonesMin', 'zones', '1 or 2', (text: string) => (/^[12]$/.test(text) ? Number(text) : null)],
+  [
+    'staleReads',
+    'stale-reads',
+    'on or off',
+    (text: string) => SWITCH.get(text.toLowerCase()) ?? null,
+  ],
 ] as const
 
 export const set: Run = async (invocation) => {
@@ -23,11 +33,16 @@ export const set: Run = async (invocation) => {
   })
   if (given.length === 0)
     throw new UsageError(
-      'bucket set needs --max-size, --max-objects or --zones, but none was given',
+      'bucket set needs --max-size, --max-objects, --zones or --stale-reads, but none was given',
     )
   const limits = await withFiles(invocation, 'admin', (client) =>
     ask(client, 'limitBucket', { bucket, ...Object.fromEntries(given) }),
   )
+  if (Object.fromEntries(given).staleReads === true && limits.staleReads !== true)
+    throw new CommandError(
+      'unsupported',
+      '--stale-reads needs 0.6.0, but the node is older and has set only the other flags; upgrade all members first',
+    )
   return report(invocation, { bucket, ...limits }, [
     `The limits of ${bucket} are now: ${limitsText(limits)}.`,
   ])

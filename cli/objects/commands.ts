@@ -7,6 +7,9 @@ const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
 const STALL = {
   'timeout D': 'give up after this time (default: 10s, and 60s without progress in a transfer)',
 }
+const STALE = {
+  stale: 'read what the connected member knows, also without a majority; it may be behind',
+}
 
 export const BUCKET: CommandGroup = {
   usage: 'bucket',
@@ -68,11 +71,13 @@ export const BUCKET: CommandGroup = {
     },
     {
       usage: 'bucket set <name>',
-      help: 'set the quotas of a bucket, or require a second zone for its uploads',
+      help: "set a bucket's quotas, require a second zone for uploads, or allow stale reads",
       flags: {
         'max-size BYTES': 'most data in the bucket, unfinished uploads included, or none',
         'max-objects N': 'most objects in the bucket, or none',
         'zones 1|2': 'acknowledge an upload only when it is synced in this many zones',
+        'stale-reads on|off':
+          'without a majority, answer S3 reads and the dashboard from what the member knows',
         ...CLIENT,
       },
       load: async () => (await import('./bucket-limits.ts')).set,
@@ -114,13 +119,13 @@ export const FILES: CommandGroup = {
         'The contents of BUCKET or BUCKET/FOLDER/ go into the named folder, or into one of that name.',
         'Unchanged files of a folder are skipped, and nothing is deleted.',
       ],
-      flags: { ...CLIENT, ...STALL },
+      flags: { ...STALE, ...CLIENT, ...STALL },
       load: async () => (await import('./get.ts')).get,
     },
     {
       usage: 'files ls [path]',
       help: 'list the objects and folders at BUCKET or BUCKET/PREFIX, or else the buckets',
-      flags: { recursive: 'list the objects in all folders below it too', ...CLIENT },
+      flags: { recursive: 'list the objects in all folders below it too', ...STALE, ...CLIENT },
       load: async () => (await import('./files.ts')).ls,
     },
     {

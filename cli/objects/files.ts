@@ -21,10 +21,11 @@ import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, pagesOf, versionOf, withFiles } from './requests.ts'
+import { suggestingStale } from './stale.ts'
 
 const RECURSIVE = 'Remove all objects of a bucket or folder with --recursive'
 
-export const ls: Run = async (invocation) => {
+export const ls: Run = suggestingStale(async (invocation) => {
   const isRecursive = switchFlag(invocation, 'recursive')
   if (invocation.args.length === 0) {
     if (isRecursive) throw new UsageError('files ls --recursive needs a bucket')
@@ -34,7 +35,8 @@ export const ls: Run = async (invocation) => {
   return withFiles(invocation, 'read', async (client, view) => {
     const all = { bucket: path.bucket, files: [] as FileInfo[], prefixes: [] as string[] }
     let count = 0
-    for await (const { files, prefixes } of pagesOf(client, path, isRecursive ? '' : '/')) {
+    for await (const { files, prefixes, stale } of pagesOf(client, path, isRecursive ? '' : '/')) {
+      if (stale) Object.assign(all, { stale })
       count += files.length + prefixes.length
       if (view.json) {
         all.files.push(...files)
@@ -63,7 +65,7 @@ export const ls: Run = async (invocation) => {
     if (count === 0 && !view.json) view.remark(`There are no objects at ${pathText(path)}`)
     return report(invocation, all, [])
   })
-}
+})
 
 export const rm: Run = async (invocation) => {
   if (switchFlag(invocation, 'recursive')) return removeFolder(invocation)

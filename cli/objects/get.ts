@@ -11,12 +11,13 @@ import { type Download, receive } from './download.ts'
 import { getFolder } from './folders/get-folder.ts'
 import { asFolder, isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, filesAt, withFiles } from './requests.ts'
+import { suggestingStale } from './stale.ts'
 import { stallMsOf } from './transfer.ts'
 
 /** A grant on `films/door/` does not cover the key `door`, so a refusal may mean a folder too. */
 const NO_OBJECT = ['not-found', 'unauthorised']
 
-export const get: Run = async (invocation) => {
+export const get: Run = suggestingStale(async (invocation) => {
   const [source, given] = invocation.args
   const named = given ?? '.'
   if (named === '') throw new UsageError('the file must be a path or -, but is ""')
@@ -49,7 +50,7 @@ export const get: Run = async (invocation) => {
     const folder = given ?? nameIn('.', prefix.key.slice(0, -1) || prefix.bucket)
     return getFolder({ invocation, client, target, prefix, folder }, objects)
   })
-}
+})
 
 async function getObject(
   invocation: Invocation,

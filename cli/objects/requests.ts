@@ -8,6 +8,7 @@ import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 import type { ObjectPath } from './paths.ts'
+import { readingAs, withStaleReads } from './stale.ts'
 
 type RequestType = keyof FileRequests
 
@@ -33,7 +34,12 @@ export function withFiles<T>(
   role: ClientRole,
   work: (client: Client, view: View, target: Target) => Promise<T>,
 ): Promise<T> {
-  return withClient(invocation, role, work, { followLeader: false, operator: role === 'admin' })
+  return withClient(
+    invocation,
+    role,
+    (client, view, target) => work(readingAs(invocation, client), view, target),
+    { followLeader: false, operator: role === 'admin' },
+  )
 }
 
 /**
@@ -48,7 +54,9 @@ export async function ask<Type extends RequestType>(
 ): Promise<FileRequests[Type][1]> {
   for (let count = 1; ; count++) {
     try {
-      return (await askFiles(client, type, args)).head
+      return await withStaleReads(client, type, async (reading) => {
+        return (await askFiles(client, type, { ...args, ...reading })).head
+      })
     } catch (error) {
       const { code, maybeApplied } = failureOf(error)
       if (isRepeatable && code === 'unreachable' && maybeApplied && count < ATTEMPTS_MAX) continue

@@ -46,6 +46,8 @@ export interface FunctionParts extends FunctionSettings {
   readonly engine: WorkerdEngine
   /** In a drill a function only answers requests. */
   readonly isDrill: boolean
+  /** Rejects with NoMajority while the node is cut off. */
+  readonly untilStateUsable: () => Promise<void>
   /**
    * Takes over a caller's idle connection from a process that is retiring, that is, finishing its
    * work before it exits.
@@ -179,6 +181,7 @@ export class DeployedFunction {
    * cannot retire first. Rejects if none starts.
    */
   async wake<T>(use: (process: Running) => T): Promise<Awaited<T>> {
+    if (isStateful(this.record.bindings.workerd)) await this.#parts.untilStateUsable()
     for (let waitedMs = 0; this.#newest.record.stopped; waitedMs += POLL_MS) {
       const { name, stopped } = this.#newest.record
       if (stopped.is === 'copy' || waitedMs >= RESTORE_WAIT_MS)

@@ -6,7 +6,7 @@
 
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Client, WatchEvent } from '../../client/node.ts'
+import type { Client, ReadOptions, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import {
   type Entrance,
@@ -32,10 +32,11 @@ import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
 import { usableFolder } from '../workerd/folder/folders.ts'
-import { type Access, accessOf, confirmAccess, grantLease, keepLease } from './access.ts'
+import { type Access, accessOf, confirmAccess, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { openEntrance } from './entrance.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
+import { leaseOnceServed, NoMajority, requireMajority } from './majority.ts'
 import { announce, type FunctionStatus, type Presence } from './presence.ts'
 import { problemOf, reportToNode } from './problems.ts'
 import { ProxyCallers } from './proxy-callers.ts'
@@ -53,6 +54,7 @@ export interface HostParts extends FunctionSettings {
 /** The interval at which the host checks whether the tokens were rotated. */
 const TOKENS_MS = 2000
 const RECONNECT_MS = 500
+const LOADED_POLL_MS = 50
 const CLOSE_MS_MAX = 2000
 /** After that, this is the time for killed processes to end, and for the release of their lease. */
 const KILL_MS_MAX = 500
@@ -75,6 +77,8 @@ export class FunctionHost {
   #statuses: Readonly<Record<string, FunctionStatus>> = {}
   #wakeReporter = (): void => {}
   #isLoaded = false
+  /** Whether the functions were last loaded by stale reads. */
+  #isLastKnown = false
   #isDrill = false
   #markLoaded = (): void => {}
   readonly #loaded = new Promise<void>((resolve) => {
@@ -234,7 +238,8 @@ export class FunctionHost {
       try {
         const access = await this.#connect()
         await this.#signAnew(access)
-        this.#lease = await grantLease(access.client)
+        const meanwhile = (why: string) => this.#loadLastKnown(access, why, signal)
+        this.#lease = await leaseOnceServed(access, meanwhile, signal)
         this.#lastFailure = ''
         await Promise.all([
           this.#follow(access, presence, this.#lease, signal),
@@ -275,14 +280,8 @@ export class FunctionHost {
   ): Promise<void> {
     const { client } = access
     const revision = await announce(access, { ...presence, functions: this.#statuses }, lease)
-    const names = await functionNames(access)
-    // A node that has just started knows its notes only once it has served a read.
-    this.#isDrill = (await client.status()).isDrill === true
-    for (const name of new Set([...this.#functions.keys(), ...this.#unsigned, ...names])) {
-      await this.#load(name, access, signal)
-    }
-    this.#isLoaded = true
-    this.#markLoaded()
+    await this.#loadAll(access, signal)
+    this.#isLastKnown = false
     await Promise.all([
       this.#reportAlways(access, presence, lease, signal),
       each(client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal }), async ({ key }) => {
@@ -305,6 +304,39 @@ export class FunctionHost {
     ])
   }
 
+  async #loadAll(access: Access, signal: AbortSignal, reading: ReadOptions = {}): Promise<void> {
+    const names = await functionNames(access, reading)
+    // A node that has just started knows its notes only once it has served a read.
+    this.#isDrill = (await access.client.status()).isDrill === true
+    for (const name of new Set([...this.#functions.keys(), ...this.#unsigned, ...names])) {
+      await this.#load(name, access, signal, reading)
+    }
+    this.#isLoaded = true
+    this.#markLoaded()
+  }
+
+  /** Sites and functions without state need no majority. */
+  async #loadLastKnown(access: Access, why: string, signal: AbortSignal): Promise<void> {
+    this.#parts.log('functions', `serving the last known versions, without state: ${why}`)
+    if (this.#isLoaded) {
+      // The connection of the last round is closed.
+      for (const one of this.#functions.values()) one.renew({ ...one.deployment, access })
+      return
+    }
+    this.#isLastKnown = true
+    await this.#loadAll(access, signal, { consistency: 'stale' })
+  }
+
+  /** A version that was only the last known one must not open its databases (rule 71). */
+  async #untilStateUsable(name: string): Promise<void> {
+    for (let waitedMs = 0; waitedMs < LOAD_MS_MAX; waitedMs += LOADED_POLL_MS) {
+      await requireMajority(this.#client as Client, name)
+      if (!this.#isLastKnown) return
+      await pause(LOADED_POLL_MS, null, { signal: this.#stop.signal })
+    }
+    throw new NoMajority(`this node does not know the present version of ${name} yet`)
+  }
+
   /**
    * A function may be older than the setting that gives it a user. The first attempt fails if
    * another host has just added that user.
@@ -322,11 +354,16 @@ export class FunctionHost {
    * Reads the function's record from the store, and starts or replaces the function. Ends it if the
    * record is missing or not validly signed.
    */
-  async #load(name: string, access: Access, signal: AbortSignal): Promise<void> {
-    const item = await storedAt(access, name)
+  async #load(
+    name: string,
+    access: Access,
+    signal: AbortSignal,
+    reading: ReadOptions = {},
+  ): Promise<void> {
+    const item = await storedAt(access, name, keyOf(name), reading)
     const record = item?.record ?? null
-    if (access.confinesApps && record !== null && engineOf(record) === 'built-in')
-      await this.#prepareUser(access, record)
+    const isConfined = access.confinesApps && record !== null && engineOf(record) === 'built-in'
+    if (isConfined && reading.consistency !== 'stale') await this.#prepareUser(access, record)
     await confirmAccess(access)
     signal.throwIfAborted()
     if (item !== null && record === null) this.#unsigned.add(name)
@@ -348,6 +385,7 @@ export class FunctionHost {
         ...this.#parts,
         engine: this.#engine,
         isDrill: this.#isDrill,
+        untilStateUsable: () => this.#untilStateUsable(name),
         log: this.#log.bind(this),
         adopt: this.#router.adopt.bind(this.#router),
         changed: () => this.#changed(),

@@ -5,6 +5,7 @@ import { callerPrefixOf } from '../../protocol/access-setting.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
 import type { UserInfo } from '../../protocol/users.ts'
 import { usersOf } from '../workerd/account.ts'
+import { isCutOff } from './majority.ts'
 
 /** A change of grants takes effect after at most this long. */
 const FRESH_MS = 1000
@@ -17,9 +18,12 @@ export class ProxyCallers {
     this.#admin = admin
   }
 
-  /** `mark` is the `domainMark` of the user's name. Rejects if the cluster does not answer. */
+  /** `mark` is the `domainMark` of the user's name. Without a majority the grants apply as last known. */
   async mayCall(mark: string, app: string): Promise<boolean> {
     this.#users ??= usersOf(this.#admin())
+      .catch((error) =>
+        isCutOff(error) ? usersOf(this.#admin(), { stale: true }) : Promise.reject(error),
+      )
       .then((users) => new Map(users.map((one) => [domainMark(one.name), one])))
       .finally(() => setTimeout(() => this.#forget(), FRESH_MS).unref())
     const key = callerPrefixOf(app)

@@ -16,6 +16,7 @@ import { Admission } from '../admission.ts'
 import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
 import type { DeployedFunction } from './deployed-function.ts'
+import { NoMajority } from './majority.ts'
 import { OwnPort } from './own-port.ts'
 import { refuse } from './pass-back.ts'
 import type { FunctionStatus } from './presence.ts'
@@ -259,7 +260,7 @@ export class Router {
       if (outgoing && found.isAsleep && (await found.serveAsset(incoming, outgoing))) return
       await found.wake((process) => incoming.socket.destroyed || use(process))
     } catch (error) {
-      refused(502, (error as Error).message)
+      refused(error instanceof NoMajority ? 503 : 502, (error as Error).message)
     }
   }
 }

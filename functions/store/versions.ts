@@ -5,6 +5,7 @@
  */
 
 import { CommandError } from '../../base/command-error.ts'
+import type { ReadOptions } from '../../client/client.ts'
 import type { Held } from '../../client/coordination/locks.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
@@ -224,15 +225,16 @@ export async function storedAt(
   access: Access,
   name: string,
   key = keyOf(name),
+  reading: ReadOptions = {},
 ): Promise<StoredRecord | null> {
   const { client, adminToken } = access
-  const first = await client.getItem(key)
+  const first = await client.getItem(key, reading)
   if (first === null) return null
   const record = openRecord(name, decodeRecordText(first.value), adminToken)
   if (record !== null) return { revision: first.revision, record, retired: null }
   // A node may have signed the record again and retired its token, so it is read once more.
   const { trusted, retired } = await earlierTokensOf(access)
-  const item = await client.getItem(key)
+  const item = await client.getItem(key, reading)
   await confirmAccess(access)
   if (item === null) return null
   const sealed = decodeRecordText(item.value)
@@ -243,16 +245,26 @@ export async function storedAt(
   }
 }
 
-export async function functionNames({ client }: Access): Promise<string[]> {
+export async function functionNames(
+  { client }: Access,
+  reading: ReadOptions = {},
+): Promise<string[]> {
   const names: (string | null)[] = []
-  for await (const key of functionKeys(client)) names.push(nameIn(key))
+  for await (const key of functionKeys(client, reading)) names.push(nameIn(key))
   return names.filter((name) => name !== null)
 }
 
 /** Yields the keys of all functions, but skips most blobs, of which there may be many thousands. */
-export async function* functionKeys(client: Access['client']): AsyncGenerator<string> {
+export async function* functionKeys(
+  client: Access['client'],
+  reading: ReadOptions = {},
+): AsyncGenerator<string> {
   for (let after: string | undefined; ; ) {
-    const { items, more } = await client.list(FUNCTIONS_PREFIX, { keysOnly: true, after })
+    const { items, more } = await client.list(FUNCTIONS_PREFIX, {
+      ...reading,
+      keysOnly: true,
+      after,
+    })
     for (const { key } of items) yield key
     if (!more) return
     after = items.at(-1)?.key.replace(/(?<=\/blobs\/)[0-9a-f]{64}.*/, 'g')

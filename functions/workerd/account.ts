@@ -67,6 +67,9 @@ export async function prepareAccount(
   await askFiles(client, 'createBucket', { bucket, isPublic: false })
 }
 
-export async function usersOf(client: Pick<Client, 'admin'>): Promise<readonly UserInfo[]> {
-  return ((await client.admin('users.list')) as { readonly users: readonly UserInfo[] }).users
+export async function usersOf(
+  client: Pick<Client, 'admin'>,
+  args?: { readonly stale: true },
+): Promise<readonly UserInfo[]> {
+  return ((await client.admin('users.list', args)) as { readonly users: readonly UserInfo[] }).users
 }

@@ -102,6 +102,9 @@ export class S3Target implements Target {
       )
       this.#hasAnswered = true
       const { statusCode: status = 500 } = answer.head
+      // A prune must not decide on an old listing (rule 71).
+      if (answer.head.headers['raft-stale'] !== undefined)
+        throw this.#failureOf(method, 503, { code: 'Stale', message: 'it has no majority' })
       if (status < 300) return answer
       const [code = '', message = ''] = ['Code', 'Message'].map(
         (name) => new RegExp(`<${name}>([^<]{0,300})`).exec(`${answer.bytes}`)?.[1],

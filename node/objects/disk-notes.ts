@@ -27,6 +27,7 @@ export type KnownDisk = Checked<typeof isKnownDisk>
 const isContent = objectOf({
   disk: optional(isKnownDisk),
   scrubbed: optional(objectOf({ startedMs: integer(0), after: orNull(text(64)) })),
+  freshMs: optional(integer(0)),
   keeping: optional(objectOf({ member: integer(0), ms: integer(0) })),
   points: optional(listOf(objectOf({ blob: text(64), ms: integer(0) }), Number.POSITIVE_INFINITY)),
 })
@@ -65,6 +66,14 @@ export class DiskNotes implements Notes {
 
   set keeping(keeping: NonNullable<Notes['keeping']>) {
     this.#save({ ...this.#content, keeping })
+  }
+
+  get freshMs(): number | undefined {
+    return this.#content.freshMs
+  }
+
+  set freshMs(freshMs: number) {
+    this.#save({ ...this.#content, freshMs })
   }
 
   get points(): Notes['points'] {

@@ -16,7 +16,8 @@ import type {
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import type { MemberCalls } from '../../protocol/member-calls.ts'
-import { errorBody } from '../../protocol/protocol.ts'
+import type { Staleness } from '../../protocol/objects.ts'
+import { type Consistency, errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'
 import { featureLevelOf, POSTS_LEVEL } from '../members/feature-level.ts'
 import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
@@ -26,6 +27,7 @@ import { maxStateOf } from '../state/state-limits.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
 import type { MemberPosts } from '../transport/member-posts.ts'
 import type { Link } from '../transport/transport.ts'
+import { Freshness } from './freshness.ts'
 import { streamState } from './state-stream.ts'
 
 export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
@@ -44,7 +46,6 @@ const CLOSING = errorBody('closing', 'the node is stopping; use another node')
 const CATCH_UP = {
   type: 'query',
   query: new Uint8Array(0),
-  consistency: 'linearizable',
   timeoutMs: LIMITS.requestTimeoutMs,
   isDeferred: true,
 } as const
@@ -70,6 +71,7 @@ export class NodeHost implements Host {
   readonly notes: Notes
   readonly transfersMax: Host['transfersMax']
   readonly view: () => ClusterView
+  readonly freshness: Freshness
   readonly #parts: NodeHostParts
   readonly #writer: SessionWriter
   readonly #warnedMs = new Map<string, number>()
@@ -83,6 +85,7 @@ export class NodeHost implements Host {
     this.notes = parts.notes
     this.transfersMax = parts.transfersMax
     this.view = parts.view
+    this.freshness = new Freshness(parts.runtime, parts.notes, () => this.wallClockMs())
     this.#writer = new SessionWriter(parts.runtime, {
       pendingMax: PENDING_WRITES_MAX,
       openTimeoutMs: LIMITS.requestTimeoutMs,
@@ -140,6 +143,11 @@ export class NodeHost implements Host {
 
   catchUp(): Promise<void> {
     return catchUp(this.#parts.runtime)
+  }
+
+  async lastKnown(): Promise<Staleness> {
+    await catchUp(this.#parts.runtime, 'stale')
+    return { ageMs: this.freshness.ageMs }
   }
 
   read<T>(look: (catalog: Catalog) => T): Promise<T> {
@@ -245,9 +253,12 @@ export class NodeHost implements Host {
   }
 }
 
-export function catchUp(runtime: Runtime): Promise<void> {
+export function catchUp(
+  runtime: Runtime,
+  consistency: Consistency = 'linearizable',
+): Promise<void> {
   return new Promise((resolve, reject) => {
-    runtime.request(CATCH_UP, (answer) =>
+    runtime.request({ ...CATCH_UP, consistency }, (answer) =>
       answer.ok ? resolve() : reject(clusterError(answer.error)),
     )
   })
@@ -277,6 +288,7 @@ export function clusterViewOf(
       const link = links.findLast(({ hello }) => isSame(hello, one))
       return {
         memberId: one.memberId,
+        name: one.name,
         isReachable: one === self || link !== undefined,
         isVoter: voters?.includes(one.memberId) === true,
         isOftenAway: one.isOftenAway ?? false,

@@ -178,6 +178,7 @@ export class NodeObjects implements Feature {
     const isUsed = this.#catalog?.has(KEYS.store) || this.#catalog?.has(KEYS.era)
     if (!isUsed && (zone ?? capacity ?? objectsDir) === null) return
     this.#upkeep ??= runUpkeep(this.#store)
+    if (this.#catalog?.has(KEYS.store)) this.#host.freshness.tick()
     if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.room.lackBytes > 0)
       void this.#reserve.refresh()
     if (!this.#hasComparedFlags && this.#parts.runtime.readiness().ready) this.#warnOfOverruled()
@@ -254,6 +255,7 @@ export class NodeObjects implements Feature {
     this.#port?.close()
     this.#loopbackPort?.close()
     this.#proxiesPort?.close()
+    if (this.#catalog?.has(KEYS.store)) this.#host.freshness.note()
     this.#host.close()
     await this.#upkeep
   }

@@ -32,13 +32,18 @@ export class Durability {
    * and then the save is retried.
    */
   #fullTicks = 0
+  readonly #commitSaveTicks: number
+  /** For how many ticks no save has carried a commit index that is newer than the durable one. */
+  #unsavedCommitTicks = 0
 
   constructor(parts: {
     hardState: HardState | null
     log: RaftLog
     electionTicks: number
     saveBytesMax: number
+    commitSaveTicks?: number | undefined
   }) {
+    this.#commitSaveTicks = parts.commitSaveTicks ?? Number.POSITIVE_INFINITY
     this.#log = parts.log
     this.#electionTicks = parts.electionTicks
     this.#saveBytesMax = parts.saveBytesMax
@@ -74,6 +79,24 @@ export class Durability {
   tick(): void {
     if (this.#saving !== null) this.#savingTicks++
     if (this.#fullTicks > 1) this.#fullTicks--
+    if (this.#saving === null && this.#hasUnsavedCommit) this.#unsavedCommitTicks++
+  }
+
+  /** Makes the next `take` save the commit index, if that is due at all. */
+  hurry(): void {
+    if (this.#hasUnsavedCommit) this.#unsavedCommitTicks = this.#commitSaveTicks
+  }
+
+  /**
+   * A restart without a majority applies the log only up to the durable commit index. Entries of
+   * log time alone are not worth a save, or an idle cluster would sync twice as often.
+   */
+  get #hasUnsavedCommit(): boolean {
+    const log = this.#log
+    const last = Math.min(log.commitIndex, log.stableIndex)
+    if (last <= this.#durableCommit || this.#commitSaveTicks === Number.POSITIVE_INFINITY)
+      return false
+    return last > this.#durableCommit + 1 || log.entryAt(last)?.kind !== 'time'
   }
 
   change(term: Term, vote: PeerId | null): void {
@@ -111,7 +134,9 @@ export class Durability {
     const base = this.#log.unsavedBase
     const from = (base?.index ?? this.#log.stableIndex) + 1
     const to = this.#log.lastIndex
-    if (from > to && this.durable && base === null) return null
+    const isCommitDue = this.#unsavedCommitTicks >= this.#commitSaveTicks
+    if (from > to && this.durable && base === null && !isCommitDue) return null
+    this.#unsavedCommitTicks = 0
     const entries = from > to ? [] : this.#log.slice(from, to, this.#saveBytesMax)
     const savedTo = entries.at(-1)?.index ?? from - 1
     if (savedTo < to) mark('durability: a batch is cut to its size')

@@ -50,6 +50,11 @@ export interface RaftOptions extends LeadershipOptions, CampaignOptions {
   /** The limit on the payload bytes of one save. A larger entry is saved alone. */
   readonly saveBytesMax: number
   /**
+   * A commit index that no save has carried for this long gets a save of its own. Default: it waits
+   * for the next entry.
+   */
+  readonly commitSaveTicks?: number
+  /**
    * Payload bytes of applied entries that stay in memory. Default: all, so that Ready.loads stays
    * empty.
    */
@@ -95,6 +100,7 @@ export class Raft {
       log: this.#log,
       electionTicks: options.electionTicks,
       saveBytesMax: options.saveBytesMax,
+      commitSaveTicks: options.commitSaveTicks,
     })
     this.#heartbeatReplies = new HeartbeatReplies(options)
     this.#tracker = new Tracker(options.self, options.electionTicks)
@@ -330,6 +336,11 @@ export class Raft {
    */
   roundTrip(rttMs: number): void {
     this.#campaign.roundTrip(rttMs)
+  }
+
+  /** Has the next Ready save the commit index without waiting for `commitSaveTicks`. */
+  saveCommitIndex(): void {
+    this.#disk.hurry()
   }
 
   /** Reports that the save in flight, from `ready` or `urgent`, is durable. */

@@ -120,6 +120,8 @@ export class Replica {
   readonly #renewals: LeaseRenewals
   readonly #applier: Applier
   #tick = 0
+  /** What was known to be committed before this process began. Stale reads wait for it. */
+  readonly #recoveredIndex: number
   readonly #roles: RoleMonitor
   readonly #views: LeaderViews
   readonly #staleness: Staleness
@@ -138,6 +140,7 @@ export class Replica {
     this.#options = options
     // Take one entry at a time, so that applying can yield to the event loop after any entry.
     this.#raft = new Raft({ ...options.raft, applyCountMax: 1 })
+    this.#recoveredIndex = this.#raft.log.commitIndex
     this.#applied = options.applied ?? new AppliedState(options)
     invariant(this.#applied.index === this.#raft.log.appliedIndex, 'state and log differ in index')
     this.#clock = new LogClock({
@@ -453,7 +456,8 @@ export class Replica {
       repeats: 0,
     }
     this.#requests.add(pending)
-    if (isStaleRead(request) && !this.isMidEntry) this.#answerQuery(pending)
+    const isReplayed = this.#raft.log.appliedIndex >= this.#recoveredIndex
+    if (isStaleRead(request) && !this.isMidEntry && isReplayed) this.#answerQuery(pending)
     else if (count >= pendingRequestsMax || bytes >= pendingRequestBytesMax)
       this.#answers.fail(pending, 'overloaded', 'too many requests wait at this node: retry later')
     else if (read !== null && 'code' in read) {
@@ -522,8 +526,9 @@ export class Replica {
     this.#memberChanges.completeRevocation(randomId)
   }
 
-  /** Answers every open request with `closing`. */
+  /** Answers every open request with `closing`, and has the commit index saved. */
   close(): void {
+    this.#raft.saveCommitIndex()
     this.#answers.close()
   }
 
@@ -574,10 +579,10 @@ export class Replica {
   #dispatch(): void {
     let due = this.#requests.takeDue(this.#tick)
     if (due.some(({ request }) => isStaleRead(request))) {
-      // Stale reads get here only if they arrived while an entry was partly applied. They need no
-      // leader, and wait only for that entry to finish.
+      // Stale reads get here only if they arrived while an entry was partly applied, or while the
+      // log was replayed. They need no leader, and wait only for that to finish (rule 71).
       this.#reads.wait(
-        0,
+        this.#recoveredIndex,
         due.filter(({ request }) => isStaleRead(request)),
       )
       due = due.filter(({ request }) => !isStaleRead(request))

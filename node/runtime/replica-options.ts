@@ -19,6 +19,8 @@ import type { RuntimeLimits, RuntimeParts } from './parts.ts'
  * could leave fewer.
  */
 const HEARTBEATS_MIN = 3
+/** A write that comes within this time carries the commit index of the one before for free. */
+const COMMIT_SAVE_MS = 1500
 
 export interface ReplicaSettings
   extends Pick<RuntimeParts, 'machine' | 'electionMs' | 'heartbeatMs' | 'seed' | 'autopilot'> {
@@ -55,6 +57,7 @@ export function replicaOptions(
       window: { messagesMax: limits.inflightAppendsMax, bytesMax: limits.inflightBytesMax },
       appendBytesMax: limits.appendBytesMax,
       saveBytesMax: limits.maxSaveBytes,
+      commitSaveTicks: Math.ceil(COMMIT_SAVE_MS / tickMs),
       uncommittedBytesMax: limits.unsavedBytesMax,
       appliedBytesMax: limits.appliedBytesMax,
       applyCountMax: limits.applyCountMax,

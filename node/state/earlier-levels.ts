@@ -3,6 +3,7 @@
  * release (docs/internals/backups.md). That release must restore the result whole. Pure.
  */
 import { updateStore } from '../../objects/catalog/rows.ts'
+import { encodeMessage } from '../../protocol/objects.ts'
 import { rangeOf } from '../../protocol/protocol.ts'
 import type { ConfigurationRecord } from '../raft/types.ts'
 import type { Keyspace } from './kv/keyspace.ts'
@@ -23,10 +24,16 @@ interface StepDown {
  */
 const STEPS: Readonly<Record<number, StepDown>> = {
   // The fences and fallbacks of the catalog concern only this cluster's requests and disks.
+  // Without `staleReads` a bucket's reads are linearizable, which loses no data.
   6: {
     keyspace({ objects }) {
       for (const prefix of ['l', 'F', 'O', 'R'])
         for (const key of Array.from(objects.scan(prefix), (row) => row.key)) objects.delete(key)
+      for (const { name, staleReads } of objects.catalog.buckets()) {
+        if (staleReads === undefined) continue
+        const { staleReads: _, ...bucket } = objects.catalog.bucket(name) ?? {}
+        objects.set(`b${name}`, encodeMessage(bucket))
+      }
       // 0.5.0 would never remove this field, whereas this version does.
       updateStore(objects.catalog, { keepsFound: undefined as never })
     },

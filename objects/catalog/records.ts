@@ -176,6 +176,7 @@ const BUCKET_LIMITS = {
   quotaBytes: [4, optional(integer(0))],
   quotaObjects: [4, optional(integer(0))],
   zonesMin: [4, optional(integer(1, 2))],
+  staleReads: [6, optional(flag)],
 } as const
 export const isBucketLimits = record(BUCKET_LIMITS)
 

@@ -163,10 +163,17 @@ export class Copies {
         } else mark('copies: a member cannot serve a read')
       }
     }
+    const away = layout.members
+      .filter(({ memberId, isReachable }) => !isReachable && file.holders.includes(memberId))
+      .map(({ memberId, name }) => name ?? `member ${memberId}`)
+    const remedy =
+      away.length === 0
+        ? 'start any member that is down, and see `raft-p2p files check`'
+        : `it is on ${away.join(' and ')}, which this node does not reach; see \`raft-p2p status\``
     // The backups of 0.4.0 search this message for "copy of chunk" and the name.
     throw new ObjectError(
       'ServiceUnavailable',
-      `no reachable member has a whole copy of chunk ${file.name}; start any member that is down, and see \`raft-p2p files check\``,
+      `no reachable member has a whole copy of chunk ${file.name}; ${remedy}`,
     )
   }
 

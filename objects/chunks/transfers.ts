@@ -16,7 +16,7 @@ import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host } from '../host.ts'
 import type { Copies } from './copies.ts'
 import { PendingBlobs } from './pending-blobs.ts'
-import { layoutOf } from './placement.ts'
+import { layoutOf, reachableIds } from './placement.ts'
 import { NODE_SHARE, type Share, Shares } from './shares.ts'
 import { type Spread, Spreader } from './spreader.ts'
 import { TransferQueue } from './transfer-queue.ts'
@@ -149,6 +149,26 @@ export class Transfers {
         }
       }
     })
+  }
+
+  /**
+   * Rejects at once if a chunk of the range is only on members that are out of reach. A node that
+   * is cut off would otherwise send the start of a file, and then wait for links in vain.
+   */
+  async requireReachable(extents: readonly Extent[], range: ByteRange): Promise<void> {
+    const { layout, doubtful } = await this.#host.read((catalog) => {
+      const layout = layoutOf(catalog, this.#host)
+      const reachable = reachableIds(layout.members)
+      const doubtful = Array.from(chunkRanges(extents, range), ({ name }) =>
+        catalog.chunk(name),
+      ).filter((chunk) => !chunk?.holders.some((one) => reachable.includes(one)))
+      return { layout, doubtful }
+    })
+    // A member may have a copy that the catalog does not list yet.
+    for (const chunk of doubtful) {
+      if (chunk === null) continue
+      await this.#copies.fetch(layout, { ...chunk, store: layout.store.id }, { start: 0, end: 0 })
+    }
   }
 
   #queueOf({ pool }: Share): TransferQueue | null {

@@ -21,6 +21,7 @@ import {
   type BucketInfo,
   decodeMessage,
   encodeMessage,
+  FILE_CONSISTENCIES,
   type FileInfo,
   type FileRequests,
   isBucketName,
@@ -45,8 +46,9 @@ import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
-import { type Caller, propose } from '../host.ts'
+import { type Caller, type Host, propose } from '../host.ts'
 import { type PointRequest, PointSession } from '../points/requests.ts'
+import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage } from './copies-report.ts'
 import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
@@ -111,33 +113,35 @@ const FIELDS = {
   quotaBytes: QUOTA,
   quotaObjects: QUOTA,
   zonesMin: ['1, 2 or null', optional(orNull(integer(1, 2)))],
+  staleReads: ['true, false or null', optional(orNull(flag))],
+  consistency: ['stale or fallback', optional(oneOf(FILE_CONSISTENCIES))],
   member: ['the number, name or key of a member', text(128)],
   members: ['a list of at most 64 numbers, names or keys of members', listOf(text(128), 64)],
   settings: ['an object with a "zone" in lower case, a "capacity" or "isDraining"', isSettings],
 } as const
 
 export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof FIELDS)[]>> = {
-  buckets: ['listsGrants'],
+  buckets: ['listsGrants', 'consistency'],
   createBucket: ['bucket', 'isPublic'],
   setPublic: ['bucket', 'isPublic'],
   setPublicPrefix: ['bucket', 'key', 'isPublic'],
   closeObject: ['bucket', 'key'],
   origins: ['bucket', 'origins', 'isAllowed'],
   deleteBucket: ['bucket'],
-  list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions'],
+  list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions', 'consistency'],
   remove: ['bucket', 'keys', 'versions'],
-  where: ['bucket', 'key'],
+  where: ['bucket', 'key', 'consistency'],
   create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting'],
   write: [],
   commit: ['md5'],
-  open: ['bucket', 'key', 'start'],
+  open: ['bucket', 'key', 'start', 'consistency'],
   read: [],
   credentials: ['user'],
   check: ['bucket', 'after', 'listsSingle'],
   salvage: ['bucket', 'key', 'version'],
   resumeCollection: [],
   disks: [],
-  limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin'],
+  limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin', 'staleReads'],
   planLayout: ['members', 'settings', 'after'],
   setLayout: ['members', 'settings'],
   acceptDisk: ['member'],
@@ -231,7 +235,10 @@ export class FileSession {
   }
 
   async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {
-    const { store, caller } = this.#parts
+    const { caller } = this.#parts
+    const reads = readsOf(this.#parts.store.host, request)
+    const store = reads ? this.#parts.store.withReads(reads) : this.#parts.store
+    const stale = (): object | null | undefined => reads?.staleness && { stale: reads.staleness }
     switch (request.type) {
       case 'buckets':
         return (await store.buckets(caller)).map((one) =>
@@ -264,7 +271,7 @@ export class FileSession {
             ...(isPublicObject(catalog, { bucket, key: one.key }, settings) && { isPublic: true }),
           }))
         })
-        return { files, prefixes, next: next?.key ?? null }
+        return { files, prefixes, next: next?.key ?? null, ...stale() }
       }
       case 'remove':
         return removeFiles(store, caller, request)
@@ -310,7 +317,7 @@ export class FileSession {
       case 'open': {
         const open = await store.open(caller, request)
         this.#begin(new PiecewiseDownload(open, request.start))
-        return infoOf(request.key, open.object)
+        return { ...infoOf(request.key, open.object), ...stale() }
       }
       case 'read':
         return this.#current(PiecewiseDownload).read()
@@ -371,6 +378,13 @@ function checked(head: unknown): FileRequest {
   if (REQUEST_FIELDS[type].includes('versions') && versions && versions.length !== keys?.length)
     throw invalid('"versions"', 'a list with one version for each key', versions)
   return request as FileRequest
+}
+
+/** Only the requests that read declare `consistency`. Any other is always linearizable. */
+function readsOf(host: Host, request: FileRequest): StaleReads | null {
+  if (!REQUEST_FIELDS[request.type].includes('consistency')) return null
+  const { consistency, bucket } = request as Partial<FileRequests['open'][0]>
+  return consistency === undefined ? null : new StaleReads(host, consistency, allowedBy(bucket))
 }
 
 async function removeFiles(

@@ -4,6 +4,7 @@ import {
   type FileRequests,
   LAYOUT_LEVEL,
   type MemberSettings,
+  STALE_READS_LEVEL,
 } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import type { Change } from '../catalog/changes.ts'
@@ -17,7 +18,7 @@ import type { ObjectStore } from '../store.ts'
 const PAGE_CHUNKS = 500
 /** A page of a plan ends after this time, well before the client's timeout. */
 const PAGE_MS_MAX = 1000
-const LIMIT_NAMES = ['quotaBytes', 'quotaObjects', 'zonesMin'] as const
+const LIMIT_NAMES = ['quotaBytes', 'quotaObjects', 'zonesMin', 'staleReads'] as const
 
 export async function planLayout(
   host: Host,
@@ -120,7 +121,7 @@ export async function limitBucket(
   caller: Caller,
   request: FileRequests['limitBucket'][0],
 ): Promise<BucketLimits> {
-  requireLevel(host)
+  requireLevel(host, request.staleReads === undefined ? LAYOUT_LEVEL : STALE_READS_LEVEL)
   const { bucket } = request
   const { zoneCount } = await host.read((catalog) => layoutOf(catalog, host))
   if (request.zonesMin === 2 && zoneCount < 2)
@@ -128,18 +129,18 @@ export async function limitBucket(
       'InvalidRequest',
       `the members that hold chunks must be in two zones, but are in ${zoneCount}; set them with \`raft-p2p layout set\``,
     )
-  const given = LIMIT_NAMES.filter((name) => typeof request[name] === 'number')
+  const given = LIMIT_NAMES.filter((name) => Boolean(request[name]) || request[name] === 0)
   const settings = Object.fromEntries(given.map((name) => [name, request[name]]))
-  const remove = LIMIT_NAMES.filter((name) => request[name] === null)
+  const remove = LIMIT_NAMES.filter((name) => request[name] !== undefined && !given.includes(name))
   await changeAsAdmin(host, caller, { type: 'configureBucket', bucket, settings, remove })
   await host.catchUp()
   return host.read((catalog) => isBucketLimits.pick(found(catalog.bucket(bucket), 'NoSuchBucket')))
 }
 
-export function requireLevel(host: Host): void {
+export function requireLevel(host: Host, level = LAYOUT_LEVEL): void {
   const { featureLevel } = host.settings()
-  if (featureLevel >= LAYOUT_LEVEL) return
-  const message = `this needs feature level ${LAYOUT_LEVEL}, but the cluster uses ${featureLevel}; upgrade all members first`
+  if (featureLevel >= level) return
+  const message = `this needs feature level ${level}, but the cluster uses ${featureLevel}; upgrade all members first`
   throw new ObjectError('InvalidRequest', message, errorBody('unsupported', message))
 }
 

@@ -79,7 +79,7 @@ async function keyThatSigned(
 ): Promise<NonNullable<ReturnType<Keys['findKey']>>> {
   for (const isCurrent of [false, true]) {
     // This node may not have applied a new key yet.
-    if (isCurrent) await store.host.catchUp()
+    if (isCurrent) await store.catchUp()
     const key = findKey(accessKey)
     if (key && matches(key.secret)) return key
   }

@@ -4,7 +4,9 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { TurnQueue } from '../../base/turn-queue.ts'
+import { staleHeadersOf } from '../../protocol/objects.ts'
 import { ObjectError } from '../errors.ts'
+import type { StaleReads } from '../stale-reads.ts'
 import type { Answer, AnswerHeaders } from './request.ts'
 import { defined } from './values.ts'
 
@@ -23,6 +25,8 @@ export class S3Exchange {
   /** The bytes of the two bodies so far. */
   receivedBytes = 0
   sentBytes = 0
+  /** It is set if the request may fall back to stale reads. The answer then says so. */
+  reads: StaleReads | null = null
   readonly #response: ServerResponse
   readonly #turns: TurnQueue
   #awaitsContinue: boolean
@@ -130,7 +134,13 @@ export class S3Exchange {
     // Node encodes a Content-Disposition again if it follows the Content-Length.
     this.#response.writeHead(
       status,
-      defined({ ...this.headers, ...others, connection, 'content-length': length }),
+      defined({
+        ...this.headers,
+        ...staleHeadersOf(this.reads?.staleness),
+        ...others,
+        connection,
+        'content-length': length,
+      }),
     )
   }
 

@@ -11,6 +11,7 @@ import type { GroupedDeletes } from '../databases/grouped-deletes.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
+import { allowedBy, allowedFor, StaleReads } from '../stale-reads.ts'
 import type { OpenObject } from '../store.ts'
 import { authenticate, type Keys, signerOf } from './authentication.ts'
 import { S3Exchange } from './exchange.ts'
@@ -137,27 +138,34 @@ async function run(
   exchange: S3Exchange,
   opened: OpenObject[],
 ): Promise<Answer> {
-  const { store } = parts
   const addressing = parts.addressing(exchange.request.socket)
   const head = parseHead(exchange.request, addressing)
-  const cors = head.headers.has('origin') ? await corsHeaders(store.host, head) : null
+  const isRead = head.method === 'GET' || head.method === 'HEAD'
+  let reader = ANONYMOUS
+  // The databases of apps come through the port that has `workerdLogs` (rule 71).
+  if ((isRead || head.method === 'OPTIONS') && parts.workerdLogs === undefined) {
+    const mayFallBack = listsBuckets(head) ? allowedFor(() => reader) : allowedBy(head.bucket)
+    exchange.reads = new StaleReads(parts.store.host, 'fallback', mayFallBack)
+  }
+  const store = exchange.reads ? parts.store.withReads(exchange.reads) : parts.store
+  const cors = head.headers.has('origin') ? await corsHeaders(store, head) : null
   Object.assign(exchange.headers, cors)
   if (head.method === 'OPTIONS') return preflight(head, cors !== null)
-  const { caller, verifier } = await authenticate(parts, head)
+  const { caller, verifier } = await authenticate({ ...parts, store }, head)
+  reader = caller
   if (
     parts.isProxied &&
     caller === ANONYMOUS &&
     isFromForeignPage(head.method, exchange.request.headers)
   )
     throw new ObjectError('AccessDenied', FOREIGN_PAGE)
-  const isRead = head.method === 'GET' || head.method === 'HEAD'
   const probed = caller === ANONYMOUS && isRead && (await probe(store.host, head))
   if (probed) return probed
   const admitted = async (known: Caller): Promise<Caller> => {
     parts.admit(exchange.request.socket, known)
     const name = hostNameOf(head.headers.get('host'))
     if (bucketInHost(name, addressing.domains) === null && !listsBuckets(head))
-      await refuseAmbiguous(store.host, known, name, head.bucket)
+      await refuseAmbiguous(store, known, name, head.bucket)
     return known
   }
   // A form is admitted only when its signature has arrived.

@@ -3,7 +3,8 @@ import { isBucketName } from '../../protocol/objects.ts'
 import { touches } from '../catalog/grants.ts'
 import { KEYS } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
-import type { Caller, Host } from '../host.ts'
+import type { Caller } from '../host.ts'
+import type { ObjectStore } from '../store.ts'
 
 const NAME_CHARS_MAX = 63
 
@@ -26,7 +27,7 @@ export function bucketInHost(name: string, domains: readonly string[]): string |
  * that the caller may use, and its path with another.
  */
 export async function refuseAmbiguous(
-  host: Host,
+  store: ObjectStore,
   caller: Caller,
   name: string,
   inPath: string,
@@ -36,8 +37,8 @@ export async function refuseAmbiguous(
     name.slice(0, index),
   ).filter((one) => isBucketName(one) && touches(caller.rights().read, one))
   if (candidates.length === 0) return
-  await host.catchUp()
-  const bucket = await host.read((catalog) =>
+  await store.catchUp()
+  const bucket = await store.host.read((catalog) =>
     candidates.find((one) => catalog.has(KEYS.bucket(one))),
   )
   if (bucket === undefined) return

@@ -2,7 +2,8 @@
 import { useState } from 'preact/hooks'
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
-import type { BucketInfo, FileInfo, FileRequests } from '../../protocol/objects.ts'
+import { durationText } from '../../diagnosis/finding.ts'
+import type { BucketInfo, FileInfo, FileRequests, Staleness } from '../../protocol/objects.ts'
 import { Card, Problem, Table, timeText } from './elements.tsx'
 import { FileChoice } from './file-choice.tsx'
 import { download, LinkDialog } from './file-links.tsx'
@@ -30,7 +31,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
             await askFiles(
               store.client,
               'list',
-              { bucket, delimiter: '/', listsVersions: true, ...place },
+              { bucket, delimiter: '/', listsVersions: true, consistency: 'fallback', ...place },
               { ...(signal && { signal }) },
             )
           ).head
@@ -100,6 +101,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
         </p>
       )}
       <Problem text={problem ?? failure} />
+      {page?.stale && problem === null && <p class="warn">{staleText(page.stale)}</p>}
       <div class="files">
         <Table
           heads={['Name', 'Size', 'Modified', 'Reads', 'Actions']}
@@ -125,6 +127,12 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
       )}
     </Card>
   )
+}
+
+function staleText({ ageMs }: Staleness): string {
+  const changes =
+    ageMs === null ? 'Recent changes' : `The changes of the last ${durationText(ageMs)}`
+  return `No majority answers, so this list is what the member knows. ${changes} may be missing.`
 }
 
 function isGranted(grants: readonly string[], key: string): boolean {

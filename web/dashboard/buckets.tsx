@@ -54,11 +54,11 @@ function Copies({ objects }: { objects: ObjectsStatus }) {
 
 function BucketList({ store, cluster, status }: Props) {
   const [chosen, choose] = useState<string | null>(null)
-  const { value, problem } = useReading(store, async ({ signal }) => {
+  const { value, problem } = useReading(store, async ({ signal, consistency }) => {
     const { head } = await askFiles(
       store.client,
       'buckets',
-      { listsGrants: true },
+      { listsGrants: true, ...(consistency === 'stale' && { consistency }) },
       { ...(signal && { signal }) },
     )
     return head

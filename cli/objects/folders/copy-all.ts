@@ -12,6 +12,7 @@ import { openClient, timeoutOf } from '../../connect/with-client.ts'
 import { type Advance, withProgress } from '../../output/progress.ts'
 import { type ObjectPath, pathText } from '../paths.ts'
 import { ask } from '../requests.ts'
+import { readingAs } from '../stale.ts'
 
 export type Outcome = 'added' | 'replaced' | 'present' | 'folder'
 
@@ -121,7 +122,8 @@ async function onConnections(
   const running = [work(client)]
   for (let at = 1; at < count; at++)
     openClient({ ...target, role, timeoutMs: timeoutOf(invocation), followLeader: false }).then(
-      (further) => running.push(work(further).finally(() => further.close())),
+      (further) =>
+        running.push(work(readingAs(invocation, further)).finally(() => further.close())),
       () => {},
     )
   for (const one of running) await one

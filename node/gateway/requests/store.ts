@@ -120,7 +120,7 @@ export class Store {
     this.users = new UserStore({
       service,
       write: (call, operation) => this.#submit(call, operation),
-      catchUp: (call) => this.#prepareEncoded(call, new Uint8Array(0), 'linearizable'),
+      catchUp: (call, consistency) => this.#prepareEncoded(call, new Uint8Array(0), consistency),
     })
     this.etcd = new EtcdStore({
       service,

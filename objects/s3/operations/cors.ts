@@ -1,7 +1,7 @@
 /** A bucket's CORS rules, and the headers that they give to browsers. */
 import { CORS_PATTERN, type CorsRule, RULES_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
-import type { Host } from '../../host.ts'
+import type { ObjectStore } from '../../store.ts'
 import { type Answer, type AnswerHeaders, type RequestHead, xmlAnswer } from '../request.ts'
 import { defined } from '../values.ts'
 import type { Element } from '../xml.ts'
@@ -71,7 +71,7 @@ export const getBucketCors: Operation = async (call) => {
 
 /** Returns the headers for a request with an Origin, or null if no rule allows it. */
 export async function corsHeaders(
-  host: Host,
+  store: ObjectStore,
   { bucket, method, headers }: RequestHead,
 ): Promise<AnswerHeaders | null> {
   const origin = headers.get('origin') ?? ''
@@ -85,8 +85,8 @@ export async function corsHeaders(
     ),
   ]
   if (wantedHeaders.length > WANTED_HEADERS_MAX) return null
-  await host.catchUp()
-  const rule = (await host.read((catalog) => catalog.bucket(bucket)?.cors))?.find(
+  await store.catchUp()
+  const rule = (await store.host.read((catalog) => catalog.bucket(bucket)?.cors))?.find(
     (one) =>
       one.methods.includes(wantedMethod) &&
       matcherOf(one.origins)(origin.toLowerCase()) &&

@@ -119,6 +119,10 @@ export class FakeHost implements Host {
 
   async catchUpDurably(): Promise<void> {}
 
+  async lastKnown(): Promise<{ ageMs: number }> {
+    return { ageMs: 0 }
+  }
+
   async catchUp(): Promise<void> {}
 
   async read<T>(look: (catalog: Catalog) => T): Promise<T> {

@@ -61,6 +61,7 @@ function drawSettings(dice: Dice): Required<BucketSettings> {
     publicPrefixes: [text],
     listablePrefixes: [text],
     policy: text,
+    staleReads: text === '',
     // limits.test.ts has the limits that bind. These make the parts count.
     ...{ quotaBytes: 2 ** 50, quotaObjects: 2 ** 50, zonesMin: 1 },
     tags: [['tag', text]],

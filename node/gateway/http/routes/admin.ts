@@ -79,6 +79,8 @@ export const ADMIN_FIELDS = {
   invite: ['once', 'validMs'],
   'config.set': ['settings', 'dryRun', 'ifConfig'],
   ...USER_FIELDS,
+  // Only the host of functions reads the users as last known.
+  'users.list': [],
 } as const satisfies Record<string, readonly Field[]>
 
 export type AdminOperation = keyof typeof ADMIN_FIELDS

@@ -8,8 +8,8 @@ import { revokedLinkOf } from '../../../../protocol/notes.ts'
 import {
   decodeMessage,
   encodeMessage,
-  type FileInfo,
   type FileRequests,
+  staleHeadersOf,
 } from '../../../../protocol/objects.ts'
 import { errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
 import type { OpenFiles } from '../../ws/client-connection.ts'
@@ -35,6 +35,7 @@ export const FILE_PATH = '/v1/files'
 export const LINK_PATH = '/v1/files/link'
 /** The maximum is that of a presigned S3 URL. */
 const LINK_MS = { min: 1000, default: 3_600_000, max: 7 * 24 * 3_600_000 }
+const FALLBACK = { consistency: 'fallback' } as const
 
 export const FILE_OPERATION: Operation = {
   summary: 'an object, as an attachment',
@@ -70,7 +71,7 @@ export async function sendLink(parts: FileParts, exchange: Exchange): Promise<vo
   const { bucket, key, validMs: wanted } = await jsonBody(parts.store, exchange, (body) => body)
   const validMs = validMsOf(wanted, LINK_MS)
   const session = sessionOf(parts, exchange)
-  await session.ask('open', { bucket, key }).finally(session.close)
+  await session.ask('open', { bucket, key, ...FALLBACK }).finally(session.close)
   const ticket = ticketFor(parts, exchange, validMs, JSON.stringify({ bucket, key }))
   // The key is in the query, because a browser would resolve `..` in a path.
   const query = new URLSearchParams({ bucket: `${bucket}`, key: `${key}`, ticket })
@@ -80,8 +81,9 @@ export async function sendLink(parts: FileParts, exchange: Exchange): Promise<vo
 export async function sendFile(parts: FileParts, exchange: Exchange): Promise<void> {
   const { ask, close } = sessionOf(parts, exchange)
   try {
-    const { key, size } = (await ask('open', objectInQuery(exchange))).head as FileInfo
-    // That read has brought this node up to date, so it knows of every earlier revocation.
+    const opened = await ask('open', { ...objectInQuery(exchange), ...FALLBACK })
+    const { key, size, stale } = opened.head as FileRequests['open'][1]
+    // Unless that read was stale, this node now knows of every earlier revocation.
     refuseRevoked(parts, exchange)
     // The first piece precedes the headers, so that an object without a reachable copy gets an
     // error.
@@ -92,6 +94,7 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
         'content-type': 'application/octet-stream',
         'content-disposition': `attachment; filename*=UTF-8''${encodedNameOf(key)}`,
         'content-security-policy': "sandbox; default-src 'none'",
+        ...staleHeadersOf(stale),
       },
       sizeBytes: size,
       next: (give) =>

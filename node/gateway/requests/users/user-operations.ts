@@ -23,7 +23,7 @@ import type { UserStore } from './user-store.ts'
  * `write` are lists of GrantedKeys.
  */
 export const USER_FIELDS = {
-  'users.list': [],
+  'users.list': ['stale'],
   'users.show': ['name'],
   'users.add': ['name', 'read', 'write', 'roaming'],
   'users.grant': ['name', 'read', 'write'],
@@ -59,7 +59,9 @@ export async function runUserOperation(
       `${operation} takes ${fields.join(', ') || 'nothing'}, but got ${JSON.stringify(unknown)}`,
     )
   if (operation === 'users.list') {
-    const users = await store.read(call)
+    const { stale = false } = args
+    if (typeof stale !== 'boolean') throw invalidField('stale', 'true or false', stale)
+    const users = await store.read(call, stale ? 'stale' : 'linearizable')
     return { users: users.list('user').map((user) => infoOf(users, user)) }
   }
   const { name } = args

@@ -3,7 +3,7 @@
  * The front end must have required the admin role.
  */
 
-import type { ErrorCode } from '../../../../protocol/protocol.ts'
+import type { Consistency, ErrorCode } from '../../../../protocol/protocol.ts'
 import type { Locator } from '../../../../protocol/secure/roaming-token.ts'
 import {
   CHANGE_OUTCOMES,
@@ -43,8 +43,8 @@ const REFUSALS: Readonly<Record<ChangeRefusal, readonly [code: ErrorCode, messag
 interface UserStoreParts {
   readonly service: Service
   readonly write: (call: Call, operation: Uint8Array) => Promise<Uint8Array>
-  /** Resolves when this node has applied every write that was acknowledged before. */
-  readonly catchUp: (call: Call) => Promise<unknown>
+  /** Unless it is stale, resolves when this node has applied every write that was acknowledged before. */
+  readonly catchUp: (call: Call, consistency: Consistency) => Promise<unknown>
 }
 
 export class UserStore {
@@ -59,9 +59,9 @@ export class UserStore {
     this.#parts = parts
   }
 
-  /** Returns the users and roles, with every change that was acknowledged before. */
-  async read(call: Call): Promise<UserDirectory> {
-    await this.#parts.catchUp(call)
+  /** Returns the users and roles, by default with every change that was acknowledged before. */
+  async read(call: Call, consistency: Consistency = 'linearizable'): Promise<UserDirectory> {
+    await this.#parts.catchUp(call, consistency)
     if (call.user?.rank === null) throw new Refusal(PERMISSION_DENIED)
     const users = this.#parts.service.users?.()
     if (!users)

@@ -84,7 +84,7 @@ export class Durability {
 
   /** Makes the next `take` save the commit index, if that is due at all. */
   hurry(): void {
-    if (this.#hasUnsavedCommit) this.#unsavedCommitTicks = this.#commitSaveTicks
+    if (this.#hasUnsavedCommit) this.#unsavedCommitTicks = Number.POSITIVE_INFINITY
   }
 
   /**
@@ -94,8 +94,7 @@ export class Durability {
   get #hasUnsavedCommit(): boolean {
     const log = this.#log
     const last = Math.min(log.commitIndex, log.stableIndex)
-    if (last <= this.#durableCommit || this.#commitSaveTicks === Number.POSITIVE_INFINITY)
-      return false
+    if (last <= this.#durableCommit) return false
     return last > this.#durableCommit + 1 || log.entryAt(last)?.kind !== 'time'
   }
 

@@ -11,6 +11,7 @@ import { VirtualGlobals } from '../apps/virtual-globals.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
 import { SimFailure } from '../failure.ts'
 import { RollingHash } from '../rolling-hash.ts'
+import { readWhileCutOff } from './cut-off.ts'
 import { growAndShrink } from './growth.ts'
 import { faultPhase, recoveryPhase, serve, TROUBLES, unready } from './phases.ts'
 import { POINT_TROUBLES } from './point-troubles.ts'
@@ -23,7 +24,9 @@ const RESTORE = 'restore'
 const ZONES = 'zones'
 /** The cluster begins with one member, and growth.ts chooses the faults. */
 const GROWTH = 'growth'
-export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES, GROWTH]
+/** This comes before the other faults, because its checks must know what the member has heard. */
+const CUT_OFF = 'stale reads'
+export const TROUBLE_NAMES = [...Object.keys(TROUBLES), RESTORE, ZONES, GROWTH, CUT_OFF]
 
 const FAULT_PHASE_MS = 30_000
 const HELD_MS = 8000
@@ -106,6 +109,7 @@ async function live(site: Site, troubles: readonly string[], faultPhaseMs: numbe
   await site.expect('founding', 60_000, () => unready(site))
   workload.createBucket()
   await site.expect('requests', 10_000, () => site.unfinished)
+  if (troubles.includes(CUT_OFF)) await readWhileCutOff(site, workload)
   if (troubles.includes(GROWTH)) await growAndShrink(site, workload)
   else await faultPhase(site, workload, { troubles, faultPhaseMs })
   await recoveryPhase(site, workload)
@@ -132,6 +136,7 @@ function drawTroubles(dice: Dice): string[] {
   const some = dice.shuffle(Object.keys(TROUBLES)).slice(0, dice.between(2, 7))
   if (dice.below(2) === 0) some.push(ZONES)
   if (dice.below(3) === 0) some.push(...Object.keys(POINT_TROUBLES))
+  if (dice.below(4) === 0) some.push(CUT_OFF)
   if (dice.below(8) === 0) return [GROWTH]
   return dice.below(3) === 0 ? [...some, RESTORE] : some
 }

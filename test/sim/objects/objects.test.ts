@@ -9,7 +9,7 @@ import { objectMarks } from './object-marks.ts'
 import { type ObjectResult, runObjectWorld, TROUBLE_NAMES } from './object-world.ts'
 
 const RUNS: readonly { seed: number; troubles: string[] }[] = [
-  { seed: 1, troubles: ['power cut', 'flipped bits'] },
+  { seed: 1, troubles: ['stale reads', 'power cut', 'flipped bits'] },
   { seed: 2, troubles: ['late writes', 'new member'] },
   { seed: 3, troubles: ['kill', 'partition', 'slow disk', 'restore'] },
   { seed: 4, troubles: ['kill of the leader', 'freeze', 'lagging replica', 'removal'] },
@@ -90,6 +90,8 @@ if (IS_WHOLE) {
       ],
       ...[
         'a write is applied after its timeout',
+        'a stale read leaves uncommitted entries out',
+        'a stale read follows a restart',
         'a surplus copy is given up',
         'a copy is damaged',
         'a member is removed',

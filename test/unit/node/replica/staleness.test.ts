@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import type { Raft } from '../../../../node/raft/raft.ts'
 import type { LeaderView } from '../../../../node/replica/leader-view.ts'
 import { Staleness } from '../../../../node/replica/staleness.ts'
+import { get, put, start, valueIn } from '../../../support/raft/raft-replicas.ts'
 
 const staleness = suite('staleness')
 
@@ -63,6 +64,22 @@ staleness('a leader is fresh once an entry of its term is applied', () => {
   raft.termCommitted = true
   lag.note(5, null)
   assert.is(lag.lagTicks(5), 0)
+})
+
+staleness('after a restart, a stale read waits until the committed log is replayed', () => {
+  const { cluster, leader, session } = start()
+  for (const sequence of [1, 2, 3]) {
+    leader.replica.request(10 + sequence, put({ session, sequence }, 'a', `${sequence}`))
+    cluster.answerOf(leader, 10 + sequence)
+  }
+  leader.replica.raft.saveCommitIndex()
+  cluster.settle()
+  cluster.isolate(leader.name)
+  cluster.crash(leader)
+  cluster.restart(leader)
+  assert.is(leader.replica.raft.log.appliedIndex, 0)
+  leader.replica.request(20, get('a', 'stale'))
+  assert.is(valueIn(cluster.answerOf(leader, 20)), '3')
 })
 
 staleness.run()

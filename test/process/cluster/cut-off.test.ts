@@ -8,12 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
-import {
-  cleanUp,
-  eventually,
-  http,
-  temporaryDirectory,
-} from '../../support/process/harness.ts'
+import { cleanUp, eventually, http, temporaryDirectory } from '../../support/process/harness.ts'
 import {
   addUser,
   asAdmin,

@@ -23,7 +23,7 @@ const AGE_SLACK_MS = 2500
 
 export async function readWhileCutOff(site: Site, workload: Workload): Promise<void> {
   const { network, world } = site
-  const victim = world.dice.pick([site.leader as Server, ...site.servers.slice(0, 1)])
+  const victim = world.dice.pick([site.leader as Server, world.dice.pick(site.servers)])
   const others = site.servers.filter((one) => one !== victim)
   const ways = others.flatMap(({ machine: { index } }) => [
     [index, victim.machine.index] as const,
@@ -33,6 +33,8 @@ export async function readWhileCutOff(site: Site, workload: Workload): Promise<v
     await node.store.createBucket(ROOT, PHOTOS, {})
     await limitBucket(node.host, ROOT, { bucket: PHOTOS, staleReads: true })
     await put(node, 'cat', PHOTO)
+    // The upkeep's entries for a new store would carry the commit index of the last write.
+    await node.host.sleep(5000)
     await put(node, 'note', 'before')
     if ((await look(node, 'fallback')).staleness !== null)
       wrong('stale', `${node.name} falls back, although it reaches a majority`)

@@ -224,6 +224,7 @@ function runtimeIn(app: App, process: SimProcess): Runtime {
     | 'backup'
     | 'clusterId'
     | 'stateChecker'
+    | 'lagMs'
   > = {
     get isLogFull() {
       return runtime().isLogFull
@@ -231,6 +232,7 @@ function runtimeIn(app: App, process: SimProcess): Runtime {
     get clusterId() {
       return runtime().clusterId
     },
+    lagMs: () => runtime().lagMs(),
     stateChecker: () => runtime().stateChecker(),
     get replica() {
       return runtime().replica

@@ -307,16 +307,16 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale reads: a restart takes the whole log for committed',
     file: 'node/raft/raft.ts',
-    find: "Math.min(options.hardState?.commit ?? 0, base.index + entries.length)",
+    find: 'Math.min(options.hardState?.commit ?? 0, base.index + entries.length)',
     replace: 'base.index + entries.length',
     breaks: 'rule 71',
     objectTroubles: ['stale reads'],
-    seed: 1,
+    seed: 3,
   },
   {
     name: 'stale reads: the last commit index is never saved',
     file: 'node/raft/durability.ts',
-    find: " && !isCommitDue) return null",
+    find: ' && !isCommitDue) return null',
     replace: ') return null',
     breaks: 'rule 71',
     objectTroubles: ['stale reads'],
@@ -325,7 +325,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale reads: every bucket falls back',
     file: 'objects/stale-reads.ts',
-    find: "if (!(await host.read(this.#mayFallBack))) throw error",
+    find: 'if (!(await host.read(this.#mayFallBack))) throw error',
     replace: '',
     breaks: 'rule 71',
     objectTroubles: ['stale reads'],

@@ -78,7 +78,7 @@ staleness('after a restart, a stale read waits until the committed log is replay
   cluster.crash(leader)
   cluster.restart(leader)
   assert.is(leader.replica.raft.log.appliedIndex, 0)
-  leader.replica.request(20, get('a', 'stale'))
+  leader.replica.request(20, get('a', { consistency: 'stale' }))
   assert.is(valueIn(cluster.answerOf(leader, 20)), '3')
 })
 

@@ -61,6 +61,7 @@ await build({
     'control',
     'd1',
     'extension',
+    'queues',
     'server/server',
     'workflows',
   ].map((name) => `${INSIDE}/${name}.ts`),
@@ -70,9 +71,11 @@ await build({
   external: [
     'node:*',
     'cloudflare:node',
+    'cloudflare:workers',
     'cloudflare-internal:*',
     'workerd:unsafe',
     'workerd-d1',
+    'workerd-queues',
     'workerd-workflows',
   ],
 })

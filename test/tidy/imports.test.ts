@@ -111,9 +111,11 @@ imports('every package that the product imports is a dependency', () => {
     // workerd itself supplies these modules to functions/workerd/inside/.
     'cloudflare-internal:sockets': true,
     'cloudflare:node': true,
+    'cloudflare:workers': true,
     'cloudflare-internal:workers': true,
     'workerd:unsafe': true,
     'workerd-d1': true,
+    'workerd-queues': true,
     'workerd-workflows': true,
   }
   // The build puts it into the program of a function, and emits that folder in no other form.

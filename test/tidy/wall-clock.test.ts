@@ -46,8 +46,8 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/alarm-retries.ts': [2, 'an alarm is a time since 1970'],
   'functions/workerd/inside/background.ts': [2, 'a Worker has no monotonic clock'],
-  'functions/workerd/inside/workflow-expiry.ts': [3, 'an alarm is a time since 1970'],
-  'functions/workerd/inside/workflows.ts': [6, 'alarms; a Worker has no monotonic clock'],
+  'functions/workerd/inside/workflow/expiry.ts': [3, 'an alarm is a time since 1970'],
+  'functions/workerd/inside/workflows.ts': [3, 'alarms; a Worker has no monotonic clock'],
   'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
   'cli/backup/schedule.ts': [1, 'the period of the next backup'],
   'node/backup/read-back.ts': [

@@ -15,7 +15,7 @@ export function mainModuleOf(
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
   const lines = [
-    `import { report, withAlarmRetries, withAnnouncedDeletes, withHiddenClosing } from '${BACKGROUND_EXTENSION}'`,
+    `import { report, withAlarmRetries, withAnnouncedDeletes, asWorkflow } from '${BACKGROUND_EXTENSION}'`,
     `import * as app from ${path}`,
     `export * from ${path}`,
     'export default app.default ?? {}',
@@ -23,8 +23,7 @@ export function mainModuleOf(
   ]
   // Several Workflows may share a class.
   const wrappers = new Map<string, (given: string) => string>()
-  for (const { className } of workflows)
-    wrappers.set(className, (given) => `withHiddenClosing(${given})`)
+  for (const { className } of workflows) wrappers.set(className, (given) => `asWorkflow(${given})`)
   for (const { className, hasSql } of classes)
     wrappers.set(
       className,

@@ -22,6 +22,7 @@ export function insideCode(
     | 'd1'
     | 'extension'
     | 'extension-script'
+    | 'queues'
     | 'server/server'
     | 'workflows',
 ): string {
@@ -76,6 +77,7 @@ export function servicesFor(bindings: WorkerdBindings, hasReport: boolean): Stru
 function queues({ consumers }: WorkerdBindings): Struct {
   const settings = consumers.map(({ queue, ...rest }) => [queue, { ...rest, consumer: 'APP' }])
   return worker('queues', {
+    modules: [{ name: 'main.js', esModule: insideCode('queues') }, bundled('queues')],
     ...CALLS_HANDLERS,
     ...storedIn('QueueShard', 'queues'),
     bindings: [

@@ -5,10 +5,14 @@
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
+import { withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
 export { withAnnouncedDeletes } from './facet-deletes.ts'
-export { withHiddenClosing } from './workflow-runs.ts'
+
+export function asWorkflow(given: Parameters<typeof withSteps>[0]): unknown {
+  return withSteps(given, workers.RpcTarget)
+}
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */
 const TASK_MS_MAX = 15 * 60_000

@@ -11,3 +11,8 @@ declare module 'workerd:unsafe' {
   const unsafe: { abortAllDurableObjects(): Promise<void> }
   export default unsafe
 }
+
+declare module 'cloudflare:workers' {
+  export const RpcTarget: new () => object
+  export const DurableObject: new (ctx: unknown, env: unknown) => object
+}

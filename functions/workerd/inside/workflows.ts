@@ -1,32 +1,39 @@
 /**
- * Runs inside workerd. It is workerd's Workflows service, with these corrections:
- *
- * - Only its alarm wakes a Workflow whose instance was lost, and during a step the engine sets that
- *   ten minutes ahead. Here it is a few seconds.
- * - workerd never evicts a Workflow. Here one closes itself when it has nothing to run.
- * - The engine ends a run by throwing from its step, into the function's `catch` and log. Here that
- *   step never returns.
- * - Each finished Workflow keeps an alarm until it expires. Here they share one
- *   (workflow-expiry.ts).
- * - A long wait blocks the steps that are listed after it. Here they run (workflow-waits.ts).
+ * Runs inside workerd as its Workflows service. The binding is workerd's own. Each Workflow is a
+ * Durable Object around our engine (workflow/workflow.ts). workerd never evicts such an object, so
+ * it closes itself when it has nothing to run.
  */
-import {
-  Engine as Bundled,
-  WorkflowBinding as BundledBinding,
-  type Env,
-  type State,
-  type Step,
-} from 'workerd-workflows'
-import { ExpiryList, expiryListOf, isExpiryList } from './workflow-expiry.ts'
-import { isAbort, isOfShortSleep, ParallelWaits, type Send } from './workflow-waits.ts'
+import { DurableObject, RpcTarget } from 'cloudflare:workers'
+import { WorkflowBinding as BundledBinding } from 'workerd-workflows'
+import { ExpiryList, expiryListOf, isExpiryList } from './workflow/expiry.ts'
+import type { Storage } from './workflow/history.ts'
+import type { Link } from './workflow/link.ts'
+import { entriesOf, type SubscriptionOptions } from './workflow/subscription.ts'
+import { type Retention, Workflow } from './workflow/workflow.ts'
 
 export { default } from 'workerd-workflows'
 
-const WATCH_MS = 5000
-/** In these states user code may be running. */
-const BUSY = ['queued', 'running', 'waitingForPause', 'rollingBack']
+interface State {
+  readonly id: { readonly name?: string }
+  readonly storage: Storage
+  readonly props: {
+    readonly workflowName: string
+    readonly workflowClass: { run(event: object, link: object): Promise<unknown> }
+  }
+  abort(reason: string): void
+}
+
+interface Namespace {
+  getByName(name: string): Record<string, (...args: unknown[]) => unknown>
+}
+
+interface Env {
+  readonly WORKFLOWS: Readonly<Record<string, { readonly steps?: number }>>
+  readonly [namespace: `workflow:${string}`]: Namespace
+}
+
 const CHECK_MS = 250
-/** A Workflow is closed after this many checks without a call or a write. */
+/** A Workflow is closed after this many checks without a call or a run. */
 const IDLE_CHECKS = 4
 /** When the instance leaves, running steps get this many checks to end. */
 const LEAVE_CHECKS = 12
@@ -34,6 +41,9 @@ const CLOSED = 'raft-p2p has closed this Workflow'
 
 /** A Workflow that fails or is deleted cannot say so. It counts as closed after this time. */
 const SILENT_MS_MAX = 5000
+
+/** With more open Workflows, one that waits for long leaves memory sooner. */
+const CROWD = 100
 
 /** When each open Workflow was last checked. */
 const checkedMs = new Map<symbol, number>()
@@ -62,7 +72,7 @@ export const Leave = {
 }
 
 /** A call that meets a Workflow as it closes has not run, so it is sent again. */
-function reopening(namespace: Env[string] | undefined, name: string): Engine {
+function reopening(namespace: Namespace | undefined, name: string): Engine {
   const call = async (method: string, args: unknown[]): Promise<unknown> =>
     namespace?.getByName(name)[method]?.(...args)
   return new Proxy({} as Engine, {
@@ -78,95 +88,124 @@ function reopening(namespace: Env[string] | undefined, name: string): Engine {
 
 export class WorkflowBinding extends BundledBinding {
   constructor(ctx: { readonly props: { readonly workflow: string } }, env: Env) {
-    const key = `workflow:${ctx.props.workflow}`
+    const key = `workflow:${ctx.props.workflow}` as const
     super(ctx, { ...env, [key]: { getByName: (name: string) => reopening(env[key], name) } })
   }
 }
 
-export class Engine extends Bundled {
+/** RPC reaches only the methods of a prototype. */
+function targetOf(methods: object): object {
+  const own = Object.assign(Object.create(RpcTarget.prototype), methods)
+  return Object.setPrototypeOf(new RpcTarget(), own)
+}
+
+/** Its methods are those that workerd's binding calls, also from an instance of 0.4.0 or 0.5.0. */
+export class Engine extends DurableObject {
+  readonly #ctx: State
+  readonly #env: Env
+  readonly #workflow: Workflow
   #idleChecks = 0
-  #alarmMs = Number.POSITIVE_INFINITY
   /** The subscriptions and calls that keep the Workflow open. */
   #users = 0
-  #steps = 0
-  /** Their promises must stay reachable, or workerd rejects them. */
-  readonly #endedSteps: unknown[] = []
-  readonly #parallelWaits = new Set<string>()
 
   constructor(ctx: State, env: Env) {
     super(ctx, env)
-    this.#interceptWrites()
-    if (ctx.storage.kv.get('meta')?.status === 'rollingBack')
-      console.warn(
-        `the rollback of the Workflow ${ctx.id.name} was interrupted, and is not resumed`,
-      )
-    const { workflowClass } = ctx.props
-    const run: typeof workflowClass.run = (event, step) => {
-      if (isLeaving) return this.#postpone()
-      const waits = new ParallelWaits(this.#parallelWaits, ctx.storage.kv, () => this.exists())
-      return workflowClass
-        .run(event, this.#withoutAborts(step, waits))
-        .finally(() => waits.noteProgress())
-    }
-    Object.defineProperty(ctx, 'props', { value: { ...ctx.props, workflowClass: { run } } })
-    // The engine's promise of a postponed run would keep the object from moving.
-    if (isLeaving) ctx.waitUntil = () => {}
-    else void this.#closeWhenIdle()
+    this.#ctx = ctx
+    this.#env = env
+    const [id, { workflowName, workflowClass }] = [ctx.id.name ?? '', ctx.props]
+    const linkTo = (run: Link): object =>
+      targetOf({
+        step: (...args) => run.step(...args),
+        isOpen: () => run.isOpen(),
+        report: (turn) => run.report(turn),
+      } satisfies Link)
+    this.#workflow = new Workflow({
+      id,
+      storage: ctx.storage,
+      now: () => Date.now(),
+      stepsMax: env.WORKFLOWS[workflowName]?.steps,
+      runCode: async (event, run) => workflowClass.run({ ...event, workflowName }, linkTo(run)),
+      isLeaving: () => isLeaving,
+      isCrowded: () => checkedMs.size > CROWD,
+      warn: (text) => console.warn(`the Workflow ${id} ${text}`),
+    })
+    // Its timer would keep the object from moving.
+    if (!isLeaving) void this.#closeWhenIdle()
   }
 
   /** Each call of the binding begins with this one, except `create` and `destroy`. */
-  override exists(): boolean {
-    this.#idleChecks = 0
-    return super.exists()
+  exists(): boolean {
+    this.#used.wake()
+    return this.#workflow.history.meta !== undefined
   }
 
-  override create(...args: unknown[]): void {
-    // This deletes an expired Workflow of the same id.
-    this.exists()
-    super.create(...args)
+  create(params: unknown, retention?: Retention): void {
+    this.#used.create(params, retention)
   }
 
-  override destroy(): Promise<void> {
-    return this.#using(() => super.destroy())
+  status(): object {
+    return this.#used.status()
   }
 
-  override terminate(options: unknown): Promise<void> {
-    return this.#using(() => super.terminate(options))
+  sendEvent(event: { readonly type: string; readonly payload?: unknown }): void {
+    this.#used.sendEvent(event)
   }
 
-  override subscribe(options: unknown): Disposable {
-    const subscription = super.subscribe(options)
-    const dispose = subscription[Symbol.dispose].bind(subscription)
+  pause(): void {
+    this.#used.pause()
+  }
+
+  resume(): void {
+    this.#used.resume()
+  }
+
+  restart(options?: object): void {
+    this.#used.restart(options)
+  }
+
+  terminate(options?: object): Promise<void> {
+    return this.#using(() => this.#workflow.terminate(options))
+  }
+
+  destroy(): void {
+    // This throws if there is no such Workflow.
+    this.#used.status()
+    this.#workflow.destroy()
+  }
+
+  subscribe(options: SubscriptionOptions = {}): object {
+    const entries = entriesOf(this.#used.history, options)
     this.#users++
-    subscription[Symbol.dispose] = () => {
-      this.#users--
-      dispose()
-    }
-    return subscription
+    return targetOf({ next: () => entries.next(), [Symbol.dispose]: () => this.#users-- })
   }
 
-  override alarm(): Promise<void> {
-    return this.#using(() =>
-      isExpiryList(this.ctx.id.name)
-        ? new ExpiryList(this.ctx.storage).expire((id) => this.#named(id).expire())
-        : super.alarm(),
+  alarm(): Promise<void> {
+    return this.#using(async () =>
+      isExpiryList(this.#ctx.id.name)
+        ? new ExpiryList(this.#ctx.storage).expire((id) => this.#named(id).expire())
+        : this.#workflow.alarm(),
     )
   }
 
   /** A finished Workflow calls this on the object that holds its list. */
   expireAt(id: string, atMs: number): Promise<void> {
-    return this.#using(() => new ExpiryList(this.ctx.storage).add(id, atMs))
+    return this.#using(() => new ExpiryList(this.#ctx.storage).add(id, atMs))
   }
 
   /** The list calls this. If this machine's clock is behind, the Workflow is listed again. */
   async expire(): Promise<void> {
-    const { kv } = this.ctx.storage
-    const meta = this.exists() ? kv.get('meta') : undefined
-    if (meta?.isListed) kv.put('meta', { ...meta, isListed: false })
+    const { history } = this.#used
+    if (history.meta?.isListed) history.update({ isListed: false })
+    this.#workflow.wake()
+  }
+
+  get #used(): Workflow {
+    this.#idleChecks = 0
+    return this.#workflow
   }
 
   #named(name: string): Engine {
-    return reopening(this.env[`workflow:${this.ctx.props.workflowName}`], name)
+    return reopening(this.#env[`workflow:${this.#ctx.props.workflowName}`], name)
   }
 
   async #using(work: () => Promise<void>): Promise<void> {
@@ -179,85 +218,13 @@ export class Engine extends Bundled {
     }
   }
 
-  /**
-   * The engine's own methods are private, so this intercepts its writes. An early alarm is
-   * harmless.
-   */
-  #interceptWrites(): void {
-    const { storage } = this.ctx
-    const { kv } = storage
-    const [setAlarm, put] = [storage.setAlarm.bind(storage), kv.put.bind(kv)]
-    const isBusy = (): boolean => BUSY.includes(kv.get('meta')?.status ?? '')
-    storage.setAlarm = async (atMs) => {
-      this.#alarmMs = isBusy() ? Math.min(atMs, Date.now() + WATCH_MS) : atMs
-      if (!kv.get('meta')?.isListed) await setAlarm(this.#alarmMs)
-    }
-    kv.put = (key, value) => {
-      if (isOfShortSleep(value)) return
-      put(key, value)
-      this.#idleChecks = 0
-      // When an event ends a wait, the engine keeps the alarm of that wait.
-      if (key === 'meta' && isBusy() && this.#alarmMs > Date.now() + WATCH_MS)
-        void storage.setAlarm(this.#alarmMs)
-    }
-  }
-
-  #never(): Promise<never> {
-    return new Promise((resolve) => this.#endedSteps.push(resolve))
-  }
-
-  /** Leaves the rest of the run to the next instance. */
-  #postpone(): Promise<never> {
-    void this.ctx.storage.setAlarm(Date.now() + WATCH_MS)
-    return this.#never()
-  }
-
-  #withoutAborts(step: Step, waits: ParallelWaits): Step {
-    // RPC reaches only the methods of a prototype.
-    const bundled: Step = Object.getPrototypeOf(step)
-    const own: Step = Object.create(bundled)
-    // workflow-runs.ts calls this to learn whether the Workflow is still open.
-    Object.assign(own, { ping() {} })
-    const send: Send = async (name, args) => bundled[name].apply(step, args)
-    for (const name of ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const) {
-      own[name] = async (...args) => {
-        if (isLeaving) {
-          waits.noteProgress()
-          return this.#postpone()
-        }
-        this.#steps++
-        try {
-          return await waits.call(send, name, args)
-        } catch (error) {
-          if (isAbort(error)) return this.#never()
-          // In the replay before a rollback, a step that never ended must not win a race.
-          if ((error as Error | null)?.name === 'WorkflowReplayEnd') await nextCheck()
-          throw error
-        } finally {
-          this.#steps--
-        }
-      }
-    }
-    return Object.setPrototypeOf(step, own)
-  }
-
-  /** The status stays so from the end of the wait until the next step, with no alarm for that. */
-  get #waitsInMemory(): boolean {
-    const meta = this.ctx.storage.kv.get('meta')
-    return meta?.status === 'waiting' && meta.dormant === undefined
-  }
-
   get #mayClose(): boolean {
-    if (this.#users > 0 || this.#idleChecks < (isLeaving ? 1 : IDLE_CHECKS)) return false
-    const meta = this.ctx.storage.kv.get('meta')
-    if (meta === undefined || meta.status === 'paused') return true
-    if (meta.status === 'rollingBack') return false
-    if ((meta.expires ?? meta.dormant) !== undefined) return true
-    return isLeaving && (meta.status === 'waiting' || this.#steps === 0)
+    if (this.#workflow.isInMemory) this.#idleChecks = 0
+    return this.#users === 0 && this.#idleChecks >= (isLeaving ? 1 : IDLE_CHECKS)
   }
 
   async #closeWhenIdle(): Promise<void> {
-    const [{ ctx }, key] = [this, Symbol()]
+    const [ctx, key] = [this.#ctx, Symbol()]
     const close = (reason: string): void => {
       checkedMs.delete(key)
       // This also forgets the silent ones, so that the map cannot grow.
@@ -268,26 +235,24 @@ export class Engine extends Bundled {
       checkedMs.set(key, Date.now())
       await nextCheck()
       this.#idleChecks++
+      if (isLeaving) this.#workflow.wake()
       if (!this.#mayClose) continue
       // If this fails, as at an instance of 0.4.0, the Workflow keeps its own alarm.
       if (!isLeaving) await this.#shareAlarm().catch(() => {})
-      else if (this.#waitsInMemory) await ctx.storage.setAlarm(Date.now() + WATCH_MS)
       await ctx.storage.sync()
       if (this.#mayClose) return close(CLOSED)
     }
     const cut = `the Workflow ${ctx.id.name} is interrupted, because its process stops`
-    console.warn(cut)
+    if (this.#workflow.isWorking) console.warn(`${cut}. Its step runs again`)
+    await ctx.storage.sync()
     close(cut)
   }
 
   async #shareAlarm(): Promise<void> {
-    const { storage } = this.ctx
-    const meta = storage.kv.get('meta')
-    if (meta?.expires === undefined || meta.isListed) return
-    await this.#named(expiryListOf(meta.expires)).expireAt(meta.id, meta.expires)
-    if (storage.kv.get('meta')?.expires !== meta.expires) return
-    storage.kv.put('meta', { ...meta, isListed: true })
-    this.#alarmMs = Number.POSITIVE_INFINITY
-    await storage.deleteAlarm()
+    const { history } = this.#workflow
+    const { id, expires, isListed } = history.meta ?? {}
+    if (id === undefined || expires === undefined || isListed) return
+    await this.#named(expiryListOf(expires)).expireAt(id, expires)
+    if (history.meta?.expires === expires) await this.#workflow.dropAlarm()
   }
 }

@@ -114,9 +114,9 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/catalog/public.ts#isInstanceRecord': 'compares prefixes',
   'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
   'functions/workerd/cluster/sleep.ts': 'digits that have matched a pattern',
-  'functions/workerd/inside/workflow-expiry.ts#isExpiryList': 'compares a prefix',
-  'functions/workerd/inside/workflow-waits.ts#isAbort': 'looks at an error',
-  'functions/workerd/inside/workflow-waits.ts#isOfShortSleep': 'compares a prefix',
+  'functions/workerd/inside/workflow/expiry.ts#isExpiryList': 'compares a prefix',
+  'functions/workerd/inside/workflow/errors.ts#isNonRetryable': 'looks at an error',
+  'functions/workerd/inside/workflow/streams.ts': "shows a step's own output, or its size",
   'functions/workerd/bindings/kv.ts': 'parses the bounded JSON that workerd has made',
   'functions/host/printed-lines.ts#readLines': 'only splits at line ends: printed-lines.test.ts',
   'functions/workerd/bindings/call-messages.ts':

@@ -3,7 +3,7 @@
  * instance writes all alarms again, so the Workflows that expire in one week share a list and its
  * alarm. The list is an object beside them, with a name that no Workflow can have.
  */
-import type { Storage } from 'workerd-workflows'
+import type { Storage } from './history.ts'
 
 const PREFIX = ':expiry '
 const HOUR_MS = 3_600_000

@@ -1,0 +1,24 @@
+/** The calls from a Workflow's code (code.ts) to its engine (run.ts). RPC keeps their order. */
+
+export const STEP_METHODS = ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const
+export type StepMethod = (typeof STEP_METHODS)[number]
+
+/** What the code is waiting for, once it has done all that it can. The numbers are of calls. */
+export interface Turn {
+  /** The calls whose outcomes the code has got since the last report. */
+  readonly seen: readonly number[]
+  /** The waits for events that have lost their races. */
+  readonly lost: readonly number[]
+  /** The waits that seem to have lost, behind a promise that cannot be traced. */
+  readonly probablyLost: readonly number[]
+  /** Whether the code also waits for something that is no step, such as a timer or a `fetch`. */
+  readonly isBusy: boolean
+}
+
+export interface Link {
+  /** When the run ends, open calls return nothing. */
+  step(call: number, method: StepMethod, args: unknown[]): Promise<unknown>
+  isOpen(): Promise<boolean>
+  /** A report follows each call and each outcome. */
+  report(turn: Turn): Promise<void>
+}

@@ -1,0 +1,343 @@
+/**
+ * One run of a Workflow's code, from its start (rule 70).
+ *
+ * The code gets one outcome at a time, and reports when it has reacted to it. Each outcome is
+ * stored with its position first, and a replay hands them out in that order, so each race has the
+ * same winner again. A sleep or a wait ends only when the code has all earlier outcomes, because
+ * only then is it known which waits have lost.
+ */
+import { Attempts } from './attempts.ts'
+import { fatal, revived, storedError, timedOut } from './errors.ts'
+import {
+  type History,
+  hasEnded,
+  type Rest,
+  type StepRecord,
+  type StepType,
+  stepNameOf,
+} from './history.ts'
+import type { Link, StepMethod, Turn } from './link.ts'
+import {
+  type Callback,
+  dispose,
+  hasValidForm,
+  msOf,
+  type StepConfig,
+  withDefaults,
+} from './options.ts'
+import { storedStream } from './streams.ts'
+
+/** `replay` hands out only stored outcomes, and `hold` only lets running attempts end. */
+export type Mode = 'go' | 'replay' | 'hold'
+
+export interface Handler {
+  readonly rollback: Callback
+  readonly rollbackConfig: Partial<StepConfig> | undefined
+  /** That of the step itself. */
+  readonly config: StepConfig
+}
+
+export interface RunParts {
+  readonly history: History
+  readonly stepsMax: number
+  /** Something has happened. An error ends the whole Workflow. */
+  readonly changed: (fatal?: unknown) => void
+}
+
+interface Call {
+  readonly id: number
+  readonly key: string
+  readonly record: StepRecord
+  readonly resolve: (value: unknown) => void
+  readonly reject: (error: unknown) => void
+  attempts?: Attempts
+  wait?: { readonly type: string; readonly timeoutMs: number }
+  /** The original of a failure in this run, which has a stack. */
+  error?: unknown
+}
+
+/**
+ * A replay waits this long for the code to reach the next stored step. After that the code counts
+ * as changed.
+ */
+const GAP_MS = 1000
+/** The same for code that is known to be busy. Also see `#lost`. */
+const BUSY_MS = 30_000
+const NEVER = Number.POSITIVE_INFINITY
+
+export class Run implements Link {
+  /** The rollback handlers, by the keys of their steps. */
+  readonly handlers = new Map<string, Handler>()
+  /** When the code last did something. */
+  activeMs: number
+  readonly #parts: RunParts
+  readonly #history: History
+  readonly #calls = new Map<number, Call>()
+  readonly #counts = new Map<string, number>()
+  /** The positions of the stored outcomes that the code has not got yet. The next one is last. */
+  #expected: number[]
+  #lastOrder: number
+  #steps = 0
+  /** When the last outcome that the code has got was stored. A replay sees the same times. */
+  #reachedMs: number
+  /** It is null until the code has reported on its last call and its last outcome. */
+  #turn: Turn | null = null
+  #unseen: number | null = null
+  #busySinceMs = NEVER
+  #isOpen = true
+
+  constructor(parts: RunParts) {
+    const { history } = parts
+    this.#parts = parts
+    this.#history = history
+    this.activeMs = history.now()
+    this.#reachedMs = history.meta?.created ?? 0
+    this.#expected = history.steps().flatMap(([, { order }]) => order ?? [])
+    this.#lastOrder = this.#expected.sort((a, b) => b - a)[0] ?? 0
+  }
+
+  async isOpen(): Promise<boolean> {
+    return this.#isOpen
+  }
+
+  async report(turn: Turn): Promise<void> {
+    if (!this.#isOpen || (this.#unseen !== null && !turn.seen.includes(this.#unseen))) return
+    this.activeMs = this.#history.now()
+    this.#busySinceMs = turn.isBusy ? Math.min(this.#busySinceMs, this.activeMs) : NEVER
+    this.#unseen = null
+    this.#turn = turn
+    this.#parts.changed()
+  }
+
+  step(id: number, method: StepMethod, args: unknown[]): Promise<unknown> {
+    if (!this.#isOpen) return Promise.resolve()
+    this.#turn = null
+    const outcome = new Promise((resolve, reject) => {
+      const open = (type: StepType, first: () => Partial<StepRecord>): Call => {
+        const call = { id, resolve, reject, ...this.#recordOf(type, args[0], first) }
+        this.#calls.set(id, call)
+        return call
+      }
+      if (method === 'do') this.#do(open, args)
+      else if (method === 'waitForEvent') this.#waitForEvent(open, args[1])
+      else open('sleep', () => this.#sleep(method, args[1]))
+    })
+    // A step begins at once, because the code may end without awaiting it.
+    if (this.#calls.get(id)?.attempts?.dueMs === 0) this.#parts.changed()
+    return outcome
+  }
+
+  get attempts(): Attempts[] {
+    return [...this.#calls.values()].flatMap(({ attempts }) => attempts ?? [])
+  }
+
+  /** Whether the code has all stored outcomes that it will ask for. */
+  get #hasCaughtUp(): boolean {
+    return this.#turn !== null && this.#expected.length === 0
+  }
+
+  /** When a replay stops waiting for the code to reach another step. */
+  get gapEndMs(): number {
+    return this.#turn === null ? NEVER : this.activeMs + (this.#turn.isBusy ? BUSY_MS : GAP_MS)
+  }
+
+  get isBusy(): boolean {
+    return this.#turn?.isBusy !== false
+  }
+
+  /** Returns what the steps wait for, or null if they have work or there are none. */
+  get waiting(): Rest | null {
+    if (!this.#hasCaughtUp || this.#calls.size === 0) return null
+    if (this.attempts.some(({ isRunning }) => isRunning)) return null
+    return { untilMs: this.dueMs, types: this.#waits.map(({ wait }) => wait?.type as string) }
+  }
+
+  /** When `advance` has something to do, unless the code or an event comes first. */
+  get dueMs(): number {
+    if (this.#expected.length > 0) return this.gapEndMs
+    let dueMs = NEVER
+    for (const { attempts, record } of this.#calls.values())
+      dueMs = Math.min(dueMs, attempts?.dueMs ?? (this.#turn ? (record.deadline ?? NEVER) : NEVER))
+    return dueMs
+  }
+
+  advance(mode: Mode): void {
+    if (mode !== 'hold' && this.#turn !== null && !this.#handOutStored()) {
+      if (this.#history.now() >= this.gapEndMs) this.#expected = []
+      if (!this.#handOutStored() && mode === 'go' && this.#hasCaughtUp) this.#endEarliest()
+    }
+    for (const attempts of this.attempts)
+      attempts.advance(mode === 'go' && this.#expected.length === 0)
+    // A step that has crashed too often ends without an attempt.
+    if (mode !== 'hold' && this.#turn !== null) this.#handOutStored()
+  }
+
+  abandonSteps(): void {
+    for (const call of this.#calls.values()) {
+      call.attempts?.abandon()
+      delete call.attempts
+    }
+  }
+
+  end(): void {
+    this.#isOpen = false
+    this.abandonSteps()
+    for (const { resolve } of this.#calls.values()) resolve(undefined)
+    for (const { rollback, rollbackConfig } of this.handlers.values())
+      for (const stub of [rollback, rollbackConfig?.retries?.delay]) dispose(stub)
+  }
+
+  get #isReplayOnly(): boolean {
+    return this.#history.meta?.status === 'rollingBack'
+  }
+
+  /** If no step explains for long what the code waits for, it may be one that only seemed lost. */
+  get #lost(): Set<number> {
+    const { lost = [], probablyLost = [] } = this.#turn ?? {}
+    const isStuck =
+      this.#history.now() >= this.#busySinceMs + BUSY_MS &&
+      !this.attempts.some(({ isRunning }) => isRunning)
+    return new Set(isStuck ? lost : [...lost, ...probablyLost])
+  }
+
+  /** The waits that may take an event, the oldest first. */
+  get #waits(): Call[] {
+    const lost = this.#lost
+    return [...this.#calls.values()].filter(({ id, wait }) => wait !== undefined && !lost.has(id))
+  }
+
+  #recordOf(
+    type: StepType,
+    name: unknown,
+    first: () => Partial<StepRecord>,
+  ): Pick<Call, 'key' | 'record'> {
+    if (typeof name !== 'string' || name.length > 256 || /[^ -\uffff]/.test(name))
+      throw fatal(`Step name "${name}" exceeds max length (256 chars) or invalid characters found`)
+    const count = (this.#counts.get(`${type}:${name}`) ?? 0) + 1
+    this.#counts.set(`${type}:${name}`, count)
+    const [history, key] = [this.#history, `s:${type}:${count}:${name}`]
+    const stored = history.step(key)
+    if (stored !== undefined) return { key, record: stored }
+    if (this.#isReplayOnly) return { key, record: { ord: 0, type, name, count } }
+    const { eventType, ...fields } = first() as Partial<StepRecord> & { eventType?: string }
+    const record = { ...history.newStep(type, name, count), ...fields }
+    history.putStep(key, record)
+    const [stepName, durationMs] = [stepNameOf(record), (record.deadline ?? 0) - history.now()]
+    if (type === 'waitForEvent') history.log('wait_started', { stepName, eventType })
+    if (type === 'sleep' && !hasEnded(record))
+      history.log('sleep_started', { stepName, durationMs: Math.max(durationMs, 0) })
+    return { key, record }
+  }
+
+  #do(open: (type: StepType, first: () => object) => Call, [name, ...args]: unknown[]): void {
+    const [given, callback, undo] = typeof args[0] === 'function' ? [{}, ...args] : args
+    if (typeof callback !== 'function') throw fatal(`Step "${name}" requires a callback function`)
+    if (!hasValidForm(given))
+      throw fatal(
+        `Step config for "${name}" is in a invalid format. See https://developers.cloudflare.com/workflows/build/sleeping-and-retrying/`,
+      )
+    const { history, stepsMax, changed } = this.#parts
+    if (++this.#steps > stepsMax)
+      throw fatal(
+        `The limit of ${stepsMax} steps has been reached. This limit can be changed in your worker configuration.`,
+      )
+    const config = withDefaults(given as Partial<StepConfig> | undefined)
+    const handler = handlerOf(undo, config)
+    const call = open('do', () => ({}))
+    const { key, record } = call
+    if (handler !== null) this.handlers.set(key, handler)
+    if (hasEnded(record) || this.#isReplayOnly) return
+    // The first attempt stores this, so a step that never began is not rolled back.
+    if (handler !== null) record.hasRollback = true
+    call.attempts = new Attempts({
+      ...{ history, key, record, config, changed, prefix: '' },
+      call: (context) => callback(context),
+      end: (fields, error) => this.#store(Object.assign(call, { error }), fields),
+    })
+  }
+
+  /** A time that has passed only during an outage is no mistake of the code. */
+  #sleep(method: StepMethod, given: unknown): Partial<StepRecord> {
+    const nowMs = this.#history.now()
+    const isUntil = method === 'sleepUntil'
+    const deadline = isUntil ? +new Date(given as number) : nowMs + msOf(given)
+    if (Number.isNaN(deadline)) throw new TypeError(`sleepUntil needs a time, but got "${given}"`)
+    if (deadline >= (isUntil ? Math.min(nowMs, this.#reachedMs) : nowMs)) return { deadline }
+    const message = "You can't sleep until a time in the past, time-traveler"
+    return { error: { name: 'Error', message }, order: ++this.#lastOrder, endedMs: nowMs }
+  }
+
+  #waitForEvent(open: (type: StepType, first: () => object) => Call, options: unknown): void {
+    const { type, timeout = '24 hours' } = Object(options)
+    const timeoutMs = msOf(timeout)
+    const first = (): object => ({ deadline: this.#history.now() + timeoutMs, eventType: type })
+    open('waitForEvent', first).wait = { type, timeoutMs }
+  }
+
+  #store({ key, record }: Call, fields: Partial<StepRecord>): void {
+    const end = { endedMs: this.#history.now(), ...fields, order: ++this.#lastOrder }
+    this.#history.putStep(key, { ...record, ...end })
+    Object.assign(record, end)
+  }
+
+  /** After an outage several may be due. They end in the order that they would have had. */
+  #endEarliest(): void {
+    const [history, waits] = [this.#history, this.#waits]
+    let due: Call | undefined
+    let dueMs = NEVER
+    for (const call of this.#calls.values()) {
+      const { deadline = NEVER } = call.record
+      if (deadline <= history.now() && deadline < dueMs) [due, dueMs] = [call, deadline]
+    }
+    const [key, event] = history.oldestEvent(waits.map(({ wait }) => wait?.type as string)) ?? []
+    const taker = waits.find(({ wait }) => wait?.type === event?.type)
+    const log = (type: string, { record }: Call): void =>
+      history.log(type, { stepName: stepNameOf(record) })
+    if (key !== undefined && taker !== undefined && Number(event?.timestamp) <= dueMs) {
+      this.#store(taker, { done: true, value: event })
+      history.delete(key)
+      log('wait_completed', taker)
+    } else if (due?.wait !== undefined) {
+      this.#store(due, { error: storedError(timedOut(due.wait.timeoutMs)), endedMs: dueMs })
+      log('wait_timed_out', due)
+    } else if (due !== undefined) {
+      this.#store(due, { done: true, endedMs: dueMs })
+      log('sleep_completed', due)
+    }
+  }
+
+  /** The outcomes that the bundled engine has stored come first, in the order of the calls. */
+  #handOutStored(): boolean {
+    let next: Call | undefined
+    for (const call of this.#calls.values())
+      if (hasEnded(call.record) && (next === undefined || orderOf(call) < orderOf(next)))
+        next = call
+    if (next === undefined || orderOf(next) > (this.#expected.at(-1) ?? NEVER)) return false
+    if (orderOf(next) === this.#expected.at(-1)) this.#expected.pop()
+    const { id, key, record, resolve, reject } = next
+    this.#calls.delete(id)
+    this.#turn = null
+    this.#unseen = id
+    this.#reachedMs = record.endedMs ?? NEVER
+    if (record.error !== undefined) reject(next.error ?? revived(record.error))
+    else if (record.stream) resolve(storedStream(this.#history.storage, key, record.stream))
+    else resolve(record.value)
+    return true
+  }
+}
+
+function orderOf({ record }: Call): number {
+  return record.order ?? 0
+}
+
+/** RPC disposes the functions of a call when that returns, so they are duplicated. */
+function handlerOf(given: unknown, config: StepConfig): Handler | null {
+  if (!given) return null
+  const { rollback, rollbackConfig } = given as Handler
+  if (typeof rollback !== 'function')
+    throw new TypeError(`"rollback" must be a function, but is ${typeof rollback}`)
+  const { retries } = rollbackConfig ?? {}
+  if (typeof retries?.delay === 'function')
+    Object.assign(retries, { delay: retries.delay.dup?.() ?? retries.delay })
+  return { rollback: rollback.dup?.() ?? rollback, rollbackConfig, config }
+}

@@ -665,7 +665,7 @@ export class Client implements OperationMethods {
 
   /**
    * Runs `work` at each tick of a cron expression, on one of the processes that have registered
-   * this name, and never twice for one tick. Resolves when the signal aborts or the client closes.
+   * this name, and without `retry` never twice for one tick. Resolves when the signal aborts or the client closes.
    * In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package croner.
    */
   async schedule(

@@ -8,6 +8,7 @@ const PROJECT: Flags = {
   'engine NAME': 'workerd or built-in (default for a new project: workerd, if it is installed)',
   'cron EXPR': 'run `scheduled` at these times, on one machine; may be repeated',
   'watch PREFIX': 'run `changed` for each change of these keys',
+  'retries N': 'run a failed `scheduled` or `changed` again, up to N times (default 0)',
 }
 
 export const FUNCTION_COMMANDS: readonly Entry[] = [
@@ -21,7 +22,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'deploy <name> --rollback': 'deploy the previous code again',
     },
     notes: [
-      '--port, --host, --cron and --watch stay for later versions, until you give them as none.',
+      '--port, --host, --cron, --watch and --retries stay for later versions, until you give them as none.',
       'A deployed function keeps its engine, until you give --engine.',
     ],
     flags: {

@@ -44,7 +44,7 @@ import { reportVersion, rollout } from './rollout.ts'
  */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
-const FOR_NEW_CODE = ['cron', 'watch', 'port', 'host', 'env', 'engine', 'share-with']
+const FOR_NEW_CODE = ['cron', 'watch', 'retries', 'port', 'host', 'env', 'engine', 'share-with']
 
 const ALL_KEYS =
   'on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: raft-p2p config set access=strict'
@@ -149,13 +149,17 @@ export function printWarnings({ io }: Invocation, { warnings }: Pick<Project, 'w
     io.stderr.write(`raft-p2p: warning: ${escapeControls(text, 'layout')}\n`)
 }
 
-/** Parses the flags `--cron` and `--watch`. */
+/** Parses the flags `--cron`, `--watch` and `--retries`. */
 export async function triggersOf(invocation: Invocation): Promise<Choices> {
   const [cron, watch] = [textFlag(invocation, 'cron'), textFlag(invocation, 'watch')]
   const texts = cron === null || cron === NONE ? [] : [...new Set(cron.split('\n'))]
   const crons = texts.map((text) => ({ text, expression: text }))
   for (const one of crons) await checkCron(one, '--cron')
+  const retries = textFlag(invocation, 'retries')
+  if (retries !== null && retries !== NONE && !/^\d{1,9}$/.test(retries))
+    throw new UsageError(`--retries must be a whole number or ${NONE}, but is "${retries}"`)
   return {
+    ...(retries !== null && { retries: Number(retries) || undefined }),
     ...(cron !== null && { crons }),
     ...(watch !== null && { watch: watch === NONE ? null : watch }),
   }

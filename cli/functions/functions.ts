@@ -280,6 +280,7 @@ function summaryOf(record: FunctionRecord | null): string {
     ...hosts,
     ...crons.map(({ text }) => `at ${text}`),
     watch && `on changes of ${watch}`,
+    record.retries && `retries ${record.retries}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),
     record.allowed && `may reach ${record.allowed.join(',')}`,

@@ -5,18 +5,21 @@
  *     schedule/NAME         the newest tick that was taken, with the id of the taking process as the note. Before the first tick it holds
  *                           the time of the first registration, without a note
  *     schedule/NAME/since   when the current cron pattern, which is the note, took effect
+ *     schedule/NAME/open/   the ticks that are to be retried unless their runs end (open-ticks.ts)
  *
  * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the
- * second key.
+ * other keys.
  */
 import type { Step, TransactionParts } from '../../protocol/kv/transaction.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
+import type { CleanUpOptions } from '../connection/call.ts'
 
 /** What a schedule needs of the client. */
 export interface ScheduleClient {
   readonly closed: AbortSignal
   txn(
     transaction: TransactionParts<readonly Step[], readonly []>,
+    options?: CleanUpOptions,
   ): Promise<{ readonly succeeded: boolean; readonly revision: number }>
   listBytes(
     prefix: string,
@@ -34,9 +37,9 @@ export interface Stamp {
 
 const STAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)(?: (.+))?$/s
 
-export function keysOfSchedule(name: string): { readonly newest: string; readonly since: string } {
+export function keysOfSchedule(name: string): Record<'newest' | 'since' | 'open', string> {
   const newest = `schedule/${encodeURIComponent(name)}`
-  return { newest, since: `${newest}/since` }
+  return { newest, since: `${newest}/since`, open: `${newest}/open/` }
 }
 
 export async function stampAt(
@@ -54,7 +57,7 @@ export async function stampAt(
 }
 
 /**
- * Writes the stamp only if the key is unchanged since `seen`. Returns the new revision, or null
+ * Writes the stamp, and runs the further steps, only if the key is unchanged since `seen`. Returns the new revision, or null
  * when the key has changed.
  */
 export async function replaceStamp(
@@ -62,10 +65,11 @@ export async function replaceStamp(
   key: string,
   seen: Stamp,
   { timeMs, note }: { readonly timeMs: number; readonly note: string },
+  ...more: Step[]
 ): Promise<number | null> {
   const { succeeded, revision } = await db.txn({
     if: [seen.revision === 0 ? [key, 'absent'] : [key, 'revision', '=', seen.revision]],
-    do: [['put', key, `${new Date(timeMs).toISOString()} ${note}`.trimEnd()]],
+    do: [['put', key, `${new Date(timeMs).toISOString()} ${note}`.trimEnd()], ...more],
   })
   return succeeded ? revision : null
 }

@@ -8,6 +8,7 @@ import { warn } from '../../base/options/warn.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { linkedSignal } from '../signals.ts'
 import { type Clock, SYSTEM_CLOCK } from './clock.ts'
+import { OpenTicks, type OpenTicksClient } from './open-ticks.ts'
 import { retried } from './retry.ts'
 import {
   keysOfSchedule,
@@ -44,6 +45,11 @@ export interface ScheduleOptions {
    */
   readonly lateMs?: number | undefined
   /**
+   * Whether a tick runs again if its process dies or is cut off before the function has ended. The
+   * runs can then overlap, and have the same `token`. A function that throws is not run again.
+   */
+  readonly retry?: boolean | undefined
+  /**
    * Receives the errors that the function throws. Without it the schedule ends in this process, and
    * its promise rejects with the error. It also receives the reason when a tick cannot run, such as
    * `quota`; the tick's `token` is then 0.
@@ -73,21 +79,23 @@ const AHEAD_MS_MAX = 60_000
 const RESTORED = 'restored'
 
 export async function schedule(
-  db: ScheduleClient,
+  db: OpenTicksClient,
   name: string,
   ticks: Ticks,
   work: (tick: Tick) => unknown,
-  { lateMs = LATE_MS_DEFAULT, onError, signal: given }: ScheduleOptions = {},
+  { lateMs = LATE_MS_DEFAULT, retry, onError, signal: given }: ScheduleOptions = {},
   clock: Clock = SYSTEM_CLOCK,
 ): Promise<void> {
   if (!(lateMs > 0)) throw new TypeError(`"lateMs" must be more than 0, but is ${lateMs}`)
   const end = linkedSignal(given, db.closed)
   const { signal } = end
-  const registrant = new Registrant({ db, name, ticks, lateMs, onError, clock, signal })
+  const open = retry ? new OpenTicks(db, name, clock, signal) : null
+  const registrant = new Registrant({ db, name, ticks, lateMs, onError, clock, signal, open })
   try {
     for (let tick = await registrant.take(); tick !== null; tick = await registrant.take()) {
       try {
-        await work(tick)
+        const run = work.bind(undefined, tick)
+        await (open === null ? run() : open.run(tick, run))
       } catch (error) {
         if (onError === undefined) throw error
         onError(error, tick)
@@ -105,6 +113,7 @@ interface RegistrantParts extends Pick<ScheduleOptions, 'onError'> {
   readonly lateMs: number
   readonly clock: Clock
   readonly signal: AbortSignal
+  readonly open: OpenTicks | null
 }
 
 type Obstacle = 'full' | 'foreign' | 'ahead' | 'deleted'
@@ -153,9 +162,11 @@ class Registrant {
    * abortable, because a tick that was taken must run.
    */
   async #step(): Promise<Tick | null | 'again'> {
-    const { db, clock, signal, lateMs } = this.#parts
+    const { db, clock, signal, lateMs, open } = this.#parts
     if (!this.#isRegistered) this.#floorMs = await this.#register()
     this.#isRegistered = true
+    const unfinished = await open?.next()
+    if (unfinished) return unfinished
     const seen = await stampAt(db, this.#keys.newest, signal)
     const tried = this.#unanswered
     this.#unanswered = null
@@ -173,11 +184,13 @@ class Registrant {
     // that daylight saving repeats.
     if (leftMs > 0 || previousMs === null || at.getTime() <= this.#floorMs) {
       await clock.wait(leftMs > 0 ? Math.min(leftMs, LOOK_MS) : LOOK_MS, signal)
+      open?.forget()
       return 'again'
     }
     const tick = { at, previous: new Date(previousMs) }
     this.#unanswered = tick
-    const token = await replaceStamp(db, this.#keys.newest, seen, { timeMs: +at, note: this.#own })
+    const [stamp, more] = [{ timeMs: +at, note: this.#own }, open ? [open.stepFor(tick)] : []]
+    const token = await replaceStamp(db, this.#keys.newest, seen, stamp, ...more)
     if (token === null) return 'again'
     this.#unanswered = null
     this.#floorMs = at.getTime()

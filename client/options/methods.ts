@@ -61,7 +61,7 @@ export const METHODS = {
   elected: { signal: SIGNAL },
   queues: { name: TEXT, ...READ },
   once: { retry: FLAG, keepMs: MS, ...HOLD },
-  schedule: { timezone: TEXT, lateMs: lenient(MS), onError: FUNCTION, signal: SIGNAL },
+  schedule: { timezone: TEXT, lateMs: lenient(MS), retry: FLAG, onError: FUNCTION, signal: SIGNAL },
   get: GET,
   getBytes: GET,
   getItem: GET,

@@ -437,13 +437,11 @@ export class DeployedFunction {
     const { record, revision } = this.#served
     const { client } = this.deployment.access
     const log = (line: string): void => this.#parts.log(record.name, line)
-    const run = async (event: FunctionEvent): Promise<void> => {
-      const error = await this.wake((process) => process.run(event))
-      if (error !== null) log(`${event.event} failed: ${error}`)
-    }
+    const run = (event: FunctionEvent): Promise<string | null> =>
+      this.wake((process) => process.run(event))
     const failed = (error: unknown): void => {
       if (!signal.aborted) log(`${error}`)
     }
-    this.#following = followTriggers({ client, record, revision, run, failed, signal })
+    this.#following = followTriggers({ client, record, revision, run, log, failed, signal })
   }
 }

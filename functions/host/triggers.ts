@@ -3,6 +3,7 @@
  * they can wake a stopped function.
  */
 import { setTimeout as pause } from 'node:timers/promises'
+import { type Clock, SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
 import type { Client } from '../../client/node.ts'
 import type { FunctionEvent } from '../messages.ts'
 import {
@@ -18,28 +19,51 @@ export interface TriggerParts {
   readonly record: FunctionRecord
   /** The revision at which the function's record was stored. The first watch starts after it. */
   readonly revision: number
-  /** Rejects when no process could be given the event. */
-  readonly run: (event: FunctionEvent) => Promise<void>
+  /** Resolves with the handler's error, or null. Rejects when no process could be given the event. */
+  readonly run: (event: FunctionEvent) => Promise<string | null>
+  readonly log: (line: string) => void
   readonly failed: (error: unknown) => void
+  readonly clock?: Clock
   readonly signal: AbortSignal
 }
+
+const RETRY_MS = { first: 1000, most: 60_000 }
 
 /**
  * Runs schedules and watch until the signal aborts. Resolves once the watch's lock is free for
  * another host, or at once if there is no watch.
  */
 export async function followTriggers(parts: TriggerParts): Promise<void> {
-  const { client, record, run, failed, signal } = parts
+  const { client, record, failed, signal } = parts
+  const options = { signal, onError: failed, retry: record.retries !== undefined }
   for (const cron of record.crons) {
     const tick = ({ at }: { readonly at: Date }): Promise<void> => {
       const about = { cron: cron.text, at: at.toISOString(), scheduledTime: at.getTime() }
-      return run({ event: 'scheduled', about })
+      return runWithRetries({ event: 'scheduled', about }, parts, signal)
     }
-    client
-      .schedule(scheduleNameOf(record, cron), cron.expression, tick, { signal, onError: failed })
-      .catch(failed)
+    client.schedule(scheduleNameOf(record, cron), cron.expression, tick, options).catch(failed)
   }
   if (record.watch !== null) await followChanges(record.watch, parts)
+}
+
+/** Rejects if the event is to be left to the next host or version, as when `end` aborts. */
+async function runWithRetries(
+  event: FunctionEvent,
+  { record: { retries = 0 }, run, log, clock = SYSTEM_CLOCK }: TriggerParts,
+  end: AbortSignal,
+): Promise<void> {
+  for (let retry = 0; ; retry++) {
+    const error = await run(event).catch((thrown) =>
+      retry < retries ? `${thrown}` : Promise.reject(thrown),
+    )
+    if (error === null) return
+    if (retries > 0) end.throwIfAborted()
+    if (retry === retries) return log(`${event.event} failed: ${error}`)
+    const delayMs = Math.min(RETRY_MS.first * 2 ** retry, RETRY_MS.most)
+    log(`${event.event} failed, and runs again in ${delayMs / 1000} s: ${error}`)
+    await clock.wait(delayMs, end)
+    end.throwIfAborted()
+  }
 }
 
 /**
@@ -47,7 +71,7 @@ export async function followTriggers(parts: TriggerParts): Promise<void> {
  * the stored position: a revision, and the number of its events that were handled.
  */
 async function followChanges(prefix: string, parts: TriggerParts): Promise<void> {
-  const { client, record, run, failed, signal } = parts
+  const { client, record, failed, signal } = parts
   const { name } = record
   const start = `${parts.revision + 1} 0`
   const positionKey = `${keyOf(name)}/place`
@@ -72,7 +96,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
             revision = event.revision
             if (key.startsWith(FUNCTIONS_PREFIX)) continue
             const value = event.type === 'put' ? decodeRecordText(event.value) : null
-            await run({ event: 'changed', about: { type: event.type, key, value, revision } })
+            const about = { type: event.type, key, value, revision }
+            await runWithRetries({ event: 'changed', about }, parts, until)
             await client.put(positionKey, `${revision} ${done}`)
           }
         },

@@ -115,6 +115,8 @@ export interface FunctionRecord {
   readonly hosts: readonly string[]
   /** The prefix of the keys whose changes go to the `changed` handler, or null. */
   readonly watch: string | null
+  /** How often a failed `scheduled` or `changed` runs again. Hosts before 0.6.0 ignore it. */
+  readonly retries?: number | undefined
   readonly settings: Variables
   /** Encrypted in the store. */
   readonly secrets: Variables

@@ -71,6 +71,36 @@ test('others go on when a process is frozen, busy or cut off', async () => {
   assert.is(ran.length, 61)
 })
 
+test('with retry each tick runs once, and again if its process is lost or stops', async () => {
+  const world = new SimulatedWorld()
+  const processes = [world.process(), world.process(), world.process()]
+  const [began, ended]: [number[], number[]] = [[], []]
+  let running = 0
+  const stops = processes.map((process, index) => {
+    const stop = new AbortController()
+    const work = async ({ at, previous }: Tick) => {
+      assert.is(+at - +previous, 60_000)
+      running = index
+      began.push(at.getUTCMinutes())
+      await process.wait(5000)
+      stop.signal.throwIfAborted()
+      ended.push(at.getUTCMinutes())
+      throw new Error('a throw is no reason for a retry')
+    }
+    const options = { ticks: EACH_MINUTE, retry: true, onError() {}, signal: stop.signal }
+    void start(process, work, options)
+    return stop
+  })
+  await world.run(121_000)
+  Object.assign(processes[running] ?? {}, { isFrozen: true })
+  await world.run(60_000)
+  stops[running]?.abort()
+  await world.run(110_000)
+  assert.equal(began, [1, 2, 2, 3, 3, 4])
+  assert.equal(ended, [1, 2, 3, 4])
+  assert.equal((await world.process().db.listBytes(`${KEY}/open/`, {})).items, [])
+})
+
 test('after a pause ticks are skipped, and the next one tells since when', async () => {
   const world = new SimulatedWorld()
   const process = world.process()

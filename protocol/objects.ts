@@ -290,6 +290,14 @@ export interface FileRequests extends PointRequests {
    * With the `version` of that answer, it stores that version again, and answers null.
    */
   salvage: [Path & { readonly version?: number }, EarlierVersion | null]
+  /**
+   * Deletes the empty Durable Objects in one page of a function's bucket. `next` is the `after` of
+   * the next page. It answers null below feature level 6.
+   */
+  sweep: [
+    { readonly bucket: string; readonly after: string },
+    { readonly next: string | null } | null,
+  ]
   resumeCollection: [object, null]
   /** Changes the given limits, of which null removes one, and returns all that are set. */
   limitBucket: [

@@ -16,6 +16,7 @@ import { Membership } from './cluster/membership.ts'
 import { Peers } from './cluster/peers.ts'
 import { Registry } from './cluster/registry.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
+import { sweepUntil } from './cluster/sweeper.ts'
 import { writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
@@ -137,7 +138,14 @@ export class WorkerdEngine {
     const cancel = onAbort(membership.lease.ended, () =>
       child.kill("this node's lease has ended, so other nodes take its objects over"),
     )
-    void child.ended.then(cancel).then(() => membership.leave())
+    const ended = new AbortController()
+    const swept = sweepUntil(ended.signal, this.#link.admin, membership)
+    void child.ended.then(async () => {
+      cancel()
+      ended.abort()
+      await swept
+      await membership.leave()
+    })
     return membership
   }
 

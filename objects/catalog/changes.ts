@@ -60,6 +60,9 @@ export const FENCES_LEVEL = 6
 /** The feature level from which a replaced version can stay as a fallback (fallbacks.ts). */
 export const FALLBACKS_LEVEL = 6
 
+/** The feature level from which a delete can name all objects of a folder as its condition. */
+export const WHOLE_FOLDER_LEVEL = 6
+
 const SEEN = { seen: [FENCES_LEVEL, optional(integer(0))] } as const
 const isU32 = integer(0, 0xffff_ffff)
 const isMembers = list(isU32, 1024)
@@ -143,12 +146,16 @@ export const CHANGES = {
   copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents], ...FALLBACK })],
   tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS, ...SEEN })],
   setAcl: [4, record({ ...PATH, isPublic: [4, flag], ...SEEN })],
-  /** It has one outcome for each object. */
+  /**
+   * It has one outcome for each object. With `folder` it is refused as a whole, unless it names all
+   * objects under that prefix, and all their conditions hold.
+   */
   delete: [
     3,
     record({
       bucket: [3, isBucketName],
       objects: [3, list(record({ key: [3, isObjectKey], condition: [3, isCondition] }), BATCH_MAX)],
+      folder: [WHOLE_FOLDER_LEVEL, optional(isObjectKey)],
       ...SEEN,
     }),
   ],

@@ -10,6 +10,7 @@
  */
 import { type Catalog, headOf } from './catalog.ts'
 import type { Change, ChangeType } from './changes.ts'
+import { databaseFolderOf, OWNER_FILE } from './database-files.ts'
 import { KEYS, type ObjectSummary } from './records.ts'
 import { addTo } from './rows.ts'
 
@@ -62,7 +63,13 @@ function rowsOf(change: FencedChange): string[] {
     return change.objects.map(({ key }) => KEYS.object(change.bucket, key))
   if (change.type === 'putPart') return [KEYS.part(change.upload, change.number)]
   if (change.type === 'describeMembers') return change.members.map(KEYS.member)
-  return ['key' in change ? KEYS.object(change.bucket, change.key) : KEYS.bucket(change.bucket)]
+  if (!('key' in change)) return [KEYS.bucket(change.bucket)]
+  const { type, bucket, key } = change
+  // A database's folder may be deleted and begun again, with the same numbers of sessions. So a
+  // write to it is also overtaken by any change of its owner's record.
+  const folder = type.startsWith('put') ? databaseFolderOf(bucket, key) : null
+  const keys = folder === null ? [key] : [key, folder + OWNER_FILE]
+  return keys.map((one) => KEYS.object(bucket, one))
 }
 
 /** The hash is FNV-1a. */

@@ -5,12 +5,12 @@ import { Pace, type Sliced } from '../../base/pure/slices.ts'
 import { ByteWriter, equalBytes } from '../../protocol/bytes.ts'
 import type { ObjectRights } from '../../protocol/objects.ts'
 import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
-import type { Catalog, Storage, StoredObject } from './catalog.ts'
+import { type Catalog, headOf, type Storage, type StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { type Condition, failureOf } from './conditions.ts'
 import { dropFallbackOfDeleted, keepFallback } from './fallbacks.ts'
 import { covers } from './grants.ts'
-import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS } from './records.ts'
+import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS, type ObjectSummary } from './records.ts'
 import { addTo } from './rows.ts'
 
 export interface ObjectPath {
@@ -129,9 +129,13 @@ export function setAttribute(catalog: Catalog, change: Change<'tag' | 'setAcl'>)
 /** As in S3, deleting an absent object succeeds whatever the condition. */
 export function* deleteObjects(
   catalog: Catalog,
-  { bucket, objects }: Change<'delete'>,
+  { bucket, objects, folder }: Change<'delete'>,
   rights?: ObjectRights,
 ): Sliced<Outcome[]> {
+  if (folder !== undefined) {
+    if (rights && !covers(rights.write, bucket, folder)) return ['AccessDenied']
+    if (!namesAll(catalog, { bucket, key: folder }, objects)) return ['PreconditionFailed']
+  }
   const outcomes: Outcome[] = []
   const pace = new Pace()
   for (const { key, condition } of objects) {
@@ -145,6 +149,21 @@ export function* deleteObjects(
     if (pace.isDue()) yield
   }
   return outcomes
+}
+
+function namesAll(
+  catalog: Catalog,
+  { bucket, key: folder }: ObjectPath,
+  objects: Change<'delete'>['objects'],
+): boolean {
+  const named = new Map(objects.map(({ key, condition }) => [KEYS.object(bucket, key), condition]))
+  for (const { key, value } of catalog.table.scan(KEYS.object(bucket, folder))) {
+    const condition = named.get(key)
+    if (condition === undefined || failureOf(condition, headOf<ObjectSummary>(value)) !== null)
+      return false
+    named.delete(key)
+  }
+  return named.size === 0
 }
 
 /**

@@ -2,6 +2,7 @@
  * Answers the requests that `raft-p2p files` and `raft-p2p bucket` send over one connection of the
  * native protocol.
  */
+
 import {
   flag,
   hex,
@@ -44,6 +45,7 @@ import {
 } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
+import { EmptyDatabases } from '../databases/empty-databases.ts'
 import { found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, type Host, propose } from '../host.ts'
@@ -139,6 +141,7 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   credentials: ['user'],
   check: ['bucket', 'after', 'listsSingle'],
   salvage: ['bucket', 'key', 'version'],
+  sweep: ['bucket', 'after'],
   resumeCollection: [],
   disks: [],
   limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin', 'staleReads'],
@@ -345,6 +348,8 @@ export class FileSession {
         const salvage = new Salvage(store, caller, request)
         return request.version === undefined ? salvage.offer() : salvage.run(request.version)
       }
+      case 'sweep':
+        return new EmptyDatabases(store, caller, request.bucket).sweep(request.after)
       case 'resumeCollection':
         return void (await propose(host, { type: 'resumeCollection' }))
       case 'disks':

@@ -36,6 +36,8 @@ type Combinator = (this: unknown, values: Iterable<unknown>) => Promise<unknown>
 /** `doubtful`: fewer members of the group are awaited than it has steps. */
 const [LOST, PROBABLY_LOST, DOUBTFUL, AWAITED] = [0, 1, 2, 3]
 
+type Levels = Map<Traced | Group, number>
+
 const traced = new WeakMap<object, Traced>()
 const { then } = Promise.prototype
 /** The run whose code has used a step in the present synchronous stretch, which `tick` counts. */
@@ -131,7 +133,7 @@ export class Awaited {
     for (const { of, isReal } of this.#uses)
       if (!isReal) of.uses = of.uses.filter((use) => use.isReal)
     this.#uses = this.#uses.filter(({ of, by, isReal }) => isReal && !by && !of.isSettled)
-    const levels = new Map<Traced, number>()
+    const levels: Levels = new Map()
     const [lost, probablyLost]: [number[], number[]] = [[], []]
     for (const [wait, { call, type }] of this.#waits) {
       const level = levelOf(wait, levels)
@@ -194,7 +196,7 @@ export class Awaited {
 }
 
 /** A promise that nobody has used yet may be awaited later, so it counts as awaited. */
-function levelOf(one: Traced, known: Map<Traced, number>): number {
+function levelOf(one: Traced, known: Levels): number {
   if (one.isSettled) return LOST
   if (!known.has(one)) {
     // A wrong assumption can make a cycle.
@@ -205,9 +207,14 @@ function levelOf(one: Traced, known: Map<Traced, number>): number {
   return known.get(one) as number
 }
 
-function levelOfUse({ by, group }: Use, known: Map<Traced, number>): number {
+function levelOfUse({ by, group }: Use, known: Levels): number {
   if (by !== undefined) return levelOf(by, known)
   if (group === null) return AWAITED
+  if (!known.has(group)) known.set(group, levelOfGroup(group, known))
+  return known.get(group) as number
+}
+
+function levelOfGroup(group: Group, known: Levels): number {
   const levels = group.members.flatMap((one) => (one.isSettled ? [] : levelOf(one, known)))
   const awaited = levels.filter((level) => level >= DOUBTFUL).length
   if (awaited === levels.length) return Math.min(AWAITED, ...levels)

@@ -99,11 +99,15 @@ class Steps {
 
 /** Keeps `using` and the pipelining of RPC, as in `await step.waitForEvent(...).payload`. */
 function likeCall(promise: Promise<unknown>): Promise<unknown> {
+  const memberOf = (key: string): Promise<unknown> => {
+    const member = promise.then((value) => Object(value)[key])
+    // A library may only probe for the member.
+    member.catch(() => {})
+    return likeCall(member)
+  }
   const members = new Proxy(Object.create(Promise.prototype), {
     get: (known, key) =>
-      key in known || typeof key === 'symbol'
-        ? Reflect.get(known, key)
-        : likeCall(promise.then((value) => Reflect.get(value as object, key))),
+      key in known || typeof key === 'symbol' ? Reflect.get(known, key) : memberOf(key),
   })
   return Object.setPrototypeOf(Object.assign(promise, { [Symbol.dispose]() {} }), members)
 }

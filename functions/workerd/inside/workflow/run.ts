@@ -70,6 +70,8 @@ export class Run implements Link {
   readonly handlers = new Map<string, Handler>()
   /** When the code last did something. */
   activeMs: number
+  /** Whether a step has ended in this run, which is then more than a replay. */
+  hasAdvanced = false
   readonly #parts: RunParts
   readonly #history: History
   readonly #calls = new Map<number, Call>()
@@ -278,6 +280,7 @@ export class Run implements Link {
     const end = { endedMs: this.#history.now(), ...fields, order: ++this.#lastOrder }
     this.#history.putStep(key, { ...record, ...end })
     Object.assign(record, end)
+    this.hasAdvanced = true
   }
 
   /** After an outage several may be due. They end in the order that they would have had. */

@@ -40,6 +40,7 @@ export interface StepAddress {
 
 /** While the code runs, the alarm is at most this far ahead, in case the process dies. */
 const WATCH_MS = 5000
+const SILENT_WATCH_MS_MAX = 300_000
 /** A run leaves memory for a longer wait, and begins again after it. */
 const REST_MS = 60_000
 /** It first stays this long, because the code may have work outside steps that no report shows. */
@@ -230,10 +231,15 @@ export class Workflow {
   #advanceSteps(run: Run): number {
     run.advance('go')
     const { waiting } = run
-    const status = waiting === null ? 'running' : 'waiting'
-    if (this.#meta.status !== status) this.history.setStatus(status)
-    if (waiting !== null && !run.isBusy) return this.#wait(waiting, run.activeMs)
-    return Math.min(run.dueMs, this.history.now() + WATCH_MS)
+    const nowMs = this.history.now()
+    // A mere replay leaves the status as it is.
+    const status = waiting ? 'waiting' : run.hasAdvanced || this.isWorking ? 'running' : null
+    if (status !== null && status !== this.#meta.status) this.history.setStatus(status)
+    if (waiting === null) return Math.min(run.dueMs, nowMs + WATCH_MS)
+    if (!run.isBusy) return this.#wait(waiting, run.activeMs)
+    // The code may await something that never ends, and each alarm is a replicated write.
+    const watchMs = Math.min(Math.max(WATCH_MS, nowMs - run.activeMs), SILENT_WATCH_MS_MAX)
+    return Math.min(waiting.untilMs, nowMs + watchMs)
   }
 
   #advanceRollback(run: Run): number {

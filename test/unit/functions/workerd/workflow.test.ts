@@ -137,6 +137,21 @@ test('a terminate with a rollback outlasts a kill, and reaches no catch', async 
   assert.is(Object(world.status).status, 'terminated')
 })
 
+test('a thousand parallel steps run once, and their replay changes no status', async () => {
+  const world = await begun(async (step, { did }) => {
+    const work = async (_: unknown, at: number) => await step.do('work', () => did(`${at}`))
+    const { length } = await Promise.all(Array.from({ length: 1000 }, work))
+    await step.waitForEvent('wait', { type: 'go', timeout: 50_000 })
+    return length
+  }, 10_000)
+  const entries = world.stored.get('logs')
+  world.kill()
+  world.workflow.wake()
+  await world.run(10_000)
+  assert.equal([world.runs, world.stored.get('logs')], [2, entries])
+  assert.equal([await outputAfter(world, 'go'), world.did.length], [1000, 1000])
+})
+
 test('a pause does not count towards a sleep', async () => {
   const world = await begun((step) => step.sleep('sleep', 30_000))
   world.workflow.pause()

@@ -89,9 +89,10 @@ import type {
 import { Closing } from './closing.ts'
 import { Addresses, type AddressSource } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
-import { CLEAN_UP, SINGLE } from './connection/call.ts'
+import { CLEAN_UP, PATIENT, SINGLE } from './connection/call.ts'
 import type { WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
+import { SideLine } from './connection/side-line.ts'
 import { type ConsistentList, consistentList } from './consistent-list.ts'
 import { checkLeaseTime } from './coordination/kept-lease.ts'
 import {
@@ -297,6 +298,7 @@ CONNECT satisfies Rules<ConnectOptions>
  */
 export class Client implements OperationMethods {
   readonly #dispatcher: Dispatcher
+  readonly #sideLine: SideLine
   readonly #signal: AbortSignal | undefined
   readonly #cron: ConnectOptions['cron']
   readonly #caller: string | undefined
@@ -344,8 +346,10 @@ export class Client implements OperationMethods {
       followLeader,
       clusterId: options.clusterId ?? null,
       timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT,
+      isPatient: PATIENT in options,
       connected: () => this.#processLeases?.connected(),
     })
+    this.#sideLine = new SideLine(this.#dispatcher)
     const { pid } = options
     this.#processLeases =
       pid === undefined ? null : new ProcessLeases(pid, (name, json) => this.#tell(name, json))
@@ -859,6 +863,7 @@ export class Client implements OperationMethods {
   close(): void {
     this.#signal?.removeEventListener('abort', this.#abort)
     this.#dispatcher.beginClose(this.#signal?.reason)
+    this.#sideLine.close()
     this.#closing.close(this.#signal?.reason)
   }
 
@@ -937,7 +942,8 @@ export class Client implements OperationMethods {
     this.#needKeys()
     const encoded = encodeBriefly(writeMultiKeyOperation, operation)
     const request = { type: 'write', operation: encoded, ...manner } as const
-    const answered = this.#dispatcher.call(request, options, ({ body }) => {
+    const line = operation.type === 'keepLease' ? this.#sideLine : this.#dispatcher
+    const answered = line.call(request, options, ({ body }) => {
       const result = decode(body)
       if (result.refused !== undefined) throw new RaftError(errorOfRefusal(result.refused))
       return result

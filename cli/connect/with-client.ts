@@ -3,6 +3,7 @@
  * builds the command's View, through which the command prints and asks for confirmation.
  */
 import type { Client } from '../../client/client.ts'
+import { PATIENT } from '../../client/connection/call.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
@@ -49,7 +50,7 @@ export async function openClient(target: ClientTarget): Promise<Client> {
       throw error?.code === 'overloaded' ? Object.assign(error, { isUnavailable: true }) : error
     })
   const { urls, token, tls, proof, role, timeoutMs, followLeader, operator } = target
-  const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator }
+  const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator, [PATIENT]: true }
   if (token !== null) return connect(urls, { ...options, token }, target.local, target.finder)
   const topic = (await proof?.()) ?? null
   if (topic === null) return connect(urls, options)

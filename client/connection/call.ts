@@ -67,6 +67,12 @@ export const CLEAN_UP = Symbol('clean-up')
 /** The key of an internal option of a request for files. It sets `isSingle`. */
 export const SINGLE = Symbol('single')
 
+/**
+ * The key of an internal option of `connect`. With it, a call's timeout starts anew whenever an
+ * earlier call is answered, so that a burst of any size passes a thin line.
+ */
+export const PATIENT = Symbol.for('raft-p2p.patient')
+
 export interface CallOptions {
   /** Cancels the call, which then fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -97,7 +103,8 @@ export class ClientCall {
   readonly order: number
   /** When the call was made. All times here come from the monotonic clock, performance.now(). */
   readonly madeMs: number
-  readonly deadlineMs: number
+  readonly timeoutMs: number
+  deadlineMs: number
   readonly signal: AbortSignal | undefined
   readonly isCleanUp: boolean
   /** The bucket of CallDeadlines that holds this call. `slotIndex` is its index there. */
@@ -141,6 +148,7 @@ export class ClientCall {
     this.request = parts.request
     this.order = parts.order
     this.madeMs = parts.madeMs
+    this.timeoutMs = parts.timeoutMs
     this.deadlineMs = parts.madeMs + parts.timeoutMs
     this.signal = parts.signal
     this.isCleanUp = parts.isCleanUp === true

@@ -196,6 +196,7 @@ export class Connection {
   #carriesFiles = false
   #bufferedBytes = 0
   #arrivedBefore = 0
+  #messageBytes = 0
   #openedMs = 0
   /** The round-trip time of the first status request. */
   #rttMs = 0
@@ -276,6 +277,11 @@ export class Connection {
   /** The total size of the unanswered requests in bytes. */
   get pendingBytes(): number {
     return this.#pendingBytes
+  }
+
+  /** It includes a part of a message where the socket reports that. */
+  get receivedBytes(): number {
+    return Math.max(this.#arrivedBytes, this.#messageBytes)
   }
 
   /** Whether another request may be sent. `window` is the limit for `due`. */
@@ -368,7 +374,9 @@ export class Connection {
     this.heardMs = performance.now()
     let answers: Answer[]
     try {
-      answers = readAnswers(bytesIn(data))
+      const bytes = bytesIn(data)
+      this.#messageBytes += bytes.length
+      answers = readAnswers(bytes)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       const message = `${this.url} does not speak this protocol: ${error.message}. Check that it is the address of a raft-p2p node of this client's version`
@@ -499,11 +507,10 @@ export class Connection {
 
   /**
    * The network delay allowed for a probe: its round trip, another for a lost packet, and the time
-   * to send a frame of requests ahead of it.
+   * to send the requests ahead of it.
    */
   get #travelMs(): number {
-    const bytes = Math.min(this.#pendingBytes, FRAME_BYTES_MAX)
-    return this.#rttMs * (2 + bytes / BYTES_PER_ROUND_TRIP)
+    return this.#rttMs * (2 + this.#pendingBytes / BYTES_PER_ROUND_TRIP)
   }
 
   get #mayBeBehindFiles(): boolean {

@@ -124,6 +124,10 @@ export class Connector implements ConnectionOwner {
     return this.#next === null ? this.#current : null
   }
 
+  get clusterId(): string | null {
+    return this.#clusterId
+  }
+
   get leaderInfo(): LeaderInfo | null {
     return this.#leader
   }

@@ -82,6 +82,7 @@ export class CallDeadlines {
       if (number * SLOT_MS <= nowMs) for (const call of [...calls]) this.#expire(call)
       else nextMs = Math.min(nextMs, number * SLOT_MS)
     }
-    if (nextMs < Number.POSITIVE_INFINITY) this.#wakeAt(nextMs)
+    // `expire` may have added a call again, and set the timer for it.
+    if (nextMs < this.#wakeMs) this.#wakeAt(nextMs)
   }
 }

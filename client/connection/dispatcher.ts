@@ -73,7 +73,19 @@ const PASSING: ReadonlySet<RaftErrorCode> = new Set<RaftErrorCode>([
   'timeout',
 ])
 
+/** The answer to a call that has waited this long shows that a backlog moves. */
+const BACKLOG_MS = 250
+
+interface DispatcherOptions extends ConnectorOptions {
+  readonly timeoutMs: number
+  /** See PATIENT. */
+  readonly isPatient?: boolean
+  /** It is called at each new connection. */
+  readonly connected?: () => void
+}
+
 export class Dispatcher implements ConnectorEvents {
+  readonly #options: DispatcherOptions
   readonly #connector: Connector
   readonly #timeoutMs: number
   readonly #connected: () => void
@@ -83,7 +95,7 @@ export class Dispatcher implements ConnectorEvents {
   readonly #writes = new CallQueue()
   readonly #others = new CallQueue()
   /** All of the user's unsettled calls, whether queued or in flight. */
-  readonly #open = new CallDeadlines((call) => this.#expire(call))
+  readonly #open = new CallDeadlines((call) => this.#prolongOrExpire(call))
   readonly #signals = new Map<
     AbortSignal,
     { readonly calls: Set<ClientCall>; readonly stop: () => void }
@@ -91,6 +103,8 @@ export class Dispatcher implements ConnectorEvents {
   readonly #sendWindow = new RequestWindow()
   /** The latency of the last successful write or query, from sending to its answer. */
   #answerMs = 0
+  /** The last call of a backlog that was answered, and when. */
+  #progress = { order: Number.POSITIVE_INFINITY, atMs: 0 }
   #session: Session | null = null
   #opening: ClientCall | null = null
   #nextOrder = 1
@@ -105,10 +119,8 @@ export class Dispatcher implements ConnectorEvents {
   /** The reason of the signal that closed the client. */
   #closeCause: unknown
 
-  /** `connected` is called at each new connection. */
-  constructor(
-    options: ConnectorOptions & { readonly timeoutMs: number; readonly connected?: () => void },
-  ) {
+  constructor(options: DispatcherOptions) {
+    this.#options = options
     this.#timeoutMs = options.timeoutMs
     this.#connected = options.connected ?? (() => {})
     this.#connector = new Connector(options, this)
@@ -121,6 +133,17 @@ export class Dispatcher implements ConnectorEvents {
 
   get isIdle(): boolean {
     return this.#open.isEmpty
+  }
+
+  /** The load of the present connection. */
+  get traffic(): Pick<Connection, 'pendingBytes' | 'receivedBytes'> {
+    return this.#connector.sendable ?? { pendingBytes: 0, receivedBytes: 0 }
+  }
+
+  /** Makes a dispatcher for the same cluster, with a connection and a session of its own. */
+  twin(): Dispatcher {
+    const { clusterId } = this.#connector
+    return new Dispatcher({ ...this.#options, clusterId, connected: () => {} })
   }
 
   /** Sends a request, and resolves with its answer as decoded by `read`. */
@@ -225,6 +248,8 @@ export class Dispatcher implements ConnectorEvents {
     if (error !== null) return this.#refused(connection, call, error)
     if (call.provesService) connection.refusals = 0
     if (call.isData) this.#answerMs = connection.heardMs - call.sentMs
+    if (call.isData && this.#options.isPatient && connection.heardMs - call.madeMs > BACKLOG_MS)
+      this.#progress = { order: call.order, atMs: connection.heardMs }
     this.#pauses = 0
     if (answer.type === 'json') call.resolve({ index: 0, body: answer.json })
     else if (answer.type === 'result') this.#done(call, { index: answer.index, body: answer.body })
@@ -364,6 +389,15 @@ export class Dispatcher implements ConnectorEvents {
     return call.cutOff?.url === connection.url && !this.#connector.isSearching
   }
 
+  #prolongOrExpire(call: ClientCall): void {
+    const deadlineMs = this.#progress.atMs + call.timeoutMs
+    if (!call.isData || this.#progress.order > call.order || deadlineMs <= performance.now())
+      return this.#expire(call)
+    this.#open.remove(call)
+    call.deadlineMs = deadlineMs
+    this.#open.add(call)
+  }
+
   /** Fails a call whose deadline has passed, with the most specific reason that is known. */
   #expire(call: ClientCall): void {
     const waitedFor = this.#connector.problem
@@ -435,7 +469,7 @@ export class Dispatcher implements ConnectorEvents {
    */
   #isTooLate({ isData, deadlineMs, madeMs }: ClientCall, nowMs: number): boolean {
     const leftMs = deadlineMs - nowMs
-    return isData && leftMs < this.#answerMs && leftMs < nowMs - madeMs
+    return isData && !this.#options.isPatient && leftMs < this.#answerMs && leftMs < nowMs - madeMs
   }
 
   /** The next call that may be sent, in the order in which the calls were made. */
@@ -467,8 +501,11 @@ export class Dispatcher implements ConnectorEvents {
   #post(connection: Connection, call: ClientCall, nowMs: number): void {
     const { request } = call
     call.sentMs = nowMs
-    const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - nowMs))
     const bytes = connection.pendingBytes + sizeOfRequest(request)
+    const mayBeProlonged = this.#options.isPatient && connection.pendingBytes >= BYTES_PER_ATTEMPT
+    const remainingMs = mayBeProlonged
+      ? Number.POSITIVE_INFINITY
+      : Math.max(1, Math.ceil(call.deadlineMs - nowMs))
     const timeoutMs = Math.min(
       remainingMs,
       ATTEMPT_MS * (1 + Math.floor(bytes / BYTES_PER_ATTEMPT)),

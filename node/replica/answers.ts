@@ -23,6 +23,9 @@ export interface ForwardedRequest {
 
 const NOTHING = new Uint8Array(0)
 
+/** After `overloaded` a client would send one call at a time, and its renewals behind this write. */
+const LINE_FULL = 'earlier writes still fill the line between the members: retry later'
+
 type ForwardRefusal = Exclude<ForwardReply['outcome'], 'done' | 'not-leader'>
 
 const REFUSALS: Readonly<Record<ForwardRefusal, string>> = {
@@ -92,6 +95,7 @@ export class Answers {
 
   timeOut(pending: Pending): void {
     if (pending.dispatched) this.fail(pending, 'timeout', 'no answer from a quorum in time', true)
+    else if (pending.isHeld) this.fail(pending, 'timeout', LINE_FULL)
     else this.fail(pending, 'no-leader', 'no node leads the cluster')
   }
 

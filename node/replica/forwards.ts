@@ -4,6 +4,7 @@
  * Each process starts its ids at a random number, so that an answer from before a restart matches
  * no newer request (rule 27).
  */
+import { URGENT_IDS } from '../frames.ts'
 import type { PeerId } from '../raft/types.ts'
 import type { Pending } from './request-table.ts'
 
@@ -39,12 +40,15 @@ export class Forwards {
   readonly #patienceTicks: number
   readonly #byId = new Map<number, Forward>()
   #nextId: number
+  /** Urgent forwards overtake the others, which would then count as copies (HeardForwards). */
+  #nextUrgentId: number
   #bytes = 0
 
   /** `life`: a random integer below 2^32, drawn by each process. */
   constructor(options: { readonly patienceTicks: number; readonly life: number }) {
     this.#patienceTicks = options.patienceTicks
     this.#nextId = options.life * IDS_PER_LIFE + 1
+    this.#nextUrgentId = URGENT_IDS + (this.#nextId % (URGENT_IDS / 2))
   }
 
   get count(): number {
@@ -52,8 +56,8 @@ export class Forwards {
   }
 
   /** Returns the id that the answers must carry. */
-  add(to: PeerId, requests: readonly Pending[], tick: number): number {
-    const id = this.#nextId++
+  add(to: PeerId, requests: readonly Pending[], tick: number, isUrgent = false): number {
+    const id = isUrgent ? this.#nextUrgentId++ : this.#nextId++
     let repeats = 0
     let deadline = 0
     let bytes = 0
@@ -66,8 +70,9 @@ export class Forwards {
     }
     // Wait longer before each repeat: the same work again and again makes a slow leader slower.
     this.#bytes += bytes
+    const aheadBytes = isUrgent ? bytes : this.#bytes
     const times =
-      2 ** Math.min(repeats, DOUBLINGS_MAX) + Math.floor(this.#bytes / BYTES_PER_PATIENCE)
+      2 ** Math.min(repeats, DOUBLINGS_MAX) + Math.floor(aheadBytes / BYTES_PER_PATIENCE)
     const againTick = Math.max(tick + this.#patienceTicks * times, deadline)
     this.#byId.set(id, { to, requests: [...requests], left: requests.length, bytes, againTick })
     return id
@@ -109,10 +114,10 @@ export class Forwards {
 }
 
 /**
- * How many processes of one peer are remembered. After a restart, a link of the earlier process may
+ * How many ranges of ids of one peer are remembered, two for each process. After a restart, a link of the earlier process may
  * briefly deliver alongside the new one.
  */
-const LIVES_KEPT = 4
+const LIVES_KEPT = 8
 
 /**
  * The receiving side: a node processes each forward of writes or of a membership change at most
@@ -122,8 +127,8 @@ const LIVES_KEPT = 4
  */
 export class HeardForwards {
   /**
-   * For each peer, the highest forward id received from each of its last LIVES_KEPT processes. A
-   * restart begins a new range of ids.
+   * For each peer, the highest forward id received from each of its last LIVES_KEPT ranges. A
+   * restart begins new ones.
    */
   readonly #highest = new Map<PeerId, number[]>()
 

@@ -13,6 +13,7 @@ import { equalBytes } from '../../protocol/bytes.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import type { EntryId, Index, Term } from '../raft/types.ts'
 import { bytesInBatch } from '../state/command-batch.ts'
+import type { EndedLease } from '../state/machine.ts'
 
 export interface Proposal<Requester> {
   readonly bytes: Uint8Array
@@ -23,6 +24,7 @@ export interface Proposal<Requester> {
    * (StateMachine.extraWork).
    */
   readonly extraWork: number
+  readonly ends: EndedLease
   readonly requesters: Requester[]
 }
 
@@ -39,6 +41,12 @@ export class Proposals<Requester> {
   >()
   readonly #byKey = new ChurnMap<number, Proposal<Requester>>()
   #extraWork = 0
+  /** How many commands that are not applied yet may end each lease. */
+  readonly #endings = new Map<EndedLease, number>()
+
+  mayEnd(lease: number): boolean {
+    return this.#endings.has(lease) || this.#endings.has('any')
+  }
 
   /** The total `extraWork` of all commands that are not applied yet. */
   get extraWork(): number {
@@ -75,9 +83,16 @@ export class Proposals<Requester> {
     return true
   }
 
-  gather(bytes: Uint8Array, command: Command, requester: Requester, extraWork = 0): void {
+  gather(
+    bytes: Uint8Array,
+    command: Command,
+    requester: Requester,
+    extraWork = 0,
+    ends: EndedLease = null,
+  ): void {
     const key = keyOf(command)
-    const proposal = { bytes, command, key, extraWork, requesters: [requester] }
+    const proposal = { bytes, command, key, extraWork, ends, requesters: [requester] }
+    this.#countEnding(ends, 1)
     this.#gathered.push(proposal)
     this.#extraWork += extraWork
     this.#gatheredWork += extraWork
@@ -126,6 +141,7 @@ export class Proposals<Requester> {
     const requesters = [...entries, ...this.#gathered].flatMap((one) => one.requesters)
     this.#byIndex.clear()
     this.#byKey.clear()
+    this.#endings.clear()
     this.#extraWork = 0
     this.#forgetGathered()
     return requesters
@@ -140,7 +156,15 @@ export class Proposals<Requester> {
   #close(proposal: Proposal<Requester>): Requester[] {
     if (this.#byKey.get(proposal.key) === proposal) this.#byKey.delete(proposal.key)
     this.#extraWork -= proposal.extraWork
+    this.#countEnding(proposal.ends, -1)
     return proposal.requesters
+  }
+
+  #countEnding(ends: EndedLease, change: number): void {
+    if (ends === null) return
+    const count = (this.#endings.get(ends) ?? 0) + change
+    if (count > 0) this.#endings.set(ends, count)
+    else this.#endings.delete(ends)
   }
 }
 

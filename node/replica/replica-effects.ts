@@ -1,6 +1,6 @@
 /** The effects that the replica asks the runtime to perform, once a turn. Pure. */
 
-import type { ForwardReply, PeerFrame } from '../frames.ts'
+import { type ForwardReply, type PeerFrame, URGENT_IDS } from '../frames.ts'
 import type { AutopilotAlarm } from '../members/autopilot.ts'
 import type { RaftEvent, Ready, Save } from '../raft/ready.ts'
 import type { SnapshotOffer } from '../raft/snapshots.ts'
@@ -77,7 +77,7 @@ export class EffectQueue {
    * For each peer, the reply list of the frame that is being filled. That frame is already in
    * `#frames`.
    */
-  #replies = new Map<PeerId, { readonly replies: ForwardReply[]; bytes: number }>()
+  #replies = new Map<string, { readonly replies: ForwardReply[]; bytes: number }>()
   #answers: GivenAnswer[] = []
   #events: ReplicaEvent[] = []
 
@@ -89,13 +89,14 @@ export class EffectQueue {
 
   /**
    * Queues a reply to a forwarded request. A turn's replies to one peer share a frame, up to
-   * REPLIES_BYTES_MAX.
+   * REPLIES_BYTES_MAX. Urgent ones have a frame of their own.
    */
   reply(to: PeerId, reply: ForwardReply): void {
-    let frame = this.#replies.get(to)
+    const key = reply.requestId >= URGENT_IDS ? `${to} urgent` : to
+    let frame = this.#replies.get(key)
     if (frame === undefined || frame.bytes >= REPLIES_BYTES_MAX) {
       frame = { replies: [], bytes: 0 }
-      this.#replies.set(to, frame)
+      this.#replies.set(key, frame)
       this.send(to, { type: 'forwardReply', replies: frame.replies })
     }
     frame.replies.push(reply)

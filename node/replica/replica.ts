@@ -57,7 +57,8 @@ import {
 } from './request-table.ts'
 import { RoleMonitor } from './role-monitor.ts'
 import { Staleness } from './staleness.ts'
-import { WriteIntake } from './write-intake.ts'
+import { type Write, WriteIntake } from './write-intake.ts'
+import { WritePace } from './write-pace.ts'
 
 /** The applied state at one index, for a snapshot: captured in one turn, written slowly. */
 export interface Captured {
@@ -84,6 +85,8 @@ export interface ReplicaOptions extends AppliedStateOptions {
    * exactly `tickMs`.
    */
   readonly nowMs?: () => number
+  /** Returns how many more bytes the link to a peer should get (write-pace.ts), or null. */
+  readonly roomTo?: (peer: PeerId) => number | null
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
   readonly leaderViewTicks: number
@@ -113,6 +116,7 @@ export class Replica {
   #applied: AppliedState
   readonly #requests = new RequestTable()
   readonly #writes: WriteIntake
+  readonly #pace: WritePace
   readonly #forwards: Forwards
   readonly #heardForwards = new HeardForwards()
   readonly #reads: LinearizableReads
@@ -193,6 +197,12 @@ export class Replica {
       // Without `growth` a full state would refuse deletes too.
       memoryLimit: (stateBytes) =>
         (options.machine.growth && options.memory?.limit(stateBytes)) ?? null,
+    })
+    this.#pace = new WritePace({
+      raft: this.#raft,
+      roomTo: options.roomTo ?? (() => null),
+      isRenewal: (command) => this.#writes.isRenewal(command),
+      bytesMax: options.pendingRequestBytesMax,
     })
     const isTooSmall = (member: Member): boolean =>
       options.memory?.isTooSmall(member, this.#applied.size.bytes) === true
@@ -380,6 +390,7 @@ export class Replica {
     this.#raft.tick()
     this.#comparison.tick()
     this.#clock.tick()
+    this.#pace.tick()
     this.#autopilot.tick(this.#tick)
     // A few times a second is exact enough for time-outs of seconds.
     if (this.#tick % 2 === 0) {
@@ -452,6 +463,7 @@ export class Replica {
       isOpen: true,
       dispatched: false,
       hasCopies: false,
+      isHeld: false,
       notBefore: 0,
       repeats: 0,
     }
@@ -550,11 +562,15 @@ export class Replica {
    */
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
+    this.#passOn(this.#pace.release())
     this.#dispatch()
     this.#writes.endTurn()
+    const mayRelease = this.#pace.endTurn(this.#writes.gatheredBytes)
     const ready = this.#raft.ready(false)
     for (const { to, message } of ready.messages) this.#out.send(to, { type: 'raft', message })
     this.#applier.run(hasTime)
+    const renewals = this.#writes.takeEarlyRenewals()
+    this.#passOn(renewals, false)
     this.#renewals.endTurn()
     for (const { requestId, index } of ready.reads) this.#reads.confirmed(requestId, index)
     for (const id of ready.readsLost) this.#reads.lost(id)
@@ -570,7 +586,8 @@ export class Replica {
     const alarm = this.#comparison.turn()
     if (alarm !== null) this.#out.event('state.diverged', 'error', { detail: alarm })
     for (const event of ready.events) this.#out.core(event, (peer) => this.memberOf(peer))
-    const more = this.#raft.log.appliedIndex < this.#raft.log.commitIndex
+    const { appliedIndex, commitIndex } = this.#raft.log
+    const more = mayRelease || renewals.length > 0 || appliedIndex < commitIndex
     return this.#out.take(ready, this.#autopilot.takeAlarms(), more)
   }
 
@@ -594,16 +611,18 @@ export class Replica {
       return
     }
     const reads: Pending[] = []
-    const writes: Pending[] = []
+    const writes: Write[] = []
     for (const pending of due) {
       const { request } = pending
       if (request.type === 'query') reads.push(pending)
-      else if (request.type === 'command') writes.push(pending)
-      else if (role === 'leader') this.#change(pending, request.body)
+      else if (request.type === 'command') {
+        const command = pending.command as Command
+        const write = { bytes: request.command, command, requester: pending }
+        if (this.#pace.offer(write) === 'passes') writes.push(write)
+      } else if (role === 'leader') this.#change(pending, request.body)
       else this.#forward(leader, 'change', [pending], request.body)
     }
-    if (role === 'leader') for (const pending of writes) this.#gather(pending)
-    else this.#forwardWrites(leader, writes)
+    this.#passOn(writes)
     // All reads of a turn share one ReadIndex request and one confirmation round.
     if (reads.length === 0) return
     if (role !== 'leader')
@@ -612,15 +631,39 @@ export class Replica {
     this.#reads.start(reads)
   }
 
+  /** Puts the writes into the log, or forwards them. The leader may have changed while they waited. */
+  #passOn(writes: readonly Write[], mayWait = true): void {
+    if (writes.length === 0) return
+    const { leader } = this.#comparison
+    const [renewals, others]: [Pending[], Pending[]] = [[], []]
+    for (const { bytes, command, requester } of writes) {
+      if (requester.type === 'peer') {
+        const refused = this.#leads
+          ? this.#writes.gather(bytes, command, requester, mayWait)
+          : 'not-leader'
+        if (refused !== null) this.#answers.reply(requester, refused)
+      } else if (leader === null) this.#noLeader(requester)
+      else if (this.#raft.role === 'leader') this.#gather(requester, mayWait)
+      else (this.#writes.isRenewal(command) ? renewals : others).push(requester)
+    }
+    if (leader === null) return
+    this.#forwardWrites(leader, others, false)
+    this.#forwardWrites(leader, renewals, true)
+  }
+
+  get #leads(): boolean {
+    return this.#raft.role === 'leader' && !this.#comparison.quarantined
+  }
+
   #noLeader(pending: Pending): void {
     const { diskFull } = this.#raft
     if (this.#answers.withoutLeader(pending, { diskFull, quorumLost: this.quorumLost })) return
     this.#requests.requeue(pending, this.#tick + 1)
   }
 
-  #gather(pending: Pending): void {
+  #gather(pending: Pending, mayWait: boolean): void {
     const bytes = requestBody(pending)
-    const refused = this.#writes.gather(bytes, pending.command as Command, pending)
+    const refused = this.#writes.gather(bytes, pending.command as Command, pending, mayWait)
     if (refused === null) pending.dispatched = true
     else if (refused === 'not-leader') this.#requests.requeue(pending, this.#tick + RETRY_TICKS)
     else {
@@ -635,7 +678,7 @@ export class Replica {
   }
 
   /** Forwards all writes of an event-loop turn in one frame, or in several if they are large. */
-  #forwardWrites(leader: PeerId, writes: readonly Pending[]): void {
+  #forwardWrites(leader: PeerId, writes: readonly Pending[], isUrgent: boolean): void {
     for (let from = 0; from < writes.length; ) {
       let size = 0
       let to = from
@@ -645,7 +688,7 @@ export class Replica {
         to++
       }
       const batch = writes.slice(from, to)
-      this.#forward(leader, 'command', batch, encodeCommandBatch(batch.map(requestBody)))
+      this.#forward(leader, 'command', batch, encodeCommandBatch(batch.map(requestBody)), isUrgent)
       from = to
     }
   }
@@ -655,9 +698,10 @@ export class Replica {
     request: 'command' | 'readIndex' | 'change',
     requests: readonly Pending[],
     body: Uint8Array,
+    isUrgent = false,
   ): void {
     for (const pending of requests) noteSent(pending)
-    const requestId = this.#forwards.add(to, requests, this.#tick)
+    const requestId = this.#forwards.add(to, requests, this.#tick, isUrgent)
     this.#out.send(to, { type: 'forward', requestId, request, body })
   }
 
@@ -702,7 +746,7 @@ export class Replica {
     }
     const requester = { type: 'peer', peer: from, requestId, position: 0 } as const
     // A node that does not lead says so; it never forwards a forwarded request (rule 29).
-    const leads = this.#raft.role === 'leader' && !this.#comparison.quarantined
+    const leads = this.#leads
     if (!leads) mark('replica: a forwarded request reaches a follower')
     if (request === 'command') {
       for (const [position, bytes] of readCommandBatch(body).entries()) {
@@ -718,7 +762,11 @@ export class Replica {
 
   #appendForwarded(bytes: Uint8Array, requester: Requester): ForwardReply['outcome'] | null {
     const command = this.#writes.read(bytes)
-    if (!('code' in command)) return this.#writes.gather(bytes, command, requester)
+    if (!('code' in command)) {
+      const fate = this.#pace.offer({ bytes, command, requester })
+      if (fate === 'passes') return this.#writes.gather(bytes, command, requester)
+      return fate === 'held' ? null : fate
+    }
     // The peer has already applied the required feature level and this new leader soon will, so
     // answer with a retriable error.
     return command.code === 'unsupported' ? 'overloaded' : command.code

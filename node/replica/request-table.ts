@@ -81,6 +81,8 @@ export interface Pending {
    * last one is refused.
    */
   hasCopies: boolean
+  /** It waits for room on a full line (write-pace.ts). */
+  isHeld: boolean
   /** It is not sent before this tick. */
   notBefore: number
   /** How often it was sent again because no answer came. */

@@ -28,6 +28,12 @@ import { Proposals } from './proposals.ts'
  */
 export type WriteRefusal = 'not-leader' | 'overloaded' | 'too-large' | 'quota'
 
+export interface Write {
+  readonly bytes: Uint8Array
+  readonly command: Command
+  readonly requester: Requester
+}
+
 interface UnfitCommand {
   readonly code: 'bad-request' | 'too-large' | 'unsupported'
   readonly message: string
@@ -55,7 +61,7 @@ interface WriteIntakeParts extends Pick<StateQuotaParts, 'memoryLimit'> {
   readonly committed: () => ConfigurationRecord | null
   readonly applied: () => Pick<
     AppliedState,
-    'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf' | 'renewalOf'
+    'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf' | 'renewalOf' | 'leaseEndedBy'
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
   readonly renewals: Pick<LeaseRenewals, 'renew'>
@@ -75,8 +81,8 @@ export class WriteIntake {
   #stampedUntilMs = 0
   /** The index of the last entry that `endTurn` proposed. */
   #proposedIndex = 0
-  /** The index of the last write that is no renewal, or Infinity while that is only gathered. */
-  #writeIndex = 0
+  /** The renewals that wait until this turn has applied what is committed. */
+  readonly #early: Write[] = []
   readonly quota: StateQuota
 
   constructor(parts: WriteIntakeParts) {
@@ -109,7 +115,12 @@ export class WriteIntake {
    * (see `endTurn`), and the requester is answered when it is applied. Most renewals of leases are
    * answered without the log.
    */
-  gather(bytes: Uint8Array, command: Command, requester: Requester): WriteRefusal | null {
+  gather(
+    bytes: Uint8Array,
+    command: Command,
+    requester: Requester,
+    mayWait = true,
+  ): WriteRefusal | null {
     const proposals = this.#proposals
     if (proposals.join(bytes, command, requester)) return null
     const size = bytesInBatch(bytes)
@@ -124,20 +135,36 @@ export class WriteIntake {
     const needsTime = this.#parts.applied().needsLogTime(command)
     const renewal = needsTime ? this.#parts.applied().renewalOf(command) : null
     if (renewal !== null && this.#renewsUnlogged(renewal, requester)) return null
+    const { log } = this.#parts.raft
+    if (renewal !== null && mayWait && log.appliedIndex < log.commitIndex) {
+      // Otherwise it would be logged, perhaps behind a large value, only because of that commit.
+      this.#early.push({ bytes, command, requester })
+      return null
+    }
     if (needsTime && !this.#stamp()) return 'not-leader'
-    if (renewal === null) this.#writeIndex = Number.POSITIVE_INFINITY
-    proposals.gather(bytes, command, requester, extraWork)
+    const ends = this.#parts.applied().leaseEndedBy(command)
+    proposals.gather(bytes, command, requester, extraWork, ends)
     return null
   }
 
-  /**
-   * A renewal does not overtake a write, which may revoke its lease or its user's grant (rule 60).
-   * The disks are busy then anyway.
-   */
+  /** Call it in each turn after applying, and gather these again without `mayWait`. */
+  takeEarlyRenewals(): Write[] {
+    return this.#early.splice(0)
+  }
+
+  isRenewal(command: Command): boolean {
+    const applied = this.#parts.applied()
+    return applied.needsLogTime(command) && applied.renewalOf(command) !== null
+  }
+
+  get gatheredBytes(): number {
+    return this.#proposals.gatheredBytes
+  }
+
+  /** A renewal overtakes no write that may revoke its lease or its user's grant (rule 60). */
   #renewsUnlogged(renewal: Renewal, requester: Requester): boolean {
-    const { raft, renewals } = this.#parts
-    if (renewal.needsLog || raft.log.appliedIndex < this.#writeIndex) return false
-    return renewals.renew(renewal, requester)
+    if (renewal.needsLog || this.#proposals.mayEnd(renewal.lease)) return false
+    return this.#parts.renewals.renew(renewal, requester)
   }
 
   /**
@@ -176,7 +203,6 @@ export class WriteIntake {
     const { gathered } = this.#proposals
     if (gathered.length === 0) return
     const result = this.#parts.raft.propose('command', encodeCommandBatch(gathered))
-    this.#writeIndex = Math.min(this.#writeIndex, this.#parts.raft.log.lastIndex)
     if (result.ok) return this.#proposals.entered(result.id)
     mark('writes: what was gathered does not enter the log')
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)
@@ -196,7 +222,6 @@ export class WriteIntake {
 
   /** This node is no longer the leader. Returns every requester that waits. */
   abandon(): Requester[] {
-    this.#writeIndex = 0
     return this.#proposals.abandon()
   }
 

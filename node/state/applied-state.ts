@@ -25,7 +25,7 @@ import { CommandBatchReader } from './command-batch.ts'
 import { HASH_VERSION, hashItem, lanesOfHex, MultisetHash } from './hash.ts'
 import { LEASES_MAX } from './kv/leases.ts'
 import { decodeTimeEntry } from './log-clock.ts'
-import type { ChangeHistory, LongRead, Restorer, StateMachine } from './machine.ts'
+import type { ChangeHistory, EndedLease, LongRead, Restorer, StateMachine } from './machine.ts'
 import { cutIntoPieces, PieceJoiner } from './pieces.ts'
 import { IdempotencyKeys, KEY_TTL_MS } from './sessions/idempotency-keys.ts'
 import { SESSION_BYTES, SESSION_TTL_MS, SESSIONS_MAX, Sessions } from './sessions/sessions.ts'
@@ -260,6 +260,11 @@ export class AppliedState {
       needsLog:
         command.kind === 'keyed' || !sessions.wouldRun(command) || !sessions.isUsed(command),
     }
+  }
+
+  leaseEndedBy(command: Command): EndedLease {
+    const operation = operationOf(command)
+    return (operation && this.#machine.leaseEndedBy?.(operation)) ?? null
   }
 
   get leases(): StateMachine['renewableLeases'] {

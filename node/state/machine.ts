@@ -104,6 +104,8 @@ export interface StateMachine {
    * result provided that the lease exists. It changes nothing.
    */
   renewalOf?(operation: Uint8Array): { readonly lease: number; readonly result: Uint8Array } | null
+  /** @internal Says which renewals must not overtake the operation. It changes nothing. */
+  leaseEndedBy?(operation: Uint8Array): EndedLease
   /** @internal Begins a query that `query` has refused as too long for one turn. */
   beginLongRead?(query: Uint8Array, logTimeMs?: number): LongRead
   /**
@@ -260,3 +262,6 @@ export class MachineError extends Error {
     )
   }
 }
+
+/** @internal The lease that an operation may end, or take from its user, or null for none. */
+export type EndedLease = number | 'any' | null

@@ -108,6 +108,8 @@ export class SimNetwork {
   weather: Weather
   /** The round trip that new links report. Null means that they have not measured one. */
   rttMs: number | null = null
+  /** Returns the room that new links report. Without it they take any amount. */
+  room: (() => number) | null = null
   /** The transport of each machine's running process, by machine index. */
   readonly #endpoints = new Map<number, SimTransport>()
   readonly #ways = new Map<number, Way>()
@@ -299,6 +301,7 @@ export class SimNetwork {
           const peer = end === wire.a ? wire.b : wire.a
           end.link = new SimLink(this.#nextLinkId++, peer.owner.hello, wire)
           end.link.rttMs = this.rttMs
+          end.link.room = this.room
           end.heardUs = this.#timeline.nowUs
           end.endpoint.show(peer.owner.index, end)
         }),

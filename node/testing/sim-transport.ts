@@ -51,11 +51,16 @@ export class SimLink implements Link {
   rttMs: number | null = null
   hello: Hello
   readonly wire: Wire
+  room: (() => number) | null = null
 
   constructor(linkId: number, hello: Hello, wire: Wire) {
     this.linkId = linkId
     this.hello = hello
     this.wire = wire
+  }
+
+  get roomBytes(): number | undefined {
+    return this.room?.()
   }
 }
 

@@ -139,6 +139,8 @@ export interface SimOptions {
   readonly clockPpmSpread: number
   readonly useCodec: boolean
   readonly weather: Weather
+  /** The links have little room, and often none, so that writes wait (write-pace.ts). */
+  readonly hasFullLinks: boolean
   readonly diskUsMin: number
   readonly diskUsMax: number
   readonly segmentBytes: number
@@ -248,6 +250,8 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
     turnUsMax: dice.magnitude(1, 2000),
     clockPpmSpread: dice.pick([0, 1000, 50_000, 200_000]),
     useCodec: dice.below(8) === 0,
+    // The recorded seeds of mutants are small, and keep their worlds.
+    hasFullLinks: seed > 1000 && seed % 8 === 7,
     weather: isFounding ? slowly(drawWeather(dice, severity), dice) : drawWeather(dice, severity),
     diskUsMin: isSlow ? SLOW_DISK_US : dice.magnitude(20, 1000),
     diskUsMax: isSlow ? 300_000 : dice.magnitude(1000, 20_000),

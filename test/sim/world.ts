@@ -118,6 +118,7 @@ export class SimWorld {
         this.#copies.refused(a, b)
       },
     })
+    if (options.hasFullLinks) this.#network.room = () => (this.timeline.nowMs % 300 < 100 ? 0 : 200)
     this.#corruption = new Corruption(new Dice(options.seed ^ 0x5b01), options.spoiledPpm)
     const disks = new Dice(diskSeed)
     const total = options.candidates + options.guests + options.joiners

@@ -16,6 +16,7 @@ import {
   beginsLeaseTime,
   decodeEtcdRequest,
   type EtcdRequest,
+  isRevocation,
 } from '../../../protocol/etcd/requests.ts'
 import { OBJECTS_CODE, OBJECTS_LEVEL } from '../../../protocol/objects.ts'
 import {
@@ -58,7 +59,7 @@ import {
 } from '../../../protocol/users.ts'
 import { lowerKeyspace } from '../earlier-levels.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
-import type { ChangeHistory, LongRead, StateMachine } from '../machine.ts'
+import type { ChangeHistory, EndedLease, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf, isShortTransaction, mayHaveExtraWork } from './costs.ts'
 import { extraWorkOfEtcd, growthOfEtcd } from './etcd/costs.ts'
 import { beginLongRead, queryEtcd } from './etcd/queries.ts'
@@ -235,6 +236,21 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (request?.type !== 'keepAlive' || revision === 0) return null
     const lease = leaseIds.find(request.id, leases)
     return { lease, result: keptAlive(this.#keyspace, request.id, leases.ttlOf(lease) ?? 0) }
+  }
+
+  leaseEndedBy(given: Uint8Array): EndedLease {
+    const start = headBytesOf(given)
+    const code = given[start]
+    if (code === USER_CHANGE_CODE) return 'any'
+    if (code === OPERATIONS.revokeLease.code) {
+      const request = orNull(() => decodeMultiKeyOperation(given.subarray(start)))
+      return request?.type === 'revokeLease' ? request.lease : 'any'
+    }
+    if (code !== ETCD_CODE || !isRevocation(given, start)) return null
+    const request = this.#etcdRequestIn(given.subarray(start))
+    const { leases, leaseIds } = this.#keyspace
+    // A pending grant may give a lease to an id that has none yet.
+    return (request?.type === 'revoke' && leaseIds.find(request.id, leases)) || 'any'
   }
 
   extendLeases(timeMs: number, outageMs: number): Sliced {

@@ -258,6 +258,10 @@ export class PeerLink implements Link {
     return this.#queue.leastRttMs
   }
 
+  get roomBytes(): number {
+    return this.#queue.roomBytes
+  }
+
   get sentBytes(): number {
     return this.#queue.sentBytes
   }

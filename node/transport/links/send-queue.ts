@@ -7,7 +7,7 @@
  */
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
-import type { StreamFrame } from '../../frames.ts'
+import { type StreamFrame, URGENT_IDS } from '../../frames.ts'
 import type { Clock } from '../clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
 import { firstPart, splitPart } from './frame-parts.ts'
@@ -62,6 +62,7 @@ export class SendQueue {
    */
   readonly #held = new Map<Lane, WireFrame[]>()
   #waitingBytes = 0
+  #bulkBytes = 0
   #blocked = false
   #pings = 0
 
@@ -87,12 +88,21 @@ export class SendQueue {
     return this.#window.leastRttMs
   }
 
+  /**
+   * How many more bytes the bulk lane should get. One window may wait there, which keeps the link
+   * busy, and delays the next frame by about one loaded round trip.
+   */
+  get roomBytes(): number {
+    return this.#window.sizeBytesAt(this.#options.clock.nowMs()) - this.#bulkBytes
+  }
+
   /** `bytes` is the size of the frames, including WAITING_FRAME_BYTES for each. */
   push(frames: readonly WireFrame[], bytes: number): void {
     for (const frame of frames) {
       const lane = this.#laneOf(frame)
       const waiting = this.#held.get(lane) ?? lane
       waiting.push(frame)
+      if (lane === this.#bulk) this.#bulkBytes += frameBytes(frame)
     }
     this.#waitingBytes += bytes
     this.#flush()
@@ -136,11 +146,11 @@ export class SendQueue {
     this.#urgent.length = this.#circuits.length = this.#bulk.length = 0
     this.#chunks.clear()
     this.#held.clear()
-    this.#waitingBytes = 0
+    this.#waitingBytes = this.#bulkBytes = 0
   }
 
   /**
-   * Heartbeats, votes, pings and the answers to them do not wait behind Appends, requests and
+   * Heartbeats, votes, pings, renewals and the answers to them do not wait behind Appends, requests and
    * founding. Nor does the leader's view of the members (`leaderView`): with heartbeats alone a
    * follower would consider itself up to date while committed entries wait in the queue.
    */
@@ -151,7 +161,13 @@ export class SendQueue {
       case 'goodbye':
       case 'leaderView':
       case 'report':
+      case 'renewals':
+      case 'renewalsReply':
         return this.#urgent
+      case 'forward':
+        return frame.requestId >= URGENT_IDS ? this.#urgent : this.#bulk
+      case 'forwardReply':
+        return (frame.replies[0]?.requestId ?? 0) >= URGENT_IDS ? this.#urgent : this.#bulk
       case 'raft':
         return frame.message.type === 'append' ? this.#bulk : this.#urgent
       case 'leave':
@@ -213,9 +229,14 @@ export class SendQueue {
     if (window.isFull || this.#urgent.length > 0) return taken
     const pieceBytes = Math.min(window.pieceBytes, batchBytesMax)
     const bytesMax = Math.min(pieceBytes, TURN_BYTES, batchBytesMax - urgentBytes)
-    const pieces = this.#bulk[0] && this.#split(this.#bulk[0], pieceBytes, false)
-    if (pieces) this.#bulk.splice(0, 1, ...pieces)
+    const [first] = this.#bulk
+    const pieces = first && this.#split(first, pieceBytes, false)
+    if (pieces) {
+      this.#bulk.splice(0, 1, ...pieces)
+      this.#bulkBytes += frameBytes(pieces[0]) + frameBytes(pieces[1]) - frameBytes(first)
+    }
     const bytes = this.#take(this.#bulk, taken, bytesMax)
+    this.#bulkBytes -= bytes
     window.wrote(bytes)
     if (this.#bulk.length === 0) this.#takeChunks(taken, bytesMax - bytes, pieceBytes)
     if (window.wantsPing(this.sentMs)) {

@@ -73,6 +73,15 @@ export class SendWindow {
     return Number.isFinite(this.#streams.base.ms) ? this.#streams.base.ms : null
   }
 
+  /** The window that the next write will have. */
+  sizeBytesAt(nowMs: number): number {
+    return this.#isIdle(nowMs) ? Math.min(this.#sizeBytes, FIRST_BYTES) : this.#sizeBytes
+  }
+
+  #isIdle(nowMs: number): boolean {
+    return this.#marks.length === 0 && nowMs - this.#busyMs >= IDLE_MS
+  }
+
   /** The size of a piece of streams. */
   streamPieceBytes(nowMs: number): number {
     const bytes = Math.floor(this.#streams.sizeBytes(nowMs) / PIECES)
@@ -101,7 +110,7 @@ export class SendWindow {
 
   /** Call it before writing. If the link was idle, it shrinks the window to at most FIRST_BYTES. */
   resume(nowMs: number): void {
-    if (this.#marks.length > 0 || nowMs - this.#busyMs < IDLE_MS) return
+    if (!this.#isIdle(nowMs)) return
     this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)
     this.#streams.restart()
     this.#streamBytes = this.#streamInFlightBytes = 0
@@ -147,7 +156,9 @@ export class SendWindow {
     else if (mark.inFlightBytes <= BYTES_MIN + PIECE_BYTES_MIN) {
       this.#baseMs += (rttMs - this.#baseMs) / 4
     }
-    const ratio = (2 * this.#baseMs + QUEUE_MS) / rttMs
+    // The base may include the queue of other traffic, or of the other direction. Doubling that
+    // would let the two ends of a link raise each other's target.
+    const ratio = (this.#baseMs + Math.min(this.#baseMs, this.#streams.base.ms) + QUEUE_MS) / rttMs
     const wanted = this.#sizeBytes + bytes * Math.min(GROWTH_MAX, ratio - 1)
     // A window that is not used must not grow beyond the throughput that was actually measured.
     const shown = Math.max(this.#sizeBytes, mark.inFlightBytes * ratio)

@@ -34,6 +34,8 @@ export const HOME_LINE: LineQuality = {
   downlinkMbit: 100,
   bufferMs: 500,
 }
+/** Its round trip lies between 30 and 110 ms. */
+export const WANDERING = { rttMs: 70, jitterMs: 20 }
 export const FAST = { uplinkMbit: 1000, downlinkMbit: 1000 }
 /** The numbers of the homes' lines. */
 export const HOMES = [0, 1, 2]

@@ -25,6 +25,11 @@ const VALUE = new Uint8Array(1_000_000)
 export const BURST_BYTES = VALUES * VALUE.length
 const WAIT_MS = 120_000
 
+export type Writer = (
+  operation: Uint8Array,
+  done: (result: Uint8Array, tookMs: number) => void,
+) => void
+
 export class Cluster {
   /** What must not happen while nothing fails. */
   readonly disturbances: string[] = []
@@ -180,6 +185,33 @@ export class Cluster {
     this.until(() => this.node(3).status().snapshot?.state === 'receiving')
     const sizeBytes = this.node(3).status().snapshot?.sizeBytes ?? 0
     return sizeBytes / UPLINK / this.until(() => this.node(3).status().snapshotIndex > 0)
+  }
+
+  /** Opens another session at this node, and returns what writes in it. */
+  writerAt(index: number): Writer {
+    let [session, sequence] = [0, 0]
+    this.#ask(index, this.#command(null), (body) => {
+      session = decodeSessionId(decodeOutcome(body).body)
+    })
+    this.until(() => session !== 0)
+    return (operation, done) => {
+      const numbers = {
+        session,
+        sessionKey: SESSION_KEY,
+        sequence: ++sequence,
+        firstOutstanding: 0,
+      }
+      const command = encodeCommand({ kind: 'operation', ...numbers, operation })
+      const sentMs = this.#timeline.nowMs
+      this.#ask(index, { type: 'command', command, timeoutMs: WAIT_MS }, (body) =>
+        done(decodeOutcome(body).body, this.#timeline.nowMs - sentMs),
+      )
+    }
+  }
+
+  every(periodMs: number, run: () => void): void {
+    run()
+    this.#timeline.after(1000 * periodMs, () => this.every(periodMs, run))
   }
 
   /** Null: opens the session. */

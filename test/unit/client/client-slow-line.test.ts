@@ -8,9 +8,9 @@ import { type AddressInfo, connect as connectSocket, createServer, type Socket }
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connectTo } from '../../../client/connect-to.ts'
-import { SINGLE } from '../../../client/connection/call.ts'
+import { PATIENT, SINGLE } from '../../../client/connection/call.ts'
 import { topicWebSocket } from '../../../client/connection/topic-web-socket.ts'
-import { type ConnectOptions, connect } from '../../../client/node.ts'
+import { type Client, type ConnectOptions, connect } from '../../../client/node.ts'
 import type { AcceptClient } from '../../../node/transport/links/peer-link.ts'
 import { createTransport } from '../../../node/transport/web-socket-transport.ts'
 import { FILES_OPERATION } from '../../../protocol/objects.ts'
@@ -92,6 +92,55 @@ test('a read alone, by a client that would look for the token of a local node', 
   try {
     assert.ok((await db.get('large')) === VALUE)
     assert.is(seen.connections, 1)
+  } finally {
+    db.close()
+    line.close()
+  }
+})
+
+test('a lock outlasts bulk writes, reads and watches on its own connection', async () => {
+  const lab = await openLab()
+  const near = await connect(`ws://127.0.0.1:${lab.port}`)
+  const keys = Array.from({ length: 30 }, (_, at) => `bulk/${at}`)
+  const items = keys.map((key) => ({ key, value: 'v'.repeat(40_000) }))
+  const loads: Record<string, (db: Client) => Promise<unknown>> = {
+    writes: (db) => db.putMany(items),
+    reads: (db) => Promise.all(keys.map((key) => db.get(key))),
+    async watch(db) {
+      let left = keys.length
+      for await (const _ of db.watch('bulk/', { from: 1 })) if (--left === 0) return
+    },
+  }
+  await near.putMany(items).finally(() => near.close())
+  const lasted = Object.entries(loads).map(async ([name, load]) => {
+    const { line, url } = await openLine(lab.port)
+    const db = await connect(url, { followLeader: false, timeoutMs: 25_000 })
+    const work = ({ signal }: { signal: AbortSignal }) => load(db).then(() => !signal.aborted)
+    const hasLasted = await db.lock(name, work, { ttlMs: 5000 }).catch(() => false)
+    db.close()
+    line.close()
+    return [name, hasLasted]
+  })
+  assert.equal(Object.fromEntries(await Promise.all(lasted)), {
+    writes: true,
+    reads: true,
+    watch: true,
+  })
+})
+
+test("a command's timeout counts from the last answer to an earlier call", async () => {
+  const lab = await openLab()
+  const { line, url } = await openLine(lab.port)
+  const options = { followLeader: false, timeoutMs: 2000, [PATIENT]: true }
+  const db = await connect(url, options)
+  const items = Array.from({ length: 20 }, (_, at) => ({
+    key: `k${at}`,
+    value: 'v'.repeat(40_000),
+  }))
+  try {
+    assert.is((await db.putMany(items)).length, items.length)
+    const late = await db.put('large', VALUE).catch(({ code }) => code)
+    assert.is(late, 'timeout')
   } finally {
     db.close()
     line.close()

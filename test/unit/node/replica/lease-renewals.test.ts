@@ -184,6 +184,26 @@ test('rule 60: a renewal overtakes neither a revocation nor an expiry', () => {
   }
 })
 
+test('rule 60: a renewal overtakes only those writes that cannot end its lease', () => {
+  for (const [pending, isOvertaken] of [
+    [encodeKvOperation(toPut('k', 'v', {})), true],
+    [encodeMultiKeyOperation({ type: 'revokeLease', lease: 2 }), true],
+    [encodeEtcdRequest({ type: 'revoke', id: 1n }), false],
+    [encodeEtcdRequest({ type: 'revoke', id: 77n }), false],
+    [encodeUserChange({ action: 'add', of: 'user', name: 'ann', grants: [] }), false],
+  ] as const) {
+    const { cluster, leader, send } = labOf()
+    cluster.hold = ({ frame }) => frame.type === 'raft' && frame.message.type === 'append'
+    send(pending, leader)
+    cluster.settle()
+    const { log } = leader.replica.raft
+    const before = log.lastIndex
+    send(keep(), leader)
+    cluster.settle()
+    assert.is(log.lastIndex === before, isOvertaken, `${pending}`)
+  }
+})
+
 test('a user renews only its own lease, and only while it has its grant', () => {
   const { leader, write, writtenBy } = labOf()
   const grants = [{ access: 'readwrite', kind: 'prefix', key: 'a/', end: '' } as const]

@@ -1,0 +1,152 @@
+/**
+ * Decides which writes go on now, into the log or to the leader, and which wait in the WriteQueue
+ * until the links have room. It affects only the order of writes from different sessions. Pure.
+ */
+import type { Command } from '../../protocol/protocol.ts'
+import { agreedIndex } from '../raft/quorum.ts'
+import type { Raft } from '../raft/raft.ts'
+import type { Index, PeerId } from '../raft/types.ts'
+import type { Write } from './write-intake.ts'
+import { WriteQueue } from './write-queue.ts'
+
+interface WritePaceParts {
+  readonly raft: Pick<Raft, 'role' | 'leader' | 'tracker' | 'log'>
+  /** Returns how many more bytes should be queued for the peer, or null if that is unknown. */
+  readonly roomTo: (peer: PeerId) => number | null
+  readonly isRenewal: (command: Command) => boolean
+  readonly bytesMax: number
+}
+
+/** A smaller write takes about as long on a thin line as the wait for a commit. */
+const LARGE_BYTES = 256 * 1024
+const PATIENCE_TICKS_MAX = 100
+const AMPLE = Number.POSITIVE_INFINITY
+
+export class WritePace {
+  readonly #parts: WritePaceParts
+  readonly #queue = new WriteQueue<Write>()
+  /** What the links had room for when this turn first asked. */
+  #roomBytes: number | null = null
+  /** The bytes that have been let through, and are in no link's queue yet. */
+  #passedBytes = 0
+  #hasReleased = false
+  /**
+   * A write that is larger than the room, and waits until the entries up to `index` are applied.
+   * Otherwise their answers would queue behind it. The index is known at the end of the turn.
+   */
+  #large: { readonly write: Write; index: Index | null } | null = null
+  /**
+   * A leader waits for its quorum, and then at most as long again for its other followers. Links
+   * share an uplink unevenly, so without that one follower would fall behind, and its clients with
+   * it. A follower that is slow by itself halves the rate at worst.
+   */
+  #patienceTicks = 0
+  /** Whether the writes that wait now do so for the quorum. */
+  #isQuorumFull = false
+
+  constructor(parts: WritePaceParts) {
+    this.#parts = parts
+  }
+
+  /** With `held` a later `release` returns the write. With `overloaded` it must be refused. */
+  offer(write: Write): 'passes' | 'held' | 'overloaded' {
+    const { bytes, command, requester } = write
+    if ((this.#isEmpty && this.#hasRoom) || this.#parts.isRenewal(command)) {
+      this.#passedBytes += bytes.length
+      return 'passes'
+    }
+    // The node's own requests have a limit of their own.
+    if (requester.type === 'own') requester.isHeld = true
+    else if (this.#queue.bytes >= this.#parts.bytesMax) return 'overloaded'
+    this.#queue.push(command.session, write, bytes.length)
+    return 'held'
+  }
+
+  tick(): void {
+    const change = !this.#isEmpty && this.#isQuorumFull ? 1 : -1
+    this.#patienceTicks = Math.max(0, Math.min(this.#patienceTicks + change, PATIENCE_TICKS_MAX))
+  }
+
+  /** Returns the held writes for which there is room now. */
+  release(): Write[] {
+    const writes: Write[] = []
+    for (let write = this.#next(); write !== undefined; write = this.#next()) {
+      if (write.requester.type === 'own') {
+        write.requester.isHeld = false
+        if (!write.requester.isOpen) continue
+      }
+      this.#passedBytes += write.bytes.length
+      writes.push(write)
+    }
+    this.#hasReleased = writes.length > 0
+    return writes
+  }
+
+  /**
+   * `unsentBytes` have passed, but do not leave in this turn. Returns whether another turn should
+   * follow at once, because a fast link may take all that this one gives it.
+   */
+  endTurn(unsentBytes: number): boolean {
+    const hasSent = this.#hasReleased || this.#passedBytes > unsentBytes
+    this.#roomBytes = null
+    this.#passedBytes = unsentBytes
+    this.#hasReleased = false
+    if (this.#large?.index === null) {
+      this.#large.index = this.#parts.raft.log.lastIndex
+      return true
+    }
+    const { appliedIndex, commitIndex } = this.#parts.raft.log
+    // What this turn applies may free the large write.
+    if (this.#large !== null) return appliedIndex < commitIndex
+    return hasSent && !this.#isEmpty
+  }
+
+  #next(): Write | undefined {
+    if (this.#isEmpty || !this.#hasRoom) return undefined
+    const { role, log } = this.#parts.raft
+    if (this.#large !== null) {
+      const { write, index } = this.#large
+      if (role === 'leader' && log.appliedIndex < Math.min(index ?? AMPLE, log.lastIndex))
+        return undefined
+      this.#large = null
+      return write
+    }
+    const write = this.#queue.shift() as Write
+    const isLarge = write.bytes.length > Math.max(LARGE_BYTES, this.#roomBytes ?? 0)
+    if (role !== 'leader' || !isLarge) return write
+    this.#large = { write, index: null }
+    return undefined
+  }
+
+  get #isEmpty(): boolean {
+    return this.#queue.isEmpty && this.#large === null
+  }
+
+  get #hasRoom(): boolean {
+    this.#roomBytes ??= this.#measure()
+    return this.#passedBytes < this.#roomBytes
+  }
+
+  /** Where no write can get on, none is held either. */
+  #measure(): number {
+    const { raft, roomTo } = this.#parts
+    this.#isQuorumFull = false
+    if (raft.role !== 'leader') return (raft.leader === null ? null : roomTo(raft.leader)) ?? AMPLE
+    const { quorum, self, progress } = raft.tracker
+    const roomBytes = agreedIndex(quorum, (voter) => {
+      if (voter === self) return AMPLE
+      const follower = progress.get(voter)
+      const bytes = follower?.state === 'replicate' ? roomTo(voter) : null
+      if (bytes === null) return -AMPLE
+      return follower?.paused ? 0 : bytes
+    })
+    if (roomBytes === -AMPLE || roomBytes === AMPLE) return AMPLE
+    this.#isQuorumFull = true
+    if (this.#patienceTicks === 0 || roomBytes <= this.#passedBytes) return roomBytes
+    let leastBytes = roomBytes
+    for (const [peer, { state }] of progress)
+      if (state === 'replicate') leastBytes = Math.min(leastBytes, roomTo(peer) ?? AMPLE)
+    this.#isQuorumFull = leastBytes > this.#passedBytes
+    return leastBytes
+  }
+}

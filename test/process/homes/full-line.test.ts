@@ -1,0 +1,79 @@
+// timeout: 400 s
+// long
+/** Locks and small writes in three homes whose uplinks of 5 Mbit/s are full. */
+import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { CLI, eventually, TOPIC, temporaryDirectory } from '../../support/process/harness.ts'
+import { LAB_PORT, natLabAllowed } from '../../support/process/nat-lab.ts'
+import { saturateUplink } from '../../support/process/uplink.ts'
+import { repeat, upload } from './household.ts'
+import { buildTown, FAST, HOMES, type Home, moveIn, removeTowns } from './three-homes.ts'
+
+const inLab = natLabAllowed() ? test : test.skip
+test.after.each(removeTowns)
+
+function keysFile(count: number, valueBytes: number): string {
+  const file = join(temporaryDirectory(), 'keys.jsonl')
+  const lineOf = (_: unknown, at: number) =>
+    `${JSON.stringify({ key: `k${at}`, value: randomBytes(valueBytes / 2).toString('hex') })}\n`
+  writeFileSync(file, Array.from({ length: count }, lineOf).join(''))
+  return file
+}
+
+/** Each home holds a lock during the work. Asserts that none is lost, and that no term begins. */
+async function undisturbed(homes: readonly [Home, ...Home[]], work: () => Promise<unknown>) {
+  const holders = homes.map(({ host, node: { options } }, at) =>
+    host.run([process.execPath, options.cli ?? CLI, 'lock', `l${at}`, '--data', `${options.data}`]),
+  )
+  await eventually('the locks', () => holders.every(({ stdout }) => stdout.includes('OK locked')))
+  const { term } = await homes[0].node.status()
+  const failure = await work().then(() => null, String)
+  assert.equal(
+    {
+      failure,
+      lostLocks: holders.filter(({ exit }) => exit !== null).map(({ stderr }) => stderr),
+      term: (await homes[0].node.status()).term,
+    },
+    { failure: null, lostLocks: [], term },
+  )
+}
+
+inLab('an import ends and costs no lock, through a follower and across the line', async () => {
+  const town = await buildTown()
+  const homes = await moveIn(town)
+  const [first, second, third] = homes
+  await town.lines.set(HOMES, { uplinkMbit: 5 })
+  await undisturbed(homes, async () => {
+    const writers = homes.map(({ s3 }, at) =>
+      repeat(() => s3('PUT', `s${at}`, Buffer.of(at)), 1000),
+    )
+    await second.run(['import', keysFile(1000, 5000)])
+    for (const stop of writers) assert.equal((await stop()).failures, [])
+    const far = ['--connect', `ws://${first.host.address}:${LAB_PORT}`, '--topic', TOPIC]
+    const { cli = CLI } = third.node.options
+    const running = third.host.run([process.execPath, cli, 'import', keysFile(4, 1e6), ...far])
+    assert.is((await running.ended(120_000)).code, 0, running.stderr)
+  })
+})
+
+inLab('over punched links, beside an upload and the traffic of another program', async () => {
+  const town = await buildTown('keep')
+  const homes = await moveIn(town)
+  const [first, second] = homes
+  await town.lines.set(HOMES, { uplinkMbit: 5 })
+  await undisturbed(homes, async () => {
+    // The router's buffer fills, because the machine's own limit is far higher.
+    const stop = await saturateUplink(first.host, town.server, FAST.uplinkMbit)
+    await sleep(8000)
+    await Promise.all([
+      upload(second.s3, { count: 2 }),
+      first.run(['import', keysFile(200, 5000)]),
+    ]).finally(stop)
+  })
+})
+
+test.run()

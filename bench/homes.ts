@@ -5,6 +5,8 @@
  *   peers    single calls and uploads, in turns with `etcd` and `garage` from the PATH
  *   upkeep   what a repair and a backup do to the line
  *   app      an app with a database, from another home than its owner's
+ *   jitter   puts, an upload, a repair and a backup while the round trip wanders from 30 to 110 ms
+ *   loss     the same, and 0.1 % of the packets are lost
  *   leader   puts in a home with two members, after the far one has become leader
  *
  * `TEST_RELEASE=0.4.0` measures that release instead.
@@ -23,6 +25,7 @@ import {
   moveIn,
   removeTowns,
   type Town,
+  WANDERING,
   WITH_APPS,
 } from '../test/process/homes/three-homes.ts'
 import { agreed, eventually, leaderOf } from '../test/support/process/harness.ts'
@@ -117,6 +120,26 @@ async function upkeep(town: Town): Promise<void> {
   print(await onLine(town, { name: 'backup at 10 Mbit/s', mbit: 10 }, () => backup('run')))
 }
 
+async function wandering(town: Town, loss: number): Promise<void> {
+  const homes = await moveIn(town)
+  const [first, , third] = homes
+  const backup = await backupTarget(town, first)
+  const photos = () => upload(first.s3, { count: PHOTOS / 2 })
+  await third.node.stop()
+  await town.lines.set(HOMES, FAST)
+  await photos()
+  const line = { ...HOME_LINE, ...WANDERING, loss }
+  await town.lines.set(HOMES, line)
+  await town.lines.set([HOMES.length], { ...line, ...FAST })
+  third.node.restart()
+  await third.node.ready()
+  print(await onLine(town, { name: 'repair' }, () => first.settled()))
+  print({ 'put at a follower, ms': await medianMs(ownSide(town, homes).follower.put) })
+  print(await onLine(town, { name: 'upload' }, photos))
+  await linesIdle(town)
+  print(await onLine(town, { name: 'backup' }, () => backup('run')))
+}
+
 async function app(town: Town): Promise<void> {
   const homes = await moveIn(town, { args: [...WITH_APPS, '--functions-idle', '3s'] })
   const [first, second] = homes
@@ -161,7 +184,14 @@ async function leader(town: Town): Promise<void> {
   print({ 'leadership moves after, s': movedMs / 1000, 'put then, ms': await medianMs(put) })
 }
 
-const CASES: Record<string, (town: Town) => Promise<void>> = { peers, upkeep, app, leader }
+const CASES: Record<string, (town: Town) => Promise<void>> = {
+  peers,
+  upkeep,
+  jitter: (town) => wandering(town, 0),
+  loss: (town) => wandering(town, 0.001),
+  app,
+  leader,
+}
 for (const name of positionals.length > 0 ? positionals : Object.keys(CASES)) {
   const run = CASES[name]
   if (run === undefined)

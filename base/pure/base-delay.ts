@@ -1,4 +1,10 @@
-/** The round trip of a path without any queue, and the target above it, as in LEDBAT (RFC 6817). */
+/**
+ * The round trip of a path without any queue, and the target above it, as in LEDBAT (RFC 6817).
+ *
+ * On a radio or cable line the round trip wanders without any queue, and a sender that yields to
+ * that delay would leave the line idle. So a delay that stays after the sender has yielded
+ * counts as the line's own, and raises the target for some minutes.
+ */
 
 /** The queue that background traffic may cause. A quarter of the base delay is added for jitter. */
 const QUEUE_MS = 25
@@ -6,6 +12,15 @@ const QUEUE_MS = 25
 const PERIODS = 6
 const PERIOD_MS = 30_000
 const DRAIN_MS = 300
+/** A longer delay above the base is taken for the queue of other traffic, which goes first. */
+const WANDER_MS_MAX = 120
+/** Other senders of this kind hold the delay at the target, or this little above it. */
+const TOLERANCE_MS = 15
+/** A sender has yielded when it is down to this share of its highest rate. */
+const YIELDED_SHARE = 0.6
+/** After yielding, the sender's own queue gets time to drain. Then the delay is watched. */
+const SETTLE_MS = 500
+const WATCH_MS = 1000
 
 /**
  * Returns for how long senders should still hold back. They do so at the start of each period, all
@@ -20,9 +35,24 @@ export class BaseDelay {
   ms = Number.POSITIVE_INFINITY
   readonly #minima: number[] = []
   #period = -1
+  /** The longest round trip that was the line's own, and the period in which it is forgotten. */
+  #wander = { rttMs: 0, untilPeriod: 0 }
+  #peakRate = 0
+  /** Since when the sender has held back, and the round trips after SETTLE_MS of that. */
+  #yielding: { readonly sinceMs: number; readonly seenMs: number[] } | null = null
+
+  /** How far the round trip rises above the base without a queue. */
+  get wanderMs(): number {
+    return Math.min(WANDER_MS_MAX, Math.max(0, this.#wander.rttMs - this.ms))
+  }
 
   get targetMs(): number {
-    return 1.25 * this.ms + QUEUE_MS
+    return this.ms + Math.max(this.ms / 4 + QUEUE_MS, 1.25 * this.wanderMs)
+  }
+
+  /** Whether only a queue explains this round trip. */
+  isQueued(rttMs: number): boolean {
+    return rttMs > Math.max(this.targetMs, this.ms + WANDER_MS_MAX)
   }
 
   add(rttMs: number, nowMs: number): void {
@@ -31,5 +61,26 @@ export class BaseDelay {
     this.#period = period
     if (this.#minima.push(leastMs) > PERIODS) this.#minima.shift()
     this.ms = Math.min(...this.#minima)
+    if (period >= this.#wander.untilPeriod) this.#wander.rttMs = 0
+  }
+
+  /** Notes the sender's rate, in any unit, at this round trip. `isLeast`: it yields no further. */
+  paced(rate: number, isLeast: boolean, rttMs: number, nowMs: number): void {
+    const isQueued = this.isQueued(rttMs)
+    if (!isQueued) this.#peakRate = Math.max(this.#peakRate, rate)
+    if (isQueued || !(isLeast || rate <= YIELDED_SHARE * this.#peakRate)) {
+      this.#yielding = null
+      return
+    }
+    const yielding = this.#yielding ?? { sinceMs: nowMs, seenMs: [] }
+    this.#yielding = yielding
+    if (nowMs - yielding.sinceMs >= SETTLE_MS) yielding.seenMs.push(rttMs)
+    if (nowMs - yielding.sinceMs < SETTLE_MS + WATCH_MS) return
+    this.#yielding = null
+    const seenMs = yielding.seenMs.sort((a, b) => a - b)
+    // The median ignores a lost packet, and the moment in which another sender begins.
+    if ((seenMs[seenMs.length >> 1] as number) <= this.targetMs + TOLERANCE_MS) return
+    this.#wander = { rttMs: seenMs.at(-1) as number, untilPeriod: this.#period + PERIODS }
+    this.#peakRate = rate
   }
 }

@@ -18,6 +18,11 @@ const BYTES_PER_SECOND = { first: 256 * 1024, min: 64 * 1024 }
 const PIECE_MS = 10
 /** After this many probes without a queue, the rate grows quickly. */
 const CALM_PROBES = 4
+/**
+ * At the start the rate grows through this many delays that the line itself may cause. Otherwise a
+ * wandering round trip would hold it wherever it happens to be.
+ */
+const START = { probes: 40, factor: 1.08 }
 
 /** Derives the rate from the probes. It does no I/O. */
 export class LineRate {
@@ -25,17 +30,22 @@ export class LineRate {
   readonly base = new BaseDelay()
   #lastMs: number | null = null
   #calm = CALM_PROBES
+  #doubts = START.probes
 
   /** `sentPerSecond` is what has really left since the last probe. */
   probed(rttMs: number, sentPerSecond: number, nowMs: number): void {
     const { base } = this
     base.add(rttMs, nowMs)
+    base.paced(this.bytesPerSecond, this.bytesPerSecond < 2 * BYTES_PER_SECOND.min, rttMs, nowMs)
     const [spareMs, riseMs] = [base.targetMs - rttMs, rttMs - (this.#lastMs ?? rttMs)]
     this.#lastMs = rttMs
-    this.#calm = spareMs > 2 * (rttMs - base.ms) ? this.#calm + 1 : 0
+    this.#calm = spareMs > 2 * (rttMs - base.ms - base.wanderMs) ? this.#calm + 1 : 0
     // A queue that rises by a tenth of the time shows a rate that is a tenth too high.
     const steering = 1 + (0.3 * spareMs - 0.7 * riseMs) / PROBE_MS
-    const factor = this.#calm >= CALM_PROBES ? 1.2 : Math.min(1.3, Math.max(0.7, steering))
+    const isCalm = this.#calm >= CALM_PROBES
+    if (base.isQueued(rttMs)) this.#doubts = 0
+    const least = !isCalm && this.#doubts-- > 0 ? START.factor : 0.7
+    const factor = isCalm ? 1.2 : Math.min(1.3, Math.max(least, steering))
     // An unused rate must not grow.
     const proven = Math.max(this.bytesPerSecond, 1.5 * sentPerSecond)
     this.bytesPerSecond = Math.max(

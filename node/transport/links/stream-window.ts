@@ -43,7 +43,11 @@ export class StreamWindow {
     const estimate = ratio > 1 ? Math.max(fitting, this.#sizeBytes) : fitting
     if (this.#estimates.push(estimate) > SAMPLES) this.#estimates.shift()
     if (this.#roundTripsMs.push(rttMs) > SAMPLES) this.#roundTripsMs.shift()
-    const leastBytes = BYTES_PER_MS_MIN * Math.min(...this.#roundTripsMs)
-    this.#sizeBytes = Math.max(BYTES_MIN, leastBytes, ...this.#estimates)
+    const bestMs = Math.min(...this.#roundTripsMs)
+    const leastBytes = Math.max(BYTES_MIN, BYTES_PER_MS_MIN * bestMs)
+    this.#sizeBytes = Math.max(leastBytes, ...this.#estimates)
+    // Just above the least window, FAIRNESS_BYTES already balance what the delay takes away.
+    const isLeast = this.#sizeBytes < 2 * leastBytes
+    this.base.paced(this.#sizeBytes / bestMs, isLeast, bestMs, nowMs)
   }
 }

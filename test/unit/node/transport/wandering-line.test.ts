@@ -1,0 +1,100 @@
+/** Backups and streams against a model of a line of 20 Mbit/s whose round trip wanders. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { LineRate, PROBE_MS } from '../../../../node/backup/line-pace.ts'
+import { Dice } from '../../../../node/testing/dice.ts'
+import { SendWindow } from '../../../../node/transport/links/send-window.ts'
+
+const BYTES_PER_MS = 2500
+const RUN_MS = 30_000
+
+/** Gives the round trip without any queue. */
+type Delay = (nowMs: number, dice: Dice) => number
+
+const STEADY: Delay = (_, dice) => 30 + dice.below(3)
+const WANDERING: Record<string, Delay> = {
+  'for each packet': (_, dice) => dice.between(30, 110),
+  'each second': (nowMs) => 30 + ((Math.floor(nowMs / 1000) ** 2 * 37) % 81),
+  'in waves of 3 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 3000),
+  'in waves of 20 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 20_000),
+  'and stays long': (nowMs) => (nowMs < 2000 ? 30 : 110),
+}
+
+/** The router's queue. It measures from the start, so the time to find the rate counts. */
+class Router {
+  queueMs = 0
+  share = 0
+  meanMs = 0
+
+  take(bytes: number): void {
+    this.queueMs += bytes / BYTES_PER_MS
+  }
+
+  passOneMs(): void {
+    this.share += Math.min(1, this.queueMs) / RUN_MS
+    this.queueMs = Math.max(0, this.queueMs - 1)
+    this.meanMs += this.queueMs / RUN_MS
+  }
+}
+
+function backup(delay: Delay): Router {
+  const [rate, router, dice] = [new LineRate(), new Router(), new Dice(1)]
+  for (let nowMs = 0; nowMs < RUN_MS; nowMs++, router.passOneMs()) {
+    if (nowMs % PROBE_MS === 0)
+      rate.probed(delay(nowMs, dice) + router.queueMs, rate.bytesPerSecond, nowMs)
+    router.take(rate.bytesPerSecond / 1000)
+  }
+  return router
+}
+
+/** A further link begins every 5 s. A lost packet holds up all behind it for a round trip. */
+function streams(delay: Delay, { links = 1, lossPpm = 0 } = {}): Router {
+  const [router, dice] = [new Router(), new Dice(1)]
+  const all = Array.from({ length: links }, () => ({
+    window: new SendWindow(),
+    due: [] as number[],
+    next: 0,
+  }))
+  for (const { window } of all) {
+    // An idle link measures its round trip too.
+    window.pinged(-1, 0)
+    window.answered(-1, delay(0, dice))
+  }
+  for (let nowMs = 1000; nowMs < 1000 + RUN_MS; nowMs++, router.passOneMs()) {
+    for (const link of all.slice(0, 1 + Math.floor(nowMs / 5000))) {
+      const { window, due } = link
+      while ((due[link.next] ?? Number.NaN) <= nowMs) window.answered(link.next++, nowMs)
+      while (!window.isFull && window.streamRoom(nowMs) === 'all') {
+        const bytes = window.streamPieceBytes(nowMs)
+        router.take(bytes)
+        window.wrote(bytes, true)
+        window.pinged(due.length, nowMs)
+        const trips = dice.chance(Math.ceil(bytes / 1448) * lossPpm) ? 2 : 1
+        due.push(Math.max(due.at(-1) ?? 0, nowMs + trips * (router.queueMs + delay(nowMs, dice))))
+      }
+    }
+  }
+  return router
+}
+
+const SENDERS = {
+  'a backup': backup,
+  'a stream': streams,
+  'three streams': (delay: Delay) => streams(delay, { links: 3 }),
+  'a stream with 0.1 % loss': (delay: Delay) => streams(delay, { lossPpm: 1000 }),
+}
+
+for (const [name, send] of Object.entries(SENDERS)) {
+  test(`${name}: half of a wandering line, and a short queue on a steady one`, () => {
+    const steady = send(STEADY)
+    assert.ok(steady.share > 0.8 && steady.meanMs < 40, JSON.stringify(steady))
+    for (const [how, delay] of Object.entries(WANDERING)) {
+      const seen = send(delay)
+      assert.ok(seen.share > 0.5 && seen.meanMs < 150, `${how}: ${JSON.stringify(seen)}`)
+    }
+    const yielded = send((nowMs) => (nowMs < 3000 ? 30 : 400))
+    assert.ok(yielded.share < 0.3, `behind the queue of another program: ${yielded.share}`)
+  })
+}
+
+test.run()

@@ -669,8 +669,9 @@ export class Client implements OperationMethods {
 
   /**
    * Runs `work` at each tick of a cron expression, on one of the processes that have registered
-   * this name, and without `retry` never twice for one tick. Resolves when the signal aborts or the client closes.
-   * In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package croner.
+   * this name, and without `retry` never twice for one tick. Resolves when the signal aborts or the
+   * client closes. In a browser, pass `new Cron(expression, { timezone: 'UTC' })` from the package
+   * croner.
    */
   async schedule(
     name: string,

@@ -33,6 +33,8 @@ export function drainingMs(nowMs: number): number {
 export class BaseDelay {
   /** It is infinite before the first sample. */
   ms = Number.POSITIVE_INFINITY
+  /** A round trip that the sender knows to be the line's own. */
+  ownMs = 0
   readonly #minima: number[] = []
   #period = -1
   /** The longest round trip that was the line's own, and the period in which it is forgotten. */
@@ -43,7 +45,7 @@ export class BaseDelay {
 
   /** How far the round trip rises above the base without a queue. */
   get wanderMs(): number {
-    return Math.min(WANDER_MS_MAX, Math.max(0, this.#wander.rttMs - this.ms))
+    return Math.min(WANDER_MS_MAX, Math.max(0, Math.max(this.ownMs, this.#wander.rttMs) - this.ms))
   }
 
   get targetMs(): number {

@@ -20,9 +20,10 @@ const PIECE_MS = 10
 const CALM_PROBES = 4
 /**
  * At the start the rate grows through this many delays that the line itself may cause. Otherwise a
- * wandering round trip would hold it wherever it happens to be.
+ * wandering round trip would hold it wherever it happens to be. Some probes that meet a queue end
+ * the start; a single one may show only that this machine was busy.
  */
-const START = { probes: 40, factor: 1.08 }
+const START = { probes: 40, factor: 1.12, queued: 3 }
 
 /** Derives the rate from the probes. It does no I/O. */
 export class LineRate {
@@ -30,7 +31,8 @@ export class LineRate {
   readonly base = new BaseDelay()
   #lastMs: number | null = null
   #calm = CALM_PROBES
-  #doubts = START.probes
+  /** The probes of the start that were not calm, or null after it. */
+  #start: { readonly rttMs: number; readonly bytesPerSecond: number }[] | null = []
 
   /** `sentPerSecond` is what has really left since the last probe. */
   probed(rttMs: number, sentPerSecond: number, nowMs: number): void {
@@ -43,8 +45,9 @@ export class LineRate {
     // A queue that rises by a tenth of the time shows a rate that is a tenth too high.
     const steering = 1 + (0.3 * spareMs - 0.7 * riseMs) / PROBE_MS
     const isCalm = this.#calm >= CALM_PROBES
-    if (base.isQueued(rttMs)) this.#doubts = 0
-    const least = !isCalm && this.#doubts-- > 0 ? START.factor : 0.7
+    const isUsed = sentPerSecond > this.bytesPerSecond / 2
+    if (!isCalm && isUsed) this.#noteStart(rttMs)
+    const least = this.#start === null || base.isQueued(rttMs) ? 0.7 : START.factor
     const factor = isCalm ? 1.2 : Math.min(1.3, Math.max(least, steering))
     // An unused rate must not grow.
     const proven = Math.max(this.bytesPerSecond, 1.5 * sentPerSecond)
@@ -52,6 +55,19 @@ export class LineRate {
       BYTES_PER_SECOND.min,
       Math.min(proven, factor * this.bytesPerSecond),
     )
+  }
+
+  /** The delays at half of the rate that ends the start were not caused by this sender. */
+  #noteStart(rttMs: number): void {
+    const [start, { bytesPerSecond, base }] = [this.#start, this]
+    if (start === null) return
+    start.push({ rttMs, bytesPerSecond })
+    const queued = start.filter((one) => base.isQueued(one.rttMs))
+    if (queued.length < START.queued && start.length < START.probes) return
+    this.#start = null
+    const early = start.filter((one) => one.bytesPerSecond <= bytesPerSecond / 2)
+    if (early.length >= CALM_PROBES)
+      base.ownMs = early.map((one) => one.rttMs).sort((a, b) => a - b)[early.length >> 1] ?? 0
   }
 }
 

@@ -23,7 +23,9 @@ export interface ForwardedRequest {
 
 const NOTHING = new Uint8Array(0)
 
-/** After `overloaded` a client would send one call at a time, and its renewals behind this write. */
+/**
+ * After `overloaded` a client would send one call at a time, and its renewals behind this write.
+ */
 const LINE_FULL = 'earlier writes still fill the line between the members: retry later'
 
 type ForwardRefusal = Exclude<ForwardReply['outcome'], 'done' | 'not-leader'>

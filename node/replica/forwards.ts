@@ -114,8 +114,8 @@ export class Forwards {
 }
 
 /**
- * How many ranges of ids of one peer are remembered, two for each process. After a restart, a link of the earlier process may
- * briefly deliver alongside the new one.
+ * How many ranges of ids of one peer are remembered, two for each process. After a restart, a link
+ * of the earlier process may briefly deliver alongside the new one.
  */
 const LIVES_KEPT = 8
 

@@ -631,7 +631,9 @@ export class Replica {
     this.#reads.start(reads)
   }
 
-  /** Puts the writes into the log, or forwards them. The leader may have changed while they waited. */
+  /**
+   * Puts the writes into the log, or forwards them. The leader may have changed while they waited.
+   */
   #passOn(writes: readonly Write[], mayWait = true): void {
     if (writes.length === 0) return
     const { leader } = this.#comparison

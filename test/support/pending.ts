@@ -16,6 +16,7 @@ export function pendingOf(
     isOpen: true,
     dispatched: true,
     hasCopies: false,
+    isHeld: false,
     notBefore: 0,
     repeats: 0,
     ...progress,

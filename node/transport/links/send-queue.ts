@@ -150,8 +150,8 @@ export class SendQueue {
   }
 
   /**
-   * Heartbeats, votes, pings, renewals and the answers to them do not wait behind Appends, requests and
-   * founding. Nor does the leader's view of the members (`leaderView`): with heartbeats alone a
+   * Heartbeats, votes, pings, renewals and the answers to them do not wait behind Appends, requests
+   * and founding. Nor does the leader's view of the members (`leaderView`): with heartbeats alone a
    * follower would consider itself up to date while committed entries wait in the queue.
    */
   #laneOf(frame: WireFrame): Lane {

@@ -1,3 +1,4 @@
+// long
 /** Leases and small writes beside bulk data, on uplinks of 5 Mbit/s in virtual time. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

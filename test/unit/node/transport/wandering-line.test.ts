@@ -14,6 +14,10 @@ type Delay = (nowMs: number, dice: Dice) => number
 const STEADY: Delay = (_, dice) => 30 + dice.below(3)
 const WANDERING: Record<string, Delay> = {
   'for each packet': (_, dice) => dice.between(30, 110),
+  // Packets keep their order, so under load each is about as late as the latest.
+  'under load': (nowMs, dice) => (nowMs < 1500 ? 65 : dice.between(95, 110)),
+  'and a pause at the start': (nowMs, dice) =>
+    nowMs < 1500 ? 60 : nowMs < 1750 ? 200 : dice.between(80, 105),
   'each second': (nowMs) => 30 + ((Math.floor(nowMs / 1000) ** 2 * 37) % 81),
   'in waves of 3 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 3000),
   'in waves of 20 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 20_000),

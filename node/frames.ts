@@ -17,12 +17,6 @@ const OUTCOMES = [
   'quota',
 ] as const
 
-/**
- * Forwards with an id from here on carry only renewals of leases. They and their replies go ahead
- * of bulk data. To an earlier release they look like the forwards of another process.
- */
-export const URGENT_IDS = 2 ** 52
-
 export interface ForwardReply {
   /** The `requestId` of the `forward` frame that this answers. */
   readonly requestId: number

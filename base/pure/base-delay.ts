@@ -30,6 +30,15 @@ export function drainingMs(nowMs: number): number {
   return Math.max(0, DRAIN_MS - (nowMs % PERIOD_MS))
 }
 
+interface Pace {
+  /** It may have any unit. */
+  readonly rate: number
+  /** The sender yields no further. */
+  readonly isLeast: boolean
+  /** How far such senders may miss the target, because they send in pieces. */
+  readonly slackMs?: number
+}
+
 export class BaseDelay {
   /** It is infinite before the first sample. */
   ms = Number.POSITIVE_INFINITY
@@ -66,8 +75,8 @@ export class BaseDelay {
     if (period >= this.#wander.untilPeriod) this.#wander.rttMs = 0
   }
 
-  /** Notes the sender's rate, in any unit, at this round trip. `isLeast`: it yields no further. */
-  paced(rate: number, isLeast: boolean, rttMs: number, nowMs: number): void {
+  /** Notes how the sender runs at this round trip. */
+  paced({ rate, isLeast, slackMs = 0 }: Pace, rttMs: number, nowMs: number): void {
     const isQueued = this.isQueued(rttMs)
     if (!isQueued) this.#peakRate = Math.max(this.#peakRate, rate)
     if (isQueued || !(isLeast || rate <= YIELDED_SHARE * this.#peakRate)) {
@@ -81,7 +90,7 @@ export class BaseDelay {
     this.#yielding = null
     const seenMs = yielding.seenMs.sort((a, b) => a - b)
     // The median ignores a lost packet, and the moment in which another sender begins.
-    if ((seenMs[seenMs.length >> 1] as number) <= this.targetMs + TOLERANCE_MS) return
+    if ((seenMs[seenMs.length >> 1] as number) <= this.targetMs + TOLERANCE_MS + slackMs) return
     this.#wander = { rttMs: seenMs.at(-1) as number, untilPeriod: this.#period + PERIODS }
     this.#peakRate = rate
   }

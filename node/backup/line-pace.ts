@@ -38,7 +38,8 @@ export class LineRate {
   probed(rttMs: number, sentPerSecond: number, nowMs: number): void {
     const { base } = this
     base.add(rttMs, nowMs)
-    base.paced(this.bytesPerSecond, this.bytesPerSecond < 2 * BYTES_PER_SECOND.min, rttMs, nowMs)
+    const rate = this.bytesPerSecond
+    base.paced({ rate, isLeast: rate < 2 * BYTES_PER_SECOND.min }, rttMs, nowMs)
     const [spareMs, riseMs] = [base.targetMs - rttMs, rttMs - (this.#lastMs ?? rttMs)]
     this.#lastMs = rttMs
     this.#calm = spareMs > 2 * (rttMs - base.ms - base.wanderMs) ? this.#calm + 1 : 0

@@ -91,3 +91,10 @@ export interface Newcomer extends Omit<Member, 'memberId'> {
 }
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
+
+/**
+ * Forwards (../frames.ts) with an id from here on carry only renewals of leases. They and their
+ * replies go ahead of bulk data. To an earlier release they look like the forwards of another
+ * process.
+ */
+export const URGENT_IDS = 2 ** 52

@@ -4,8 +4,7 @@
  * Each process starts its ids at a random number, so that an answer from before a restart matches
  * no newer request (rule 27).
  */
-import { URGENT_IDS } from '../frames.ts'
-import type { PeerId } from '../raft/types.ts'
+import { type PeerId, URGENT_IDS } from '../raft/types.ts'
 import type { Pending } from './request-table.ts'
 
 export interface Forward {

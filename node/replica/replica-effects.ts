@@ -1,10 +1,10 @@
 /** The effects that the replica asks the runtime to perform, once a turn. Pure. */
 
-import { type ForwardReply, type PeerFrame, URGENT_IDS } from '../frames.ts'
+import type { ForwardReply, PeerFrame } from '../frames.ts'
 import type { AutopilotAlarm } from '../members/autopilot.ts'
 import type { RaftEvent, Ready, Save } from '../raft/ready.ts'
 import type { SnapshotOffer } from '../raft/snapshots.ts'
-import type { Member, PeerId } from '../raft/types.ts'
+import { type Member, type PeerId, URGENT_IDS } from '../raft/types.ts'
 import type { Pending, ServiceAnswer } from './request-table.ts'
 
 export interface ReplicaEffects {

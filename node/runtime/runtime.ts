@@ -922,12 +922,9 @@ export class Runtime implements Service, TransportEvents {
       const settings = { self: this.#self, machine, electionMs, heartbeatMs, seed, autopilot }
       const options = replicaOptions(settings, this.#limits, start, restored)
       this.#electionMs = options.raft.electionTicks * options.raft.tickMs
-      this.#replica = new Replica({
-        ...options,
-        nowMs: this.#parts.nowMs,
-        memory: this.#budget,
-        roomTo: (peer) => this.#peers.linkTo(peer)?.roomBytes ?? null,
-      })
+      const roomTo = (peer: PeerId) => this.#peers.linkTo(peer)?.roomBytes ?? null
+      const all = { ...options, nowMs: this.#parts.nowMs, memory: this.#budget, roomTo }
+      this.#replica = new Replica(all)
       const parts = { replica: this.#replica, service: this, peers: this.#peers }
       this.#contact = new LeaderContact(parts, options.raft)
       storage.releaseRecovered()

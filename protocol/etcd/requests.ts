@@ -59,10 +59,8 @@ export function isReadOnly(request: EtcdRequest): boolean {
   return type === 'range' || type === 'revisions' || type === 'timeToLive' || type === 'leases'
 }
 
-/** Whether the encoded request that begins at `start` revokes a lease. */
-export function isRevocation(request: Uint8Array, start: number): boolean {
-  return request[start + 1] === KINDS.revoke.code
-}
+/** The second byte of an encoded revocation of a lease. */
+export const REVOKE_CODE = KINDS.revoke.code
 
 /** Whether an encoded request starts a lease's TTL, which a grant and a keep-alive do. */
 export function beginsLeaseTime(request: Uint8Array): boolean {

@@ -16,7 +16,7 @@ import {
   beginsLeaseTime,
   decodeEtcdRequest,
   type EtcdRequest,
-  isRevocation,
+  REVOKE_CODE,
 } from '../../../protocol/etcd/requests.ts'
 import { OBJECTS_CODE, OBJECTS_LEVEL } from '../../../protocol/objects.ts'
 import {
@@ -246,7 +246,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
       const request = orNull(() => decodeMultiKeyOperation(given.subarray(start)))
       return request?.type === 'revokeLease' ? request.lease : 'any'
     }
-    if (code !== ETCD_CODE || !isRevocation(given, start)) return null
+    if (code !== ETCD_CODE || given[start + 1] !== REVOKE_CODE) return null
     const request = this.#etcdRequestIn(given.subarray(start))
     const { leases, leaseIds } = this.#keyspace
     // A pending grant may give a lease to an id that has none yet.

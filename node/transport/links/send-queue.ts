@@ -7,7 +7,8 @@
  */
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
-import { type StreamFrame, URGENT_IDS } from '../../frames.ts'
+import type { StreamFrame } from '../../frames.ts'
+import { URGENT_IDS } from '../../raft/types.ts'
 import type { Clock } from '../clock.ts'
 import { encodeBatch, FRAMES_MAX, frameBytes, type WireFrame } from './codec.ts'
 import { firstPart, splitPart } from './frame-parts.ts'

@@ -8,7 +8,7 @@
  * for Appends.
  */
 import type { Room } from './stream-turns.ts'
-import { StreamWindow } from './stream-window.ts'
+import { PIECE_BYTES_MIN, StreamWindow } from './stream-window.ts'
 
 /**
  * The window of a new or idle link, whose bandwidth may have dropped meanwhile. It takes a quarter
@@ -29,7 +29,6 @@ const QUEUE_MS = 200
  */
 const GROWTH_MAX = 3
 const PIECES = 8
-const PIECE_BYTES_MIN = 4 * 1024
 /** Sparse streams may exceed the window of streams by this much, so they wait for no pong. */
 const SPARSE_BYTES = 32 * 1024
 

@@ -16,6 +16,7 @@ const FAIRNESS_BYTES = 1024
  */
 const SAMPLES = 12
 const DRAIN_BYTES = 4 * 1024
+export const PIECE_BYTES_MIN = 4 * 1024
 
 export class StreamWindow {
   #sizeBytes = FIRST_BYTES
@@ -48,6 +49,7 @@ export class StreamWindow {
     this.#sizeBytes = Math.max(leastBytes, ...this.#estimates)
     // Just above the least window, FAIRNESS_BYTES already balance what the delay takes away.
     const isLeast = this.#sizeBytes < 2 * leastBytes
-    this.base.paced(this.#sizeBytes / bestMs, isLeast, bestMs, nowMs)
+    const rate = this.#sizeBytes / bestMs
+    this.base.paced({ rate, isLeast, slackMs: PIECE_BYTES_MIN / rate }, bestMs, nowMs)
   }
 }

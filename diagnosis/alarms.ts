@@ -14,10 +14,18 @@ import {
 import { flappingAdvice } from './flapping.ts'
 import { DISK_ALARMS, hasAlarm } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
-import { isUnlinked, leaderElsewhere } from './links.ts'
+import { CAUSES, isUnlinked, leaderElsewhere, missingLink } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
 import { fullStateAdvice } from './memory.ts'
-import { overdueOf, reachSteps, unreachedOf, unreachedProblem } from './reach.ts'
+import {
+  isElsewhere,
+  offlineText,
+  overdueOf,
+  reachSteps,
+  reconnectStep,
+  unreachedOf,
+  unreachedProblem,
+} from './reach.ts'
 
 /**
  * The alarm kinds that are left out when members' reports are available, because links.ts then
@@ -75,6 +83,11 @@ export const ADD_VOTER: readonly Step[] = [
   step('Print an invitation', 'raft-p2p invite'),
   step('On each new machine, run the line that it prints, or without S3 and apps', JOIN_INVITED),
 ]
+
+const ONE_VOTER = step(
+  'Or let only the leader vote, so that the other machine may be off',
+  'raft-p2p config set max-voters=1',
+)
 
 type Advised = Partial<Pick<Finding, 'members' | 'problem' | 'steps'>>
 type Advice = (status: NodeStatus, alarm: Raised) => Advised
@@ -178,7 +191,12 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     }),
     quota: fullStateAdvice,
     'limit-state': fullStateAdvice,
-    'even-voters': () => ({ steps: ADD_VOTER }),
+    'even-voters': ({ members }) => ({
+      steps:
+        members.filter(({ role }) => role === 'voter').length === 2
+          ? [...ADD_VOTER, ONE_VOTER]
+          : ADD_VOTER,
+    }),
     'applicants-waiting': () => ({
       steps: [
         step('On the machine that you want to admit, print its key', 'raft-p2p key'),
@@ -285,5 +303,18 @@ function quorumLost(status: NodeStatus): Advised {
     `raft-p2p recover ${lost?.survivor ? nodeWords(status, lost.survivor) : '<name>'}`,
   )
   const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
-  return { problem, steps: [back, ask, recover] }
+  const dials = new Set(missing.map((to) => missingLink(status, { from: status, to })?.dial))
+  if (dials.size === 1 && dials.has('refused'))
+    return { problem: `${problem} ${CAUSES.refused}`, steps: [back, recover] }
+  const areElsewhere = missing.every((member) => isElsewhere(status, member))
+  if (status.network?.isOffline) {
+    // A restart forgets where the members are, and a cluster on one LAN needs no internet.
+    const orBack = step(`If the cluster is on one network, bring ${names} back instead`)
+    return {
+      problem: `${problem} ${offlineText(name)}`,
+      steps: [reconnectStep(name), ...(areElsewhere ? [] : [orBack])],
+    }
+  }
+  // The DHT answers, so this node is not the one that is cut off.
+  return { problem, steps: [back, ...(areElsewhere ? [] : [ask]), recover] }
 }

@@ -8,6 +8,7 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { alarmFindings } from './alarms.ts'
 import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
+import { withCauses } from './causes.ts'
 import { domainFindings } from './domains.ts'
 import { admitCommand, type Finding, finding, JOIN, listed, step } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
@@ -21,6 +22,7 @@ import { overdueOf, unheardSteps, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
 import { zoneFindings } from './zones.ts'
 
+export { causesIn } from './causes.ts'
 export type { Finding, Step } from './finding.ts'
 export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
@@ -60,9 +62,10 @@ const FINDERS = [
 ]
 
 export function diagnose(status: NodeStatus): Diagnosis {
-  const findings = FINDERS.flatMap((find) => find(status)).sort(
+  const found = FINDERS.flatMap((find) => find(status)).sort(
     (a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity),
   )
+  const findings = withCauses(status, found)
   const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
   const toleratedFailures = Math.max(0, tolerated)
   const health = healthOf(status, findings)

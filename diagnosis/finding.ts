@@ -18,6 +18,8 @@ export interface Finding {
   readonly members: readonly string[]
   /** What else tells it from other findings of its kind, such as a domain. */
   readonly subject?: string
+  /** The kind of the finding that explains this one. `status` then prints only that. */
+  readonly causedBy?: FindingKind
   /** What is wrong, in whole sentences. */
   readonly problem: string
   /** The remedy: its steps, in the order in which to try them. */

@@ -16,7 +16,7 @@ import {
 import { firewallStep } from './firewall.ts'
 import { hasFlappingLink } from './flapping.ts'
 import { successorsOf } from './lost-disks.ts'
-import { reachSteps, unreachedOf } from './reach.ts'
+import { isElsewhere, offlineText, reconnectStep, unreachedOf } from './reach.ts'
 
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
@@ -55,7 +55,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const { dial = null, isUnresolved } = missingLink(status, { from: status, to: member }) ?? {}
     if (heir !== undefined) findings.push(diskLost(status, member, heir))
     else if (isUnresolved && unreached === undefined) unresolved.push(member)
-    else if (unreached !== undefined && unreached.lanAddress === undefined) elsewhere.push(member)
+    else if (isElsewhere(status, member)) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
@@ -170,7 +170,7 @@ function diskLostUnadmitted({ name }: MemberStatus, nodeId: string): Finding {
   })
 }
 
-const CAUSES: Readonly<Record<DialFailure, string>> = {
+export const CAUSES: Readonly<Record<DialFailure, string>> = {
   refused: 'The machine answers, but no node listens on the port.',
   silent: 'The port accepts connections, but the process does not answer: it hangs or is paused.',
   unreachable: 'The machine does not answer: it is off, or the network to it is cut.',
@@ -233,22 +233,27 @@ function withoutAddress(status: NodeStatus, gone: readonly MemberStatus[]): Find
 
 /**
  * Builds the finding for members behind another NAT router. It ignores why the dial failed, because
- * that says nothing about a machine behind NAT.
+ * that says nothing about a machine behind NAT. A member's link has worked, so no port is at fault.
+ * If the member runs and still has no link, the alarm `unreachable` says so.
  */
 function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const { name, network } = status
   const down = outOfReach(status, gone, null)
   const names = listed(down.members)
-  const others = gone.flatMap((member) => unreachedOf(status, member) ?? [])
+  if (network?.isOffline)
+    return {
+      ...down,
+      problem: `${down.problem} ${offlineText(name)}`,
+      steps: [reconnectStep(name)],
+    }
   return {
     ...down,
-    problem: `${down.problem} Either the node or its internet connection is down, or no carrier passes the NAT between it and ${name}.`,
+    problem: `${down.problem} The link has worked before, so the node is stopped, or its machine or internet connection is down.`,
     steps: [
       step(
         `On ${names}, see whether the node runs. If not, it says how to start it`,
         'raft-p2p doctor',
       ),
-      ...(network === undefined ? [] : reachSteps({ name, network }, others)),
       ...replacement(status, gone),
     ],
   }

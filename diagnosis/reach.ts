@@ -43,6 +43,20 @@ export function natText({ name, network: { nat, outsideAddress, lan } }: Speaker
   }
 }
 
+export function offlineText(name: string): string {
+  return `The internet connection of ${name} seems to be down: no machine outside its network answers.`
+}
+
+export function reconnectStep(name: string): Step {
+  return step(`Restore the internet connection of ${name}. The links then return by themselves`)
+}
+
+/** Whether the DHT has listed the member behind another router. */
+export function isElsewhere(status: NodeStatus, member: MemberStatus): boolean {
+  const unreached = unreachedOf(status, member)
+  return unreached !== undefined && unreached.lanAddress === undefined
+}
+
 /** Says which nodes the speaker cannot reach, and the likely cause. `others` must not be empty. */
 export function unreachedProblem(
   { name, network }: Speaker,

@@ -153,7 +153,11 @@ export class DhtDiscovery implements Discovery {
 
   view(): NetworkView {
     const { kind, address } = this.#session?.nat.finding ?? UNKNOWN_NAT
-    return { nat: { kind, address }, seen: this.#seen.all }
+    const { nodes, nat } = this.#session ?? {}
+    const expectsOutside =
+      nodes?.store === null || nodes?.bootstrap.some(({ host }) => !isLoopback(host)) === true
+    const isOffline = nat?.isOffline(expectsOutside) ?? false
+    return { nat: { kind, address }, seen: this.#seen.all, ...(isOffline && { isOffline }) }
   }
 
   /** Opens a hole-punched stream to the node. Returns a function that aborts the attempt. */

@@ -6,9 +6,12 @@
  */
 import { ownIPv4 } from './addresses.ts'
 import type { HyperDhtNode } from './hyperdht-types.ts'
+import { isInternal } from './internet-hosts.ts'
 import { judgeNat, type NatFinding, type NatSample, NO_FINDING } from './nat.ts'
 
 const ASK_MS = 5000
+/** One silent DHT node is replaced by the next query, which takes less than this. */
+const OFFLINE_MS = 2.5 * ASK_MS
 
 export class NatMonitor {
   /**
@@ -20,10 +23,22 @@ export class NatMonitor {
   readonly #changed: () => void
   readonly #timer = setInterval(() => void this.#ask(), ASK_MS)
   #isSilent = false
+  #wasTranslated = false
+  /** When a DHT node beyond the router last answered, or when this monitor began. */
+  #outsideMs = performance.now()
 
   constructor(client: HyperDhtNode, changed: () => void) {
     this.#client = client
     this.#changed = changed
+  }
+
+  /**
+   * Whether the DHT nodes beyond the router have fallen silent. With `expectsOutside` it also holds
+   * if none has ever answered, as after a restart without a connection.
+   */
+  isOffline(expectsOutside: boolean): boolean {
+    const isAwaited = this.#wasTranslated || (expectsOutside && this.finding.address === null)
+    return isAwaited && performance.now() - this.#outsideMs > OFFLINE_MS
   }
 
   /**
@@ -35,6 +50,9 @@ export class NatMonitor {
     if (found.address === null) return false
     const before = this.finding
     this.finding = found
+    if (found.isTranslated) this.#outsideMs = performance.now()
+    // Without a connection, a neighbour's DHT node still answers, and sees an internal address.
+    if (found.isTranslated || !isInternal(found.address)) this.#wasTranslated = found.isTranslated
     const isNews = found.address !== before.address || found.kind !== before.kind
     if (isNews && (found.isTranslated || before.isTranslated)) this.#changed()
     return true
@@ -51,6 +69,7 @@ export class NatMonitor {
     const reply = await this.#client.ping(witness.from).catch(() => null)
     const wasSilent = this.#isSilent
     this.#isSilent = reply === null
+    if (reply !== null) this.#outsideMs = performance.now()
     const { host, port } = reply?.to ?? witness.to
     const hasMoved = host !== witness.to.host || port !== witness.to.port
     if (hasMoved || wasSilent !== this.#isSilent) this.#changed()

@@ -42,6 +42,8 @@ export interface SeenNode {
 export interface NetworkView {
   readonly nat: Nat
   readonly seen: readonly SeenNode[]
+  /** See `NatMonitor.isOffline`. */
+  readonly isOffline?: boolean
 }
 
 /**

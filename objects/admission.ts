@@ -114,7 +114,8 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
 
 /**
  * Asks for a fallback if the change may replace two copies by one. A sole voter has each new
- * version, so it is spared the old one.
+ * version, so it is spared the old one. Two holders among more voters may each be alone in turn, so
+ * both keep it.
  */
 function fallbackFor(
   host: Host,
@@ -128,7 +129,7 @@ function fallbackFor(
   if (!mayHaveOneCopy || host.settings().featureLevel < FALLBACKS_LEVEL) return {}
   const layout = layoutOf(catalog, host)
   if (layout.copiesWanted() < 2) return {}
-  return { fallback: { spared: layout.soleHolders.filter((one) => layout.member(one).isVoter) } }
+  return { fallback: { spared: layout.soleHolders.filter((one) => one === layout.soleVoter) } }
 }
 
 /** A smaller row may replace a larger one, so that an undo can take back what has filled it. */

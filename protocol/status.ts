@@ -375,6 +375,11 @@ export interface NetworkStatus {
   readonly nat: 'open' | 'keeps-ports' | 'random-ports' | 'unknown'
   /** The IPv4 address at which other networks see this node. */
   readonly outsideAddress: string | null
+  /**
+   * Set if no DHT node outside this machine's network has answered for some seconds, although some
+   * did before, or are configured.
+   */
+  readonly isOffline?: true
   /** This machine's address in its own network. */
   readonly localAddress: string | null
   /** The TCP port of this node: the one to forward. */

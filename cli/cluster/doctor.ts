@@ -3,7 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { NodeStatus } from '../../client/client.ts'
-import { diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
+import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
 import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -188,7 +188,9 @@ export function clusterChecks(status: NodeStatus): Check[] {
     check('cluster', status.leaderId === null ? 'skipped' : 'ok', nextFailure),
   ]
   return passing.flatMap((passed) => {
-    const found = findings.filter(({ kind }) => (specOf(kind).check ?? 'cluster') === passed.name)
+    const found = causesIn(findings).filter(
+      ({ kind }) => (specOf(kind).check ?? 'cluster') === passed.name,
+    )
     return found.length === 0 ? passed : found.map((one) => checkOfFinding(passed.name, one))
   })
 }

@@ -8,6 +8,7 @@ import type { NodeStatus } from '../../client/client.ts'
 import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import {
   awaitsAdmission,
+  causesIn,
   diagnose,
   durationText,
   type Finding,
@@ -48,7 +49,7 @@ export function statusScreen(status: NodeStatus, look: Look): string {
     timeCell(report?.fsync?.meanMs),
     member.url,
   ])
-  const findings = diagnose(status).findings.map((one) => findingLines(one, look))
+  const findings = causesIn(diagnose(status).findings).map((one) => findingLines(one, look))
   return screenOf([
     [verdict(status, look)],
     [...facts(status, look), ...outlook(status, look)],
@@ -78,7 +79,7 @@ export function topScreen(status: NodeStatus, look: Look): string {
     "WRITES, READS: per second, by the member's own clients",
     'COMMIT, FSYNC: mean/p99 in ms, over the last ten seconds',
   ]
-  const titles = diagnose(status).findings.map((one) => findingTitle(one, look))
+  const titles = causesIn(diagnose(status).findings).map((one) => findingTitle(one, look))
   if (titles.length > 0)
     titles.push(`What to do: ${paint.cyan(advice('raft-p2p status', look, 'What to do'))}`)
   return screenOf([

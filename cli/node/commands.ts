@@ -91,6 +91,8 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
     help: "this machine's node leaves its cluster for good and stops; its data is archived",
     flags: {
       drain: "first move the node's chunks to the other members",
+      'one-voter':
+        'if two voters would be left, make the newer one a stand-by, so that it may be off',
       ...DATA,
       ...DESTRUCTIVE,
       ...TIMEOUT,

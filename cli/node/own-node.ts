@@ -3,7 +3,6 @@
  * never deleted.
  */
 
-import { leaveCluster } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
@@ -14,6 +13,7 @@ import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
 import { withHint } from '../cluster/changes.ts'
 import {
   CommandError,
@@ -30,6 +30,7 @@ import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '..
 import { drainBeforeLeaving, undrainedText } from '../objects/drain.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { serviceCommand } from '../service/systemd.ts'
+import { votesAfterLeaving } from './one-voter.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
@@ -99,15 +100,17 @@ async function waitUntilStopped(
 export const leave: Run = async (invocation) => {
   const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
+  const votes = await votesAfterLeaving(invocation, await statusOf(node, timeoutOf(invocation)))
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
     `To stop it and keep it a member: raft-p2p stop ${dataFlag(path)}`,
+    ...votes.lines,
     ...(switchFlag(invocation, 'dry-run') ? await tryLeaving(invocation, node) : []),
   ]
   if (!(await mayProceed(invocation, { what, value: { data: path } }))) return EXIT.ok
   const client = await openNode(node, timeoutOf(invocation))
   await drainBeforeLeaving(invocation, client).finally(() => client.close())
-  await askToLeave(node, timeoutOf(invocation))
+  await askToLeave(node, timeoutOf(invocation), votes.oneVoter)
   const hint = 'It may have left. See whether it is a member with: raft-p2p members'
   await waitUntilStopped(node, LEAVE_MS_MAX, hint)
   const clusterId = identityOf(path)?.clusterId ?? null
@@ -115,7 +118,13 @@ export const leave: Run = async (invocation) => {
   return report(invocation, { left: path, clusterId, archived }, [
     `The node of ${path} has left${clusterId === null ? '' : ` ${clusterId}`}.`,
     `Its data now lies in ${archived}; the same join starts blank.`,
+    ...votes.lines,
   ])
+}
+
+async function statusOf(node: NodeDirectory, timeoutMs: number): Promise<NodeStatus> {
+  const client = await openNode(node, timeoutMs)
+  return client.status().finally(() => client.close())
 }
 
 /** Throws if the cluster would refuse the removal. Returns what becomes of the node's chunks. */
@@ -138,10 +147,14 @@ async function tryLeaving(invocation: Invocation, node: NodeDirectory): Promise<
   }
 }
 
-async function askToLeave(node: NodeDirectory, timeoutMs: number): Promise<void> {
+async function askToLeave(
+  node: NodeDirectory,
+  timeoutMs: number,
+  oneVoter: boolean,
+): Promise<void> {
   const client = await openNode(node, timeoutMs)
   try {
-    await withHint(leaveCluster(client), 'leader')
+    await withHint(client.admin('leave', oneVoter ? { oneVoter } : {}), 'leader')
   } catch (error) {
     // A node that leaves may close the connection before it answers. `archiveLeft` later checks in
     // the data directory whether it left.

@@ -48,6 +48,9 @@ export type ChangeAnswer =
 /** The longest grace period of a secret, and the longest life of an invitation: a year. */
 export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
+/** The feature level from which every leader knows `oneVoter`. */
+export const ONE_VOTER_LEVEL = 6
+
 const ID_CHARS_MAX = 128
 const REASON_CHARS_MAX = 200
 /** The largest request has two texts of a note. */
@@ -105,6 +108,11 @@ const isRequest = objectOf({
    * feature level 1 would ignore this field.
    */
   revoke: optional(objectOf({ graceMs: period })),
+  /**
+   * For `remove`: if two voters and no stand-by would be left, the same change takes the vote of
+   * one. A leader before ONE_VOTER_LEVEL would ignore this field.
+   */
+  oneVoter: optional(flag),
   dryRun: optional(flag),
   /** Makes the change conditional: the current configuration must have this log index. */
   ifConfig: optional(integer(0)),
@@ -134,7 +142,7 @@ export function parseChangeRequest(value: unknown): ChangeRequest | null {
   if (verb !== 'transfer' && (id === undefined) !== hasNoId) return null
   if ((access !== undefined) !== (verb === 'access')) return null
   if ((settings !== undefined) !== (verb === 'settings')) return null
-  if (request.revoke !== undefined && verb !== 'remove') return null
+  if ((request.revoke ?? request.oneVoter) !== undefined && verb !== 'remove') return null
   return isRequest.pick(request)
 }
 

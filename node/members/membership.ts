@@ -36,7 +36,7 @@ import {
   REVOKING_LEVEL,
   revokedAccess,
 } from './member-secret.ts'
-import { awayChanges } from './often-away.ts'
+import { awayChanges, toOneVoter } from './often-away.ts'
 
 /** A linked node that belongs to this cluster but is in no configuration. */
 export interface Applicant extends Newcomer {
@@ -413,6 +413,8 @@ export class MemberChanges<Requester> {
       return request.off
         ? { type: 'away', memberId, isOftenAway: false }
         : this.#away(member, configuration)
+    if (request.oneVoter)
+      return [{ type: 'remove', memberId }, ...this.#oneVoter(member, configuration)]
     if (verb !== 'replace') return { type: verb, memberId }
     const successor = this.#successor(request.with, configuration)
     if (typeof successor === 'string') return successor
@@ -420,14 +422,10 @@ export class MemberChanges<Requester> {
   }
 
   #away(member: Member, configuration: Configuration): ConfChange[] | string {
-    const { self, tracker } = this.#parts.raft
     const voters = configuration.members.filter((one) =>
       configuration.voters.includes(one.memberId),
     )
-    const isAlive = (one: Member): boolean => {
-      const peer = peerIdOf(one)
-      return !this.unfit.has(peer) && (peer === self || tracker.isHeard(peer))
-    }
+    const isAlive = this.#isAlive
     const heir = this.#standBys(configuration).find(
       (one) => isAlive(one) && voters.every(({ nodeKey }) => nodeKey !== one.nodeKey),
     )
@@ -435,6 +433,18 @@ export class MemberChanges<Requester> {
       awayChanges(member, voters, heir, isAlive) ??
       `a live stand-by is needed to take the only vote from ${member.name}, but there is none: start another node`
     )
+  }
+
+  /** If a stand-by is left, the autopilot gives it the free vote instead. */
+  #oneVoter(leaving: Member, { members, voters }: Configuration): ConfChange[] {
+    const steady = members.filter((one) => one !== leaving && !one.isOftenAway)
+    const areVoters = steady.every(({ memberId }) => voters.includes(memberId))
+    return areVoters ? toOneVoter(steady, this.#isAlive) : []
+  }
+
+  readonly #isAlive = (member: Member): boolean => {
+    const [{ self, tracker }, peer] = [this.#parts.raft, peerIdOf(member)]
+    return !this.unfit.has(peer) && (peer === self || tracker.isHeard(peer))
   }
 
   #successor(id: string | undefined, configuration: Configuration): Member | string {

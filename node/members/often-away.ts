@@ -21,10 +21,18 @@ export function awayChanges(
   if (heir !== undefined)
     return [{ type: 'replace', memberId, with: heir.memberId, keep: true }, marking]
   if (rest.length === 0) return null
-  // Two voters stop when either fails. So the older one alone votes, as it would if the member had
-  // never joined.
-  const kept = rest.find(isAlive) ?? rest[0]
-  const surplus = rest.length === 2 ? rest.filter((one) => one !== kept) : []
-  const demoted = [memberId, ...surplus.map((one) => one.memberId)]
-  return [...demoted.map((id) => ({ type: 'demote', memberId: id }) as const), marking]
+  return [{ type: 'demote', memberId }, ...toOneVoter(rest, isAlive), marking]
+}
+
+/**
+ * Two voters stop when either fails. So the older one alone votes, as it would if no third member
+ * had ever joined. Any other number of voters stays.
+ */
+export function toOneVoter(
+  voters: readonly Member[],
+  isAlive: (member: Member) => boolean,
+): ConfChange[] {
+  const kept = voters.find(isAlive) ?? voters[0]
+  const surplus = voters.length === 2 ? voters.filter((one) => one !== kept) : []
+  return surplus.map(({ memberId }) => ({ type: 'demote', memberId }))
 }

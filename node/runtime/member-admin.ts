@@ -17,6 +17,7 @@ import {
   ACCESS_MS_MAX,
   type ChangeRequest,
   encodeChangeRequest,
+  ONE_VOTER_LEVEL,
   parseChangeRequest,
 } from '../members/change-request.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
@@ -50,6 +51,7 @@ const REQUIREMENTS: Readonly<Record<string, string>> = {
   'leader.transfer': `if given, "to" must be ${MEMBER}, ${COMMON}`,
   'config.set': `"settings" must be an object of names and short values; if given, ${COMMON}`,
   'token.rotate': `if given, "graceMs" must be ${PERIOD}, and "revoke" a boolean`,
+  leave: 'if given, "oneVoter" must be a boolean',
   invite: `if given, "validMs" must be ${PERIOD}, and "once" a boolean`,
 }
 /** A change may have to wait for a leader, and for both majorities of a joint configuration. */
@@ -96,7 +98,7 @@ export class MemberAdmin {
    * errors shaped as an ErrorBody.
    */
   run(name: string, args: unknown): Promise<unknown> | null {
-    if (name === 'leave') return this.#leave()
+    if (name === 'leave') return this.#leave(args)
     if (name === 'config.get') return this.#config()
     if (name === 'token.rotate') return this.#rotate(args).then(this.#afterRekeying)
     if (name === 'invite') return this.#invite(args)
@@ -291,17 +293,28 @@ export class MemberAdmin {
    * Asks to be removed. The process ends when that is committed, after the answer is sent
    * (own-removal.ts).
    */
-  #leave(): Promise<unknown> {
+  #leave(args: unknown): Promise<unknown> {
+    const { oneVoter } = (args ?? {}) as { readonly oneVoter?: unknown }
+    if (oneVoter !== undefined && typeof oneVoter !== 'boolean')
+      return invalidArguments('leave', args as object)
     const memberId = this.#parts.memberId()
     if (memberId === null)
       return rejected('this node cannot leave: it is not a member of a cluster')
+    const record = this.#parts.config()?.record
+    if (oneVoter && record !== undefined && featureLevelOf(record) < ONE_VOTER_LEVEL)
+      return needsLevel(ONE_VOTER_LEVEL, record)
     const { noteLeaving } = this.#parts
     try {
       noteLeaving(true)
     } catch (error) {
       return Promise.reject(asError(errorBody('disk-full', (error as Error).message)))
     }
-    const asked = this.#change('leave', { verb: 'remove', id: memberId, reason: 'leave' })
+    const asked = this.#change('leave', {
+      verb: 'remove',
+      id: memberId,
+      reason: 'leave',
+      ...(oneVoter && { oneVoter }),
+    })
     return asked.catch((error: unknown) => {
       // If the outcome is unknown, `leaving` stays recorded: the removal may yet be committed.
       if ((error as Partial<ErrorBody>).maybeApplied === false) noteLeaving(false)

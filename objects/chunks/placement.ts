@@ -4,6 +4,7 @@
  */
 import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
 import type { Catalog } from '../catalog/catalog.ts'
+import { FALLBACKS_LEVEL } from '../catalog/changes.ts'
 import type { Chunk, MemberRecord, StoreRecord } from '../catalog/records.ts'
 import type { ClusterView, Host, Member } from '../host.ts'
 import { dataThatFits, oddsOf, ranked } from './ranking.ts'
@@ -30,13 +31,14 @@ export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>
   const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
   const recordOf = (id: number): MemberRecord =>
     isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
-  const inputs: unknown[] = [self, store]
+  const hasFallbacks = host.settings().featureLevel >= FALLBACKS_LEVEL
+  const inputs: unknown[] = [self, store, hasFallbacks]
   for (const one of members) inputs.push(recordOf(one.memberId), ...Object.values(one))
   const last = LAST_LAYOUTS.get(catalog)
   if (last?.inputs.length === inputs.length && last.inputs.every((one, at) => one === inputs[at]))
     return last.layout
   const placed = members.map((one) => ({ ...recordOf(one.memberId), ...one }))
-  const layout = new Layout(self, placed, store)
+  const layout = new Layout(self, placed, store, hasFallbacks)
   LAST_LAYOUTS.set(catalog, { inputs, layout })
   return layout
 }
@@ -54,9 +56,16 @@ export class Layout {
   /** The number of the keepers' zones. */
   readonly zoneCount: number
   readonly #byId: ReadonlyMap<number, PlacedMember>
+  readonly #hasFallbacks: boolean
   #odds: ReadonlyMap<number, number> | undefined
 
-  constructor(self: number, members: readonly PlacedMember[], store: StoreRecord) {
+  constructor(
+    self: number,
+    members: readonly PlacedMember[],
+    store: StoreRecord,
+    hasFallbacks = false,
+  ) {
+    this.#hasFallbacks = hasFallbacks
     this.self = self
     this.members = members
     this.store = store
@@ -157,12 +166,20 @@ export class Layout {
   /**
    * The members whose copy is enough if no second one can be made. With one voter the keys need no
    * other member, so the files must not either. The copy must be the voter's, if that keeps any:
-   * otherwise the file would be unreadable whenever the stand-by is off.
+   * otherwise the file would be unreadable whenever the stand-by is off. With three or more voters and
+   * only two members that store files, either copy is enough, because the keys survive without the
+   * other member too.
    */
   get soleHolders(): readonly number[] {
+    const { soleVoter, keepers } = this
+    if (soleVoter !== null) return keepers.includes(soleVoter) ? [soleVoter] : keepers
+    const isPair = this.#copiesLikeKeys > 1 && this.copiesWanted() === 2
+    return isPair && this.#hasFallbacks ? keepers : []
+  }
+
+  get soleVoter(): number | null {
     const [voter, second] = this.members.filter(({ isVoter }) => isVoter)
-    if (voter === undefined || second !== undefined) return []
-    return this.keepers.includes(voter.memberId) ? [voter.memberId] : this.keepers
+    return second === undefined ? (voter?.memberId ?? null) : null
   }
 
   /** Whether an upload of a file can succeed if only these members take its chunks. */

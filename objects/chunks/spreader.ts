@@ -3,7 +3,8 @@
  *
  * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
  * are synced on distinct members, in the required number of zones. With one voter, the copy of a
- * sole holder is enough once the others have failed or are overdue. It rejects only when every
+ * sole holder is enough once the others have failed or are overdue. With more voters it is
+ * enough only once they have failed, so a cluster without a fault never has one copy. It rejects only when every
  * member that could help has been tried, and no write is in flight. Repair makes the copies that
  * are still missing.
  */
@@ -115,6 +116,11 @@ class QuorumWrite {
     return this.#soleHolders.some((one) => this.holders.includes(one))
   }
 
+  /** Whether the write may end while a second copy is merely slow. */
+  get mayLosePatience(): boolean {
+    return this.hasSoleHolder && this.#layout.soleVoter !== null
+  }
+
   /** From now on, the copy of a sole holder is enough. */
   losePatience(): void {
     this.#isPatient = false
@@ -198,7 +204,8 @@ class QuorumWrite {
       !(isDistant(one) && expected.some(isDistant))
     const lacksZone = this.#lacksZone(expected)
     const candidates = lacksZone ? this.#untried.filter(addsZone) : this.#untried
-    const hasSole = this.#soleHolders.some((one) => expected.includes(one))
+    const hasSole =
+      layout.soleVoter !== null && this.#soleHolders.some((one) => expected.includes(one))
     const isRequired = lacksZone || (expected.length < this.#required && !hasSole)
     const member = candidates.find(isCheap) ?? (isRequired ? candidates[0] : undefined)
     if (member === undefined) {
@@ -273,7 +280,7 @@ export class Spreader {
         if (before === 'durable') this.#addLate(member, -file.size)
         else if (write.phase === 'durable') finish()
         else if (write.phase === 'failed') reject(write.error())
-        else if (write.hasSoleHolder) limitWait().catch(reject)
+        else if (write.mayLosePatience) limitWait().catch(reject)
         await Promise.all(next.map(writeTo))
       }
       const hedge = async (): Promise<void> => {

@@ -1,7 +1,7 @@
 /** The top of each view: whether the cluster works, what is wrong, and what to run. */
 import type { ComponentChildren } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { type Diagnosis, diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
+import { causesIn, type Diagnosis, diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { Command, timeText } from './elements.tsx'
 import type { LiveCluster } from './live-cluster.ts'
@@ -36,7 +36,7 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
       aside={`as ${status.name} sees it`}
     >
       {props.showsFindings
-        ? findings.map((finding, at) => <Alarm key={at} finding={finding} />)
+        ? causesIn(findings).map((finding, at) => <Alarm key={at} finding={finding} />)
         : health !== 'healthy' && <a href="#overview">What is wrong, and what to do</a>}
       {props.showsFindings && loss !== null && (
         <p class="muted small">

@@ -4,7 +4,7 @@
  * minutes. So a node counts as running only while it answers. Part of the runtime; it decides
  * nothing.
  */
-import { overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
+import { offlineText, overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
 import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
 import type { Member } from '../../raft/types.ts'
 import type { PeerBook } from '../peer-book.ts'
@@ -48,6 +48,7 @@ export interface Surroundings {
    */
   view(): {
     readonly nat: Nat
+    readonly isOffline?: boolean
     readonly seen: readonly {
       readonly nodeKey: string
       readonly nat: Nat
@@ -89,21 +90,29 @@ export class ReachMonitor {
 
   get status(): NetworkStatus {
     const { surroundings } = this.#parts
-    const { nat } = surroundings.view()
+    const { nat, isOffline } = surroundings.view()
     const unreached = this.#unreached.filter(({ nodeId }) => !this.#isLinked(nodeId))
     const listener = surroundings.listener(unreached.find((one) => one.lanAddress)?.lanAddress)
-    return { nat: nat.kind, outsideAddress: nat.address, ...listener, unreached }
+    return {
+      nat: nat.kind,
+      outsideAddress: nat.address,
+      ...listener,
+      unreached,
+      ...(isOffline && { isOffline }),
+    }
   }
 
   /**
    * Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no
-   * node counts as unreached.
+   * node counts as unreached. A member has had a link, so its silence needs no new port.
    */
   get cause(): string | null {
     if (this.#unreached.length === 0) return null
     const speaker = this.#speaker
     const overdue = overdueOf(speaker)
     const others = overdue.length > 0 ? overdue : speaker.network.unreached
+    if (overdue.length === 0 && others.some(({ name }) => name !== null))
+      return speaker.network.isOffline ? offlineText(speaker.name) : null
     return others.length === 0 ? null : unreachedText(speaker, others)
   }
 

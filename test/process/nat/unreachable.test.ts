@@ -118,12 +118,32 @@ step(
     await nodes[0].kill()
     await untilRunning(nodes[1], 1)
     await assertDiagnosed(hosts[1], /n2 cannot reach n3 \(behind [\d.]+\), although it runs/)
-    assert.match(await printed(hosts[1], 'status'), 'member-down: n1 ')
+    assert.match(await printed(hosts[1], 'status'), /Missing: (n1 and n3|n3 and n1)/)
     assert.not.match(nodes[1].running.stderr, WRONG_ADVICE)
     hosts[2].forward(LAB_PORT)
     await agreed(nodes.slice(1), 60_000)
     await putUntilAcknowledged(await nodes[1].url(), 'a', '2')
   },
 )
+
+step('a home without internet says so, and needs no new port', async () => {
+  hosts[1].cut()
+  await eventually(
+    'n2 is offline',
+    async () => (await nodes[1].status()).network?.isOffline,
+    60_000,
+  )
+  for (const args of [['status'], ['put', 'a', '3', '--timeout', '5s']]) {
+    const text = await printed(hosts[1], ...args)
+    assert.match(text, 'The internet connection of n2 seems to be down', text)
+    assert.not.match(text, /Forward|recover|WARNING| 2\. /, text)
+  }
+  const text = await printed(hosts[2], 'status')
+  assert.match(text, /Bring n\d and n\d back/, text)
+  assert.not.match(text, /Forward|internet connection of/, text)
+  hosts[1].heal()
+  await agreed(nodes.slice(1), 90_000)
+  await eventually('n2 is online', async () => !(await nodes[1].status()).network?.isOffline)
+})
 
 test.run()

@@ -63,8 +63,9 @@ test('with one voter, uploads go on while the stand-by is paused or off, and the
   assert.match(await home.ask('files put film safe/one', 4), 'two zones')
   const screen = await home.shows(/\d KiB have one copy.*all writes since cellar went out of reach/)
   assert.match(screen, 'Uploads to safe fail')
+  assert.match(screen.replace(/\s+/g, ' '), '`raft-p2p files check --one-copy')
   assert.match(
-    await home.run(printed(screen, 'raft-p2p files check')),
+    await home.ask('files check --one-copy'),
     /attic +films\/three\nattic +films\/two\n2 objects/,
   )
 
@@ -158,6 +159,21 @@ test('a first machine with --away hands its vote and its files to the second', a
   await home.run(printed(await home.run(leave, 1), 'raft-p2p members promote').replace('`', ''))
   await home.run(leave)
   await home.settled('attic:voter laptop:away')
+})
+
+test('with leave --one-voter, the newer of the two that stay may be off', async () => {
+  const home = new Home()
+  await home.begin()
+  const cellar = await home.start('cellar')
+  await home.settled('attic:voter cellar:learner')
+  await home.start('shed')
+  await home.settled('attic:voter cellar:voter shed:voter')
+  const leave = 'raft-p2p leave --data shed'
+  assert.match(await home.run(`${leave} --dry-run`), 'stops whenever either is off')
+  assert.match(await home.run(`${leave} --one-voter`), 'attic has the only vote')
+  await home.settled('attic:voter cellar:learner')
+  await cellar.kill()
+  await home.run('raft-p2p files put film films/two --data attic')
 })
 
 test.run()

@@ -93,7 +93,7 @@ test('votes and copies spread over zones, and a bucket can require a second one'
     assert.is(status, 503)
     return `${body}`.includes('requires a copy in a second zone')
   })
-  await cluster.shows(/WARNING zone-copies-missing/)
+  await cluster.shows(/CRITICAL uploads-blocked/)
   await cluster.run('bucket set bucket --zones 1')
   await cluster.putMany(1)
 })

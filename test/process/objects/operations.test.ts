@@ -160,7 +160,7 @@ operations('status and metrics follow the copies, and no removal takes the last 
   await answers(
     other,
     ['status'],
-    /one more failure can lose data.*WARNING +copies-missing\s+2 copies of chunks are missing/s,
+    /one more failure can lose data.*WARNING +member-down.*files\s+have\s+fewer\s+copies/s,
   )
   const metrics = (await http(await last.url(), '/metrics')).text
   for (const line of [

@@ -4,13 +4,14 @@
  * request at the others may.
  */
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import { setLayout } from '../../../objects/native/layout-requests.ts'
 import { wrong } from '../failure.ts'
 import { FAST_MS } from './chunk-disk.ts'
 import { statusOf } from './claims.ts'
 import { faultPhase, recoveryPhase, serve } from './phases.ts'
 import type { Server, Site } from './site.ts'
 import { remove, requestChange, start } from './troubles.ts'
-import type { Workload } from './workload.ts'
+import { ROOT, type Workload } from './workload.ts'
 
 /** None of these damages a copy, because the only one may be hit. */
 const FAULTS = [
@@ -106,13 +107,36 @@ export async function growAndShrink(site: Site, workload: Workload): Promise<voi
     await site.wait(8000)
   })
 
+  // Only two of the three voters store files, and each is off in turn.
+  const setCapacity = async (capacity: 0 | 'disk'): Promise<void> => {
+    const ids = [oracle.idOf(third.name)]
+    workload.start('layout', ({ host }) => setLayout(host, ROOT, ids, { capacity }))
+    await site.expect('requests', 30_000, () => site.unfinished)
+  }
+  await setCapacity(0)
+  oracle.fewestVoters = 1
+  for (const holder of [first, second]) {
+    await spare(holder, async () => {
+      site.kill(holder, 'powerCut')
+      await site.wait(8000)
+    })
+  }
+  await setCapacity('disk')
+  await change(3)
+
+  // With `oneVoter`, the newer of the two that stay becomes the stand-by, and goes next.
+  const oneVoter = !away
   let voters = 3
-  for (const victim of dice.shuffle([laptop, ...dice.shuffle([first, second, third]).slice(1)])) {
-    if (victim !== laptop) voters--
+  const victims = oneVoter ? [third, second] : dice.shuffle([first, second, third]).slice(1)
+  for (const victim of dice.below(2) === 0 ? [laptop, ...victims] : [...victims, laptop]) {
+    if (victim !== laptop) voters = oneVoter ? 1 : voters - 1
+    // Under faults the older one may have been out of reach, and become the stand-by.
+    const isSoleVoter = `${oracle.voters}` === `${oracle.idOf(victim.name)}`
+    const leaving = isSoleVoter ? first : victim
     await change(
       voters,
-      () => remove(site, [victim]),
-      () => oracle.idOf(victim.name) === 0,
+      () => remove(site, [leaving], oneVoter),
+      () => oracle.idOf(leaving.name) === 0,
     )
   }
   count('a cluster has grown and shrunk')

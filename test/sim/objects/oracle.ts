@@ -172,7 +172,9 @@ export class Oracle {
     const marked = members.find(({ memberId }) => [...away, ...full, ...leaving].includes(memberId))
     if (marked !== undefined) return `${marked.name} has a mark in ${JSON.stringify(catalog.store)}`
     const used = usedChunks(catalog)
-    const steady = members.flatMap(({ name, isOftenAway }) => (isOftenAway ? [] : name))
+    const steady = members.flatMap(({ name, memberId, isOftenAway }) =>
+      isOftenAway || catalog.member(memberId).capacity === 0 ? [] : name,
+    )
     for (const chunk of chunks) {
       const holders = this.holdersOf(chunk)
       const blob = blobOf(chunk.name)

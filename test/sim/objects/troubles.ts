@@ -270,7 +270,7 @@ function damage({ world }: Site, { name, disk }: Server, path: string): void {
 }
 
 /** Asks for the removal of each victim at another node, as `members remove` does. */
-export function remove(site: Site, victims: readonly Server[]): void {
+export function remove(site: Site, victims: readonly Server[], oneVoter = false): void {
   const { oracle, world, servers, nodes } = site
   // A removal trusts the catalog, so it may take the last good copy of a chunk whose damage nobody
   // has noticed yet.
@@ -288,7 +288,7 @@ export function remove(site: Site, victims: readonly Server[]): void {
     const change = async (): Promise<void> => {
       await pause(world.dice.magnitude(1, 2000))
       // The leader refuses a change of members while another is under way.
-      const request = { verb: 'remove', id: `${member}` } as const
+      const request = { verb: 'remove', id: `${member}`, ...(oneVoter && { oneVoter }) } as const
       await requestChange(node, request).catch(async () => {
         await pause(2000)
         await requestChange(node, request)

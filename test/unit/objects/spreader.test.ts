@@ -43,6 +43,7 @@ function cluster(
   zones = '',
   voters = RANKING,
   distant: number[] = [],
+  diskless: number[] = [],
 ): (marks?: Partial<StoreRecord>, isOfApp?: boolean, zonesMin?: number) => Attempt {
   const members = RANKING.slice(0, size)
     .sort()
@@ -52,6 +53,7 @@ function cluster(
       isVoter: voters.includes(memberId),
       isDistant: distant.includes(memberId),
       isReachable: !down.includes(memberId),
+      ...(diskless.includes(memberId) && { capacity: 0 }),
     }))
   host.cluster = { self: n1, isLeader: false, members }
   const attempts = new Map<Uint8Array, Attempt>()
@@ -66,7 +68,7 @@ function cluster(
     const [attempt, bytes] = [new Attempt(), new Uint8Array(0)]
     attempts.set(bytes, attempt)
     spreader
-      .spread(new Layout(n1, members, { ...STORE, ...marks }), FILE, bytes, {
+      .spread(new Layout(n1, members, { ...STORE, ...marks }, true), FILE, bytes, {
         isOfApp,
         zones: zonesMin,
       })
@@ -111,6 +113,19 @@ test("with one voter its copy is enough, and the stand-by's is not", async () =>
     [alone.spread?.holders, without.error?.code, zoned.error?.code],
     [[n1], 'ServiceUnavailable', 'ServiceUnavailable'],
   )
+})
+
+test('of two members with files among three voters, one is enough, but only after the other has failed', async () => {
+  const host = new FakeHost()
+  const start = cluster(3, [], host, '', RANKING, [], [n3])
+  const [attempt, failing] = [start(), start()]
+  await attempt.end(n2)
+  await host.run(5000)
+  assert.is(attempt.spread, null)
+  await attempt.end(n1, 'the link is down')
+  await failing.end(n1, 'EIO')
+  await failing.end(n2, 'EIO')
+  assert.equal([attempt.spread?.holders, failing.error?.code], [[n2], 'ServiceUnavailable'])
 })
 
 test('a hung stand-by delays one chunk, gets a bounded number, and is awaited again later', async () => {

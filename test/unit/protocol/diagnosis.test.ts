@@ -15,6 +15,7 @@ import type {
   DialFailure,
   MemberReport,
   MemberStatus,
+  NetworkStatus,
   NodeStatus,
   ObjectsStatus,
   UnreachedStatus,
@@ -398,6 +399,63 @@ diagnosis('never advises recover where the cluster seems to go on', () => {
     assert.not.match(commandsOf(situation).join(), 'recover')
   }
 })
+
+diagnosis(
+  'status prints one cause, what still works, and no port for a link that has worked',
+  () => {
+    const look = { color: false, isTerminal: false, width: () => 100 } as const
+    const printed = (situation: Situation): string =>
+      statusScreen(statusOf(situation), look)
+        .split(/\n\n(?=CRITICAL|WARNING|NOTICE)/)
+        .slice(1)
+        .map((one) =>
+          one
+            .replace(/ {2}since.*/, '')
+            .replace(/\s+/g, ' ')
+            .trim(),
+        )
+        .join('\n')
+    const offline = ({ network }: Situation): Situation => ({
+      network: { ...(network as NetworkStatus), isOffline: true },
+    })
+    const cutOff = {
+      ...ALONE,
+      n2: raises('no-quorum'),
+      ...stores({ ...ONE_LOST, missingCopies: 20 }),
+    }
+    const homes = behindNat({ 0: {}, 2: {} })
+    assert.is(
+      printed({ ...cutOff, ...offline(homes) }),
+      'CRITICAL no-quorum The quorum is lost: n2 reaches too few voters to write. Missing: n1 and n3. ' +
+        'The internet connection of n2 seems to be down: no machine outside its network answers. ' +
+        'n2 still serves reads with --stale of keys and of the files that it reaches. ' +
+        'Restore the internet connection of n2. The links then return by themselves.',
+    )
+    assert.match(
+      printed({ ...cutOff, ...offline(behindNat({})) }),
+      /^[^\n]*bring n1 and n3 back instead.$/,
+    )
+    assert.match(
+      printed({ ...cutOff, ...homes }),
+      /^CRITICAL no-quorum[^\n]* 1\. Bring n1 and n3 back[^\n]*$/,
+    )
+    const died = { ...N3_GONE, ...stores(ONE_SHORT), ...behindNat({ 2: {} }) }
+    assert.match(
+      printed(died),
+      /^WARNING member-down: n3[^\n]*Reads and writes go on[^\n]* 1\. On n3, see[^\n]*$/,
+    )
+    assert.match(
+      printed({ ...died, ...offline(died) }),
+      /meanwhile\. Restore the internet connection of n2[^\n:]*$/,
+    )
+    for (const one of [died, { ...cutOff, ...homes }])
+      assert.not.match(printed(one), /Forward|relay/)
+    const kinds = diagnose(statusOf(died)).findings.map(
+      ({ kind, causedBy }) => `${kind} ${causedBy}`,
+    )
+    assert.equal(kinds, ['member-down undefined', 'copies-missing member-down'])
+  },
+)
 
 diagnosis('advises starting only the founders that nobody has heard of', () => {
   const advice = (situation: Situation): string[] =>

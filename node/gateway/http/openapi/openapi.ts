@@ -119,8 +119,9 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           { lanAddress: TEXT },
         ),
       ),
-    } satisfies Record<Exclude<keyof NetworkStatus, 'lan'>, Json>,
+    } satisfies Record<Exclude<keyof NetworkStatus, 'lan' | 'isOffline'>, Json>,
     {
+      isOffline: FLAG,
       lan: object({
         subnet: orNull(TEXT),
         isContainer: FLAG,

@@ -13,6 +13,7 @@ const MEMBERS = [{ nodeKey: KEY, name: 'n2' } as Member]
 class Home {
   readonly alarms = new Alarms({ announce: () => {}, now: () => new Date(0) })
   isLinked = false
+  isOffline = false
   answeredMs: number | null = null
   heardMs: number | null = null
   address = '10.0.0.2'
@@ -37,7 +38,11 @@ class Home {
             answeredMsAgo,
           },
         ]
-        return { nat: { kind: 'random-ports', address: '10.0.0.1' }, seen }
+        return {
+          nat: { kind: 'random-ports', address: '10.0.0.1' },
+          seen,
+          isOffline: this.isOffline,
+        }
       },
     },
   })
@@ -81,7 +86,10 @@ test('a member that was killed does not run, and one that returns gets time to l
   home.pass(5, { answers: true, members: MEMBERS })
   home.isLinked = false
   assert.is(home.pass(30, { members: MEMBERS }), null)
-  assert.match(home.watch.cause ?? '', 'n1 cannot reach n2 (behind 10.0.0.2). If it runs, ')
+  assert.is(home.watch.cause, null, 'a link that has worked needs no port forward')
+  home.isOffline = true
+  assert.match(home.watch.cause ?? '', 'The internet connection of n1 seems to be down')
+  home.isOffline = false
   assert.is(home.pass(7, { answers: true, members: MEMBERS }), null)
   assert.match(home.pass(2, { members: MEMBERS }) ?? '', 'although it runs')
   assert.is(home.pass(60, { members: MEMBERS }), null)

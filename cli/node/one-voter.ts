@@ -1,0 +1,43 @@
+/** `leave` offers one voter and a stand-by where it would leave two voters. */
+import { ONE_VOTER_LEVEL } from '../../node/members/change-request.ts'
+import type { NodeStatus } from '../../protocol/status.ts'
+import { CommandError, type Invocation, switchFlag } from '../command.ts'
+import { needsPlan, offer } from '../output/confirm.ts'
+
+export interface VotesAfterLeaving {
+  readonly oneVoter: boolean
+  /** What the user must know of the members that stay. */
+  readonly lines: readonly string[]
+}
+
+/** A script is never asked, and keeps both votes unless it has `--one-voter`. */
+export async function votesAfterLeaving(
+  invocation: Invocation,
+  { members, memberId, featureLevel }: NodeStatus,
+): Promise<VotesAfterLeaving> {
+  const isWanted = switchFlag(invocation, 'one-voter')
+  if (isWanted && featureLevel < ONE_VOTER_LEVEL)
+    throw new CommandError(
+      'unsupported',
+      `--one-voter needs feature level ${ONE_VOTER_LEVEL}, but the cluster uses ${featureLevel}; upgrade all members first`,
+    )
+  const steady = members.filter((one) => one.memberId !== memberId && !one.isOftenAway)
+  if (steady.length !== 2 || steady.some(({ role }) => role !== 'voter')) {
+    const lines = isWanted
+      ? ['--one-voter changes nothing, because it needs two voters and no stand-by to be left.']
+      : []
+    return { oneVoter: false, lines }
+  }
+  const [voter, standBy] = steady
+    .toSorted((a, b) => Number(a.link === 'down') - Number(b.link === 'down'))
+    .map(({ name }) => name)
+  const both = `${voter} and ${standBy} both keep their votes, so the cluster stops whenever either is off.`
+  const one = `${voter} has the only vote, and acknowledges writes from its own disk. ${standBy} is its stand-by, and may be off.`
+  const mayAsk =
+    featureLevel >= ONE_VOTER_LEVEL && needsPlan(invocation) && !switchFlag(invocation, 'dry-run')
+  const oneVoter =
+    isWanted ||
+    (mayAsk && (await offer(invocation, `${both} The alternative: ${one}`, 'Keep one voter?')))
+  const later = 'To let only one vote, run on a member: raft-p2p config set max-voters=1'
+  return { oneVoter, lines: oneVoter ? [one] : [both, later] }
+}

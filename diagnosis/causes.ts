@@ -1,0 +1,66 @@
+/**
+ * Relates the findings of one outage, so that an operator reads one cause, what still works, and
+ * what to do. The effects stay in the list, because scripts and alert rules match on their kinds.
+ */
+import type { NodeStatus } from '../protocol/status.ts'
+import type { Finding } from './finding.ts'
+import type { FindingKind } from './kinds.ts'
+import { CHECK_FILES, objectsOf } from './objects.ts'
+
+/** These end when the absent members are back, and need no remedy of their own until then. */
+const OF_ABSENCE: readonly FindingKind[] = ['copies-missing', 'zone-copies-missing']
+const OF_NO_QUORUM: readonly FindingKind[] = [
+  ...OF_ABSENCE,
+  'member-down',
+  'objects-unreadable',
+  'voter-unreachable',
+  'backup-late',
+  'dns-hook-missing',
+  'https-down',
+]
+const OF_NO_INTERNET: readonly FindingKind[] = ['alerts-failing', 'domain-failed']
+
+/** Marks each effect with `causedBy`, and adds to its cause what still works. */
+export function withCauses(status: NodeStatus, findings: readonly Finding[]): Finding[] {
+  const has = (kind: FindingKind): boolean => findings.some((one) => one.kind === kind)
+  const isOutage = has('no-quorum') && status.memberId !== null
+  const cause = findings.find(({ kind }) => kind === (isOutage ? 'no-quorum' : 'member-down'))
+  if (cause === undefined) return [...findings]
+  const effects = [
+    ...(isOutage ? OF_NO_QUORUM : OF_ABSENCE),
+    ...(status.network?.isOffline ? OF_NO_INTERNET : []),
+  ]
+  const works = isOutage ? withoutMajority(status) : withMajority(status, findings)
+  return findings.map((one) => {
+    if (one === cause) return { ...one, problem: [one.problem, ...works].join(' ') }
+    return effects.includes(one.kind) ? { ...one, causedBy: cause.kind } : one
+  })
+}
+
+/** Returns the findings that are no effect of another one. */
+export function causesIn(findings: readonly Finding[]): Finding[] {
+  return findings.filter(({ causedBy }) => causedBy === undefined)
+}
+
+function withoutMajority(status: NodeStatus): string[] {
+  const { name, reports = [], memberId } = status
+  const objects = objectsOf(status)
+  const files = objects?.unreadableChunks ? ' and of the files that it reaches' : ' and files'
+  const hasApps = reports.some((one) => one.memberId === memberId && one.functions?.length)
+  const apps = hasApps ? ', sites, and apps without state' : ''
+  return [`${name} still serves reads with --stale of keys${objects ? files : ''}${apps}.`]
+}
+
+/** A further critical finding says itself what fails. */
+function withMajority(status: NodeStatus, findings: readonly Finding[]): string[] {
+  const listing = objectsOf(status)?.oneCopyBytes
+    ? [`\`${CHECK_FILES} --one-copy\` lists the files with one copy.`]
+    : []
+  if (status.leaderId === null || findings.some(({ severity }) => severity === 'critical'))
+    return listing
+  const isShort = findings.some(({ kind }) => kind === 'copies-missing')
+  return [
+    `Reads and writes go on${isShort ? ', and files have fewer copies meanwhile' : ''}.`,
+    ...listing,
+  ]
+}

@@ -294,7 +294,13 @@ function quorumLost(status: NodeStatus): Advised {
     return { problem, steps: [ask] }
   }
   if (missing.some((member) => unreachedOf(status, member)?.isRunning)) {
-    const link = step('Restore the links (see below). Then writes work again, and none is lost')
+    // A member that has stopped may have been the relay for the others.
+    const silent = missing.filter((member) => !unreachedOf(status, member)?.isRunning)
+    const first =
+      silent.length > 0
+        ? `Bring ${listed(silent.map((one) => one.name))} back. Or restore`
+        : 'Restore'
+    const link = step(`${first} the links (see below). Then writes work again, and none is lost`)
     return { problem, steps: [link, ask] }
   }
   const recover = step(

@@ -16,7 +16,7 @@ import {
 import { firewallStep } from './firewall.ts'
 import { hasFlappingLink } from './flapping.ts'
 import { successorsOf } from './lost-disks.ts'
-import { isElsewhere, offlineText, reconnectStep, unreachedOf } from './reach.ts'
+import { isElsewhere, LINK_HAS_WORKED, offlineText, reconnectStep, unreachedOf } from './reach.ts'
 
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
@@ -248,7 +248,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
     }
   return {
     ...down,
-    problem: `${down.problem} The link has worked before, so the node is stopped, or its machine or internet connection is down.`,
+    problem: `${down.problem} ${LINK_HAS_WORKED}`,
     steps: [
       step(
         `On ${names}, see whether the node runs. If not, it says how to start it`,

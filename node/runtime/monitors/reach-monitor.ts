@@ -4,7 +4,13 @@
  * minutes. So a node counts as running only while it answers. Part of the runtime; it decides
  * nothing.
  */
-import { offlineText, overdueOf, type Speaker, unreachedText } from '../../../diagnosis/reach.ts'
+import {
+  LINK_HAS_WORKED,
+  offlineText,
+  overdueOf,
+  type Speaker,
+  unreachedText,
+} from '../../../diagnosis/reach.ts'
 import type { NetworkStatus, UnreachedStatus } from '../../../protocol/status.ts'
 import type { Member } from '../../raft/types.ts'
 import type { PeerBook } from '../peer-book.ts'
@@ -112,7 +118,7 @@ export class ReachMonitor {
     const overdue = overdueOf(speaker)
     const others = overdue.length > 0 ? overdue : speaker.network.unreached
     if (overdue.length === 0 && others.some(({ name }) => name !== null))
-      return speaker.network.isOffline ? offlineText(speaker.name) : null
+      return speaker.network.isOffline ? offlineText(speaker.name) : LINK_HAS_WORKED
     return others.length === 0 ? null : unreachedText(speaker, others)
   }
 

@@ -118,7 +118,7 @@ step(
     await nodes[0].kill()
     await untilRunning(nodes[1], 1)
     await assertDiagnosed(hosts[1], /n2 cannot reach n3 \(behind [\d.]+\), although it runs/)
-    assert.match(await printed(hosts[1], 'status'), /Missing: (n1 and n3|n3 and n1)/)
+    assert.match(await printed(hosts[1], 'status'), '1. Bring n1 back')
     assert.not.match(nodes[1].running.stderr, WRONG_ADVICE)
     hosts[2].forward(LAB_PORT)
     await agreed(nodes.slice(1), 60_000)

@@ -86,7 +86,7 @@ test('a member that was killed does not run, and one that returns gets time to l
   home.pass(5, { answers: true, members: MEMBERS })
   home.isLinked = false
   assert.is(home.pass(30, { members: MEMBERS }), null)
-  assert.is(home.watch.cause, null, 'a link that has worked needs no port forward')
+  assert.match(home.watch.cause ?? '', /^The link has worked before[^.]*\.$/)
   home.isOffline = true
   assert.match(home.watch.cause ?? '', 'The internet connection of n1 seems to be down')
   home.isOffline = false

@@ -18,7 +18,7 @@ import { CAUSES, isUnlinked, leaderElsewhere, missingLink } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
 import { fullStateAdvice } from './memory.ts'
 import {
-  isElsewhere,
+  liesElsewhere,
   offlineText,
   overdueOf,
   reachSteps,
@@ -312,7 +312,7 @@ function quorumLost(status: NodeStatus): Advised {
   const dials = new Set(missing.map((to) => missingLink(status, { from: status, to })?.dial))
   if (dials.size === 1 && dials.has('refused'))
     return { problem: `${problem} ${CAUSES.refused}`, steps: [back, recover] }
-  const areElsewhere = missing.every((member) => isElsewhere(status, member))
+  const areElsewhere = missing.every((member) => liesElsewhere(status, member))
   if (status.network?.isOffline) {
     // A restart forgets where the members are, and a cluster on one LAN needs no internet.
     const orBack = step(`If the cluster is on one network, bring ${names} back instead`)

@@ -16,7 +16,7 @@ import {
 import { firewallStep } from './firewall.ts'
 import { hasFlappingLink } from './flapping.ts'
 import { successorsOf } from './lost-disks.ts'
-import { isElsewhere, LINK_HAS_WORKED, offlineText, reconnectStep, unreachedOf } from './reach.ts'
+import { LINK_HAS_WORKED, liesElsewhere, offlineText, reconnectStep, unreachedOf } from './reach.ts'
 
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
@@ -55,7 +55,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const { dial = null, isUnresolved } = missingLink(status, { from: status, to: member }) ?? {}
     if (heir !== undefined) findings.push(diskLost(status, member, heir))
     else if (isUnresolved && unreached === undefined) unresolved.push(member)
-    else if (isElsewhere(status, member)) elsewhere.push(member)
+    else if (liesElsewhere(status, member)) elsewhere.push(member)
     else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))

@@ -2,7 +2,7 @@
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type Finding, idOf, step } from './finding.ts'
 import { linkFindings } from './links.ts'
-import { isElsewhere } from './reach.ts'
+import { liesElsewhere } from './reach.ts'
 
 const AWAY_LEVEL = 5
 
@@ -23,7 +23,7 @@ export function steadyLinkFindings(status: NodeStatus): Finding[] {
   return linkFindings({ ...status, members }).map((found) => {
     const member = members.find((one) => isMissed(one) && one.name === found.members[0])
     if (found.kind !== 'member-down' || !mayMark || member === undefined) return found
-    if (status.network?.isOffline && isElsewhere(status, member)) return found
+    if (status.network?.isOffline && liesElsewhere(status, member)) return found
     const marking = step(
       `If ${member.name} is often off, as a laptop is, let the cluster do without it`,
       `raft-p2p members away ${idOf(status, member)}`,

@@ -55,7 +55,7 @@ export function reconnectStep(name: string): Step {
 }
 
 /** Whether the DHT has listed the member behind another router. */
-export function isElsewhere(status: NodeStatus, member: MemberStatus): boolean {
+export function liesElsewhere(status: NodeStatus, member: MemberStatus): boolean {
   const unreached = unreachedOf(status, member)
   return unreached !== undefined && unreached.lanAddress === undefined
 }

@@ -1,4 +1,6 @@
-/** `bucket set`: the quotas of a bucket, the zones that its uploads wait for, and its stale reads. */
+/**
+ * `bucket set`: the quotas of a bucket, the zones that its uploads wait for, and its stale reads.
+ */
 import { parseBytes, parseWholeNumber } from '../../base/text/numbers.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
 import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'

@@ -8,7 +8,7 @@ import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 import type { ObjectPath } from './paths.ts'
-import { readingAs, withStaleReads } from './stale.ts'
+import { obeyingStale, withStaleReads } from './stale.ts'
 
 type RequestType = keyof FileRequests
 
@@ -37,7 +37,7 @@ export function withFiles<T>(
   return withClient(
     invocation,
     role,
-    (client, view, target) => work(readingAs(invocation, client), view, target),
+    (client, view, target) => work(obeyingStale(invocation, client), view, target),
     { followLeader: false, operator: role === 'admin' },
   )
 }

@@ -12,7 +12,7 @@ const staleClients = new WeakMap<Client, Invocation>()
 const warned = new WeakSet<Invocation>()
 
 /** Returns the client, whose reads are stale from now on if the command has `--stale`. */
-export function readingAs(invocation: Invocation, client: Client): Client {
+export function obeyingStale(invocation: Invocation, client: Client): Client {
   if (switchFlag(invocation, 'stale')) staleClients.set(client, invocation)
   return client
 }

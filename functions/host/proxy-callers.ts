@@ -18,7 +18,10 @@ export class ProxyCallers {
     this.#admin = admin
   }
 
-  /** `mark` is the `domainMark` of the user's name. Without a majority the grants apply as last known. */
+  /**
+   * `mark` is the `domainMark` of the user's name. Without a majority the grants apply as last
+   * known.
+   */
   async mayCall(mark: string, app: string): Promise<boolean> {
     this.#users ??= usersOf(this.#admin())
       .catch((error) =>

@@ -166,9 +166,9 @@ export class Layout {
   /**
    * The members whose copy is enough if no second one can be made. With one voter the keys need no
    * other member, so the files must not either. The copy must be the voter's, if that keeps any:
-   * otherwise the file would be unreadable whenever the stand-by is off. With three or more voters and
-   * only two members that store files, either copy is enough, because the keys survive without the
-   * other member too.
+   * otherwise the file would be unreadable whenever the stand-by is off. With three or more voters
+   * and only two members that store files, either copy is enough, because the keys survive without
+   * the other member too.
    */
   get soleHolders(): readonly number[] {
     const { soleVoter, keepers } = this

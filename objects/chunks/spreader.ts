@@ -4,9 +4,9 @@
  * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
  * are synced on distinct members, in the required number of zones. With one voter, the copy of a
  * sole holder is enough once the others have failed or are overdue. With more voters it is
- * enough only once they have failed, so a cluster without a fault never has one copy. It rejects only when every
- * member that could help has been tried, and no write is in flight. Repair makes the copies that
- * are still missing.
+ * enough only once they have failed, so a cluster without a fault never has one copy. It rejects
+ * only when every member that could help has been tried, and no write is in flight. Repair makes
+ * the copies that are still missing.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'

@@ -12,7 +12,7 @@ import { openClient, timeoutOf } from '../../connect/with-client.ts'
 import { type Advance, withProgress } from '../../output/progress.ts'
 import { type ObjectPath, pathText } from '../paths.ts'
 import { ask } from '../requests.ts'
-import { readingAs } from '../stale.ts'
+import { obeyingStale } from '../stale.ts'
 
 export type Outcome = 'added' | 'replaced' | 'present' | 'folder'
 
@@ -123,7 +123,7 @@ async function onConnections(
   for (let at = 1; at < count; at++)
     openClient({ ...target, role, timeoutMs: timeoutOf(invocation), followLeader: false }).then(
       (further) =>
-        running.push(work(readingAs(invocation, further)).finally(() => further.close())),
+        running.push(work(obeyingStale(invocation, further)).finally(() => further.close())),
       () => {},
     )
   for (const one of running) await one

@@ -217,8 +217,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: growth: the only voter needs its stand-by',
     file: 'objects/chunks/placement.ts',
-    find: 'voter === undefined || second !== undefined',
-    replace: 'voter !== null',
+    find: 'second === undefined ? (voter?.memberId ?? null) : null',
+    replace: 'null',
     breaks,
     objectTroubles: ['growth'],
     seed: 1,

@@ -43,7 +43,10 @@ const REFUSALS: Readonly<Record<ChangeRefusal, readonly [code: ErrorCode, messag
 interface UserStoreParts {
   readonly service: Service
   readonly write: (call: Call, operation: Uint8Array) => Promise<Uint8Array>
-  /** Unless it is stale, resolves when this node has applied every write that was acknowledged before. */
+  /**
+   * Unless it is stale, resolves when this node has applied every write that was acknowledged
+   * before.
+   */
   readonly catchUp: (call: Call, consistency: Consistency) => Promise<unknown>
 }
 

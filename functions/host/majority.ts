@@ -9,7 +9,7 @@ const RETRY_MS = 250
 /** The message names the cause. The router answers it with 503. */
 export class NoMajority extends Error {}
 
-export function isCutOff(error: unknown): boolean {
+export function lacksLeader(error: unknown): boolean {
   return ['no-leader', 'timeout'].includes((error as { code?: string } | null)?.code ?? '')
 }
 
@@ -38,7 +38,7 @@ export async function leaseOnceServed(
     try {
       return await grantLease(access.client)
     } catch (error) {
-      if (!isCutOff(error)) throw error
+      if (!lacksLeader(error)) throw error
       if (isFirst) await meanwhile((error as Error).message)
     }
     await pause(RETRY_MS, null, { signal })

@@ -5,7 +5,7 @@ import { callerPrefixOf } from '../../protocol/access-setting.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
 import type { UserInfo } from '../../protocol/users.ts'
 import { usersOf } from '../workerd/account.ts'
-import { isCutOff } from './majority.ts'
+import { lacksLeader } from './majority.ts'
 
 /** A change of grants takes effect after at most this long. */
 const FRESH_MS = 1000
@@ -25,7 +25,7 @@ export class ProxyCallers {
   async mayCall(mark: string, app: string): Promise<boolean> {
     this.#users ??= usersOf(this.#admin())
       .catch((error) =>
-        isCutOff(error) ? usersOf(this.#admin(), { stale: true }) : Promise.reject(error),
+        lacksLeader(error) ? usersOf(this.#admin(), { stale: true }) : Promise.reject(error),
       )
       .then((users) => new Map(users.map((one) => [domainMark(one.name), one])))
       .finally(() => setTimeout(() => this.#forget(), FRESH_MS).unref())

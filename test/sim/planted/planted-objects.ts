@@ -226,8 +226,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: growth: the copy of a stand-by is enough',
     file: 'objects/chunks/placement.ts',
-    find: '? [voter.memberId] : this.keepers',
-    replace: '? this.keepers : []',
+    find: '? [soleVoter] : keepers',
+    replace: '? keepers : []',
     breaks,
     objectTroubles: ['growth'],
     seed: 1,

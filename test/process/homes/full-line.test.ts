@@ -25,9 +25,22 @@ function keysFile(count: number, valueBytes: number): string {
 }
 
 /** Each home holds a lock during the work. Asserts that none is lost, and that no term begins. */
-async function undisturbed(homes: readonly [Home, ...Home[]], work: () => Promise<unknown>) {
+async function undisturbed(
+  homes: readonly [Home, ...Home[]],
+  ttl: string,
+  work: () => Promise<unknown>,
+) {
   const holders = homes.map(({ host, node: { options } }, at) =>
-    host.run([process.execPath, options.cli ?? CLI, 'lock', `l${at}`, '--data', `${options.data}`]),
+    host.run([
+      process.execPath,
+      options.cli ?? CLI,
+      'lock',
+      `l${at}`,
+      '--ttl',
+      ttl,
+      '--data',
+      `${options.data}`,
+    ]),
   )
   await eventually('the locks', () => holders.every(({ stdout }) => stdout.includes('OK locked')))
   const { term } = await homes[0].node.status()
@@ -47,7 +60,7 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   const homes = await moveIn(town)
   const [first, second, third] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
-  await undisturbed(homes, async () => {
+  await undisturbed(homes, '10s', async () => {
     const writers = homes.map(({ s3 }, at) =>
       repeat(() => s3('PUT', `s${at}`, Buffer.of(at)), 1000),
     )
@@ -65,7 +78,8 @@ inLab('over punched links, beside an upload and the traffic of another program',
   const homes = await moveIn(town)
   const [first, second] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
-  await undisturbed(homes, async () => {
+  // A punched link may stall for seconds here (docs/reference/known-issues.md).
+  await undisturbed(homes, '30s', async () => {
     // The router's buffer fills, because the machine's own limit is far higher.
     const stop = await saturateUplink(first.host, town.server, FAST.uplinkMbit)
     await sleep(8000)

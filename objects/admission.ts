@@ -20,6 +20,7 @@ import { SIZE_TOLERANCE } from './upkeep/member-marks.ts'
 const CATALOG_SHARE = 3 / 4
 /** Settings of at most this length are always admitted, so that a bucket can be made private. */
 const SMALL_SETTINGS_CHARS = 200
+const CHUNK_ROW_BYTES = 512
 
 export function catalogBytesMax(host: Host, catalog: Catalog): number {
   return Math.max(0, Math.floor(CATALOG_SHARE * (catalog.table.bytes + host.stateRoom().freeBytes)))
@@ -93,12 +94,13 @@ export function admitData(
 
 /**
  * Throws, or returns the change with the bounds that are checked again when it is applied. Returns
- * null for a small object that must go into a chunk, because some member is cramped.
+ * null for a small object that must go into a chunk, because a member is cramped or the state full.
  */
 export function admitChange(host: Host, catalog: Catalog, change: Change): Change | null {
   const bounds: { catalogBytesMax?: number; zones?: number; fallback?: object | undefined } = {
     ...fallbackFor(host, catalog, change),
   }
+  if (change.type === 'putInline' && wastesReserve(host, catalog, change)) return null
   if (relievesFullCatalog(host, catalog, change)) bounds.catalogBytesMax = catalog.table.bytes + 1
   else if (growsCatalog(catalog, change)) {
     const cramped = requireRoom(host, catalog, layoutOf(catalog, host))
@@ -130,6 +132,12 @@ function fallbackFor(
   const layout = layoutOf(catalog, host)
   if (layout.copiesWanted() < 2) return {}
   return { fallback: { spared: layout.soleHolders.filter((one) => one === layout.soleVoter) } }
+}
+
+/** In a full state an app lives on the reserve, of which a chunk takes only a row. */
+function wastesReserve(host: Host, catalog: Catalog, change: Change<'putInline'>): boolean {
+  const { size } = change.content
+  return size > CHUNK_ROW_BYTES && host.stateRoom().freeBytes < size && isAppState(catalog, change)
 }
 
 /** A smaller row may replace a larger one, so that an undo can take back what has filled it. */

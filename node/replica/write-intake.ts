@@ -61,7 +61,15 @@ interface WriteIntakeParts extends Pick<StateQuotaParts, 'memoryLimit'> {
   readonly committed: () => ConfigurationRecord | null
   readonly applied: () => Pick<
     AppliedState,
-    'size' | 'growthOf' | 'levelOf' | 'needsLogTime' | 'extraWorkOf' | 'renewalOf' | 'leaseEndedBy'
+    | 'size'
+    | 'growthOf'
+    | 'machineBytes'
+    | 'reserveShareOf'
+    | 'levelOf'
+    | 'needsLogTime'
+    | 'extraWorkOf'
+    | 'renewalOf'
+    | 'leaseEndedBy'
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
   readonly renewals: Pick<LeaseRenewals, 'renew'>

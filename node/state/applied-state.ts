@@ -202,9 +202,12 @@ export class AppliedState {
    * check it.
    */
   get size(): { readonly bytes: number; readonly bytesMax: number } {
-    const machineBytes = this.#machine.bytes ?? this.#machineBytes
-    const bytes = machineBytes + this.#sessions.count * SESSION_BYTES
+    const bytes = this.machineBytes + this.#sessions.count * SESSION_BYTES
     return { bytes, bytesMax: stateLimits(this.#maxStateBytes).roomBytes }
+  }
+
+  get machineBytes(): number {
+    return this.#machine.bytes ?? this.#machineBytes
   }
 
   /** How much of each limit is used, from 0 to 1. */
@@ -231,6 +234,12 @@ export class AppliedState {
         : this.#sessions.wouldRun(command)
     if (!wouldRun) return 0
     return this.#machine.growth?.(operation) ?? operation.length
+  }
+
+  /** Returns the share of a full state's reserve that the command may fill. */
+  reserveShareOf(command: Command): number {
+    const operation = operationOf(command)
+    return operation === null ? 0 : (this.#machine.reserveShare?.(operation) ?? 0)
   }
 
   /**

@@ -133,6 +133,8 @@ export interface StateMachine {
    * counts as adding its own length.
    */
   growth?(operation: Uint8Array): number
+  /** @internal The share of a full state's reserve that the operation may fill. The default is 0. */
+  reserveShare?(operation: Uint8Array): number
   /**
    * Returns how many keys the operation would touch besides those that it names, or the equivalent
    * in other work. The leader limits how much of this work enters the log at once: a range delete

@@ -18,6 +18,19 @@ const KEYS_BYTES_MAX = 64 * 1024 * 1024
 /** Replies and idempotency keys each get at most `max-state` divided by this. */
 const SHARE = 8
 
+const MIB = 1024 * 1024
+
+/**
+ * Up to which share of the reserve each kind of write is admitted. So no database can take the room
+ * of an undo, and nothing but locks and leases can take theirs.
+ */
+export const RESERVE_SHARES = { data: 0, apps: 1 / 2, upkeep: 3 / 4, locks: 1 } as const
+
+/** Returns the size of the reserve that lies beyond this limit. */
+export function reserveBytesOf(limitBytes: number): number {
+  return Math.min(8 * MIB, limitBytes, Math.max(MIB, Math.floor(limitBytes / 16)))
+}
+
 export interface StateLimits {
   /** What remains for the state machine and the sessions. */
   readonly roomBytes: number

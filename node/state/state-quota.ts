@@ -1,7 +1,8 @@
 /**
  * Keeps the replicated state within `max-state` and the voters' memory: the leader asks here before
  * a write enters the log. In-flight writes count too, so that a thousand in one event-loop turn
- * cannot exceed the limit (rule 55). Pure.
+ * cannot exceed the limit (rule 55). Beyond the limit lies a small reserve for leases, apps, logs and
+ * undo, which data cannot use (kv/reserve.ts). Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'
@@ -17,6 +18,7 @@ import { headBytesOf } from '../../protocol/users.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Member } from '../raft/types.ts'
 import type { AppliedState } from './applied-state.ts'
+import { reserveBytesOf } from './state-limits.ts'
 
 /** A command that is admitted now lands within this many entries of the current end of the log. */
 const ENTRIES_AHEAD = 8
@@ -35,7 +37,10 @@ export interface MemoryLimit {
 export interface StateQuotaParts {
   readonly memoryLimit?: (stateBytes: number) => MemoryLimit | null
   readonly raft: Pick<Raft, 'log' | 'term'>
-  readonly applied: () => Pick<AppliedState, 'size' | 'growthOf'>
+  readonly applied: () => Pick<
+    AppliedState,
+    'size' | 'machineBytes' | 'growthOf' | 'reserveShareOf'
+  >
 }
 
 export class StateQuota {
@@ -46,6 +51,8 @@ export class StateQuota {
    * times its own size (GROWTH_PER_BYTE).
    */
   #denseIndex = 0
+  /** Where the reserve begins under this limit, as a size of the state machine. */
+  #reserve = { limitBytes: 0, fromBytes: 0 }
 
   constructor(parts: StateQuotaParts) {
     this.#parts = parts
@@ -87,15 +94,37 @@ export class StateQuota {
     if (bytes + underWay + growthPerByte * commandBytes <= bytesMax) return null
     const growth = applied().growthOf(command)
     if (growth === 0 || bytes + underWay + growth <= bytesMax) return null
+    const roomBytes = Math.max(bytesMax - bytes, this.#reserveLeftFor(command, bytesMax))
+    if (underWay + growth <= roomBytes) {
+      mark('quota: a write uses the reserve')
+      return null
+    }
     // The log of an earlier leader may hold a copy of this write. Once that is applied, this write
     // is a repeat and grows nothing.
     if (isEarlier) return 'not-leader'
-    if (bytes + growth <= bytesMax) {
+    if (growth <= roomBytes) {
       mark('quota: the writes under way take the last room')
       return 'overloaded'
     }
     mark('quota: the state is full')
     return 'quota'
+  }
+
+  /**
+   * Sessions do not count here, because they are always admitted. Under a limit that was lowered by
+   * more than the reserve, it begins at the smallest size that this process has seen since.
+   */
+  #reserveLeftFor(command: Command, limitBytes: number): number {
+    const applied = this.#parts.applied()
+    const share = applied.reserveShareOf(command)
+    if (share === 0) return 0
+    const [{ machineBytes }, reserveBytes] = [applied, reserveBytesOf(limitBytes)]
+    if (this.#reserve.limitBytes !== limitBytes) {
+      const isOutgrown = machineBytes > limitBytes + reserveBytes
+      this.#reserve = { limitBytes, fromBytes: isOutgrown ? machineBytes : limitBytes }
+    }
+    this.#reserve.fromBytes = Math.max(limitBytes, Math.min(this.#reserve.fromBytes, machineBytes))
+    return this.#reserve.fromBytes + share * reserveBytes - machineBytes
   }
 
   /**

@@ -4,7 +4,7 @@ import { POINTS_LEVEL, type PointInfo, RENEW_MS, SEGMENTS_LEVEL } from '../../pr
 import type { Catalog } from '../catalog/catalog.ts'
 import { KEYS, type Point } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
-import { OutdatedError } from '../errors.ts'
+import { errorOfOutcome, OutdatedError } from '../errors.ts'
 import { propose } from '../host.ts'
 import { encodeIndex, framedSize } from '../segments/segment-index.ts'
 import type { ObjectStore } from '../store.ts'
@@ -133,6 +133,8 @@ export class PointSchedule {
         ? keys !== '' || catalog.has(KEYS.buckets)
         : known !== fingerprintOf(catalog, keys),
     )
+    // The reserve of a full state is kept for the point that an undo takes first.
+    if (isNew && host.stateRoom().freeBytes <= 0) throw errorOfOutcome('catalog-full')
     if (isNew) await takePoint(this.#store, '', keys)
   }
 }

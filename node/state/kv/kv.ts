@@ -73,6 +73,7 @@ import { hashOfGetKey, hashOfPlainKey } from './prefetch-hints.ts'
 import { answer, rangePageOf } from './queries.ts'
 import { claimStatusOf, queuesOf } from './queues.ts'
 import { hasLostChanges } from './reading/lost-changes.ts'
+import { reserveShareOf, reserveShareOfChange, reserveShareOfEtcd } from './reserve.ts'
 import { piecesOf, pieceWriter } from './snapshot-codec.ts'
 import { transact, transactWhole } from './transactions.ts'
 import { authorize, authorizeDecoded } from './users/permissions.ts'
@@ -404,6 +405,17 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (request !== null) return growthOfEtcd(this.#keyspace, request)
     const decoded = orNull(() => decodeOperation(operation))
     return decoded === null ? 0 : growthOf(this.#keyspace, decoded)
+  }
+
+  reserveShare(given: Uint8Array): number {
+    const [keyspace, operation] = [this.#keyspace, this.#allowed(given)]
+    if (operation === null) return 0
+    if (operation[0] === OBJECTS_CODE)
+      return reserveShareOfChange(keyspace.objects.catalog, operation)
+    const request = this.#etcdRequestIn(operation)
+    if (request !== null) return reserveShareOfEtcd(keyspace, request)
+    const decoded = orNull(() => decodeOperation(operation))
+    return decoded === null ? 0 : reserveShareOf(keyspace, decoded)
   }
 
   extraWork(given: Uint8Array): number {

@@ -91,9 +91,11 @@ for (const folder of ['chunks/', 'backups/'])
       for (const key of 'ab') await admin.put(key, Buffer.alloc(6e5))
     })
     await site.run('config set max-state=1MiB')
-    await asAdmin(site.cluster.n(1), async (admin) =>
-      assert.is(await admin.put('c', 'c').catch(({ code }) => code), 'quota'),
-    )
+    // Leases take the whole reserve.
+    await asAdmin(site.cluster.n(1), async (admin) => {
+      const grant = () => admin.grantLease(600_000).catch(({ code }) => code)
+      while (!(await Promise.all(Array.from({ length: 100 }, grant))).includes('quota'));
+    })
     const isFull = (wanted: boolean) =>
       site.cluster.until((_, { alarms }) => alarms.some(({ kind }) => kind === 'quota') === wanted)
     await isFull(true)

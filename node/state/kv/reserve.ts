@@ -1,0 +1,66 @@
+/** Decides which operations may use the reserve of a full state (../state-quota.ts). Pure. */
+import type { Catalog } from '../../../objects/catalog/catalog.ts'
+import { decodeChange } from '../../../objects/catalog/changes.ts'
+import { isAppState, isInstanceRecord } from '../../../objects/catalog/public.ts'
+import { startsWith } from '../../../protocol/bytes.ts'
+import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
+import type { Operation, TransactionStep } from '../../../protocol/protocol.ts'
+import { RESERVE_SHARES } from '../state-limits.ts'
+import { growthOf } from './costs.ts'
+import { growthOfEtcd } from './etcd/costs.ts'
+import type { Keyspace } from './keyspace.ts'
+
+const { data, apps, upkeep, locks } = RESERVE_SHARES
+/** A claim or a change of an app's record that adds more than this counts as data. */
+const SMALL_BYTES_MAX = 2048
+const APP_KEYS = Buffer.from('functions/')
+/** Hosts announce themselves and their instances here, and answer `functions logs` and `d1`. */
+const HOST_KEYS = Buffer.from('functions/.')
+
+export function reserveShareOf(keyspace: Keyspace, step: Operation | TransactionStep): number {
+  const growth = growthOf(keyspace, step)
+  if (growth === 0) return locks
+  switch (step.type) {
+    case 'transaction':
+      return Math.min(...[...step.do, ...step.else].map((one) => reserveShareOf(keyspace, one)))
+    case 'grantLease':
+    case 'claim':
+      return growth <= SMALL_BYTES_MAX ? locks : data
+    case 'put': {
+      const { key, lease } = step
+      if (lease && startsWith(key, HOST_KEYS)) return growth <= SMALL_BYTES_MAX ? locks : upkeep
+      const isAppChange = startsWith(key, APP_KEYS) && keyspace.items.find(key).item !== null
+      return isAppChange && growth <= SMALL_BYTES_MAX ? upkeep : data
+    }
+    default:
+      return data
+  }
+}
+
+/** The key of an etcd lock or election ends in the id of its lease. */
+export function reserveShareOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
+  const growth = growthOfEtcd(keyspace, request)
+  if (growth === 0 || request.type === 'grant') return locks
+  if (request.type === 'txn')
+    return Math.min(
+      ...[...request.success, ...request.failure].map((one) => reserveShareOfEtcd(keyspace, one)),
+    )
+  if (request.type !== 'put' || request.lease === 0n || growth > SMALL_BYTES_MAX) return data
+  const key = Buffer.from(request.key).toString('latin1')
+  return key.endsWith(`/${request.lease.toString(16)}`) ? locks : data
+}
+
+export function reserveShareOfChange(catalog: Catalog, operation: Uint8Array): number {
+  const change = decodeChange(operation)?.head
+  switch (change?.type) {
+    // A node begins no blob for a user's file while the state is full (objects/admission.ts).
+    case 'beginBlob':
+    case 'storePoint':
+    case 'storeSegment':
+    case 'shareSegments':
+      return upkeep
+    default:
+      if (change === undefined || !('key' in change) || !isAppState(catalog, change)) return data
+      return isInstanceRecord(change) ? upkeep : apps
+  }
+}

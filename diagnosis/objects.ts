@@ -384,6 +384,9 @@ function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
           'Enlarge the disk or the capacity, or delete objects. Never delete files in objects.d',
         ),
         step(
+          'If another program has filled that disk, first free 1 MB on it, or delete an object above 256 KiB: small objects give their space back only then',
+        ),
+        step(
           'Or give a share to another machine, with what `raft-p2p invite` prints',
           JOIN_INVITED,
         ),

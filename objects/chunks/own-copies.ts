@@ -18,6 +18,7 @@ import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
  */
 const APP_SHARE = 0.02
 const SHARDS = 256
+const FREEING = { pollMs: 250, waitMsMax: 5000 }
 
 /**
  * A chunk with the id of its store. A question carries all of it, because the asked member's
@@ -121,7 +122,7 @@ export class OwnCopies {
       this.#writingBytes += file.size
     })
     try {
-      await this.#store(file, pieces)
+      await this.#storeWhenFreed(file, pieces)
       this.unlisted.set(file.name, file.size)
       this.changed.add(file.name)
     } catch (error) {
@@ -186,6 +187,20 @@ export class OwnCopies {
       yield [shard, [...copies]]
       // Shards without a folder need no I/O, and would otherwise never yield to the event loop.
       if (at % 16 === 15 || copies.size > 100) await this.#host.sleep(0)
+    }
+  }
+
+  /** An upload right after a delete may be faster than the compaction that makes its room. */
+  async #storeWhenFreed(file: ChunkFile, pieces: Pieces): Promise<void> {
+    for (let waitedMs = 0; ; waitedMs += FREEING.pollMs) {
+      try {
+        return await this.#store(file, pieces)
+      } catch (error) {
+        const { lackBytes = 0 } = this.disk.space ?? {}
+        const isComing = this.freeingBytes >= file.size + lackBytes && waitedMs < FREEING.waitMsMax
+        if (!isComing || !isDiskFull(error as Error)) throw error
+        await this.#host.sleep(FREEING.pollMs)
+      }
     }
   }
 

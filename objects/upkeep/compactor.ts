@@ -14,6 +14,11 @@ const FREE_SHARE = { busy: 1 / 2, quiet: 1 / 5, short: 1 / 100 }
 const QUIET_MS = 5000
 /** A disk with less room than this is short of it. */
 const SHORT = { share: 0.02, bytesMin: 16 * 2 ** 20, bytesMax: 2 ** 31 }
+/**
+ * A disk is also short once the free blocks of its packs amount to the first share of its room, and
+ * stays so for `ms` after they have fallen below the second.
+ */
+const WASTE = { fromShare: 1 / 4, untilShare: 1 / 100, ms: 60_000 }
 const STEP_BLOCKS = 256
 /** A run ends after this time, so that a long compaction delays no erasure. */
 const RUN_MS = 3000
@@ -32,6 +37,7 @@ export class Compactor {
   readonly #own: OwnCopies
   readonly #throttle: Throttle
   readonly #progress = new WeakMap<Pack, Progress>()
+  #shortUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(host: Host, own: OwnCopies, throttle: Throttle) {
     this.#host = host
@@ -45,6 +51,7 @@ export class Compactor {
     if (own.disk.space === null || own.disk.fault !== null) return
     const writer = await own.packsOf(id).loaded()
     const { table } = writer.reader
+    this.#judgeRoom(writer)
     const due = (): Pack[] => table.packs.filter((pack) => this.#isDue(writer, pack))
     // Each refused write leaves a pack without rows, which has no file.
     const freeing = this.#isShort ? due().filter(({ rowCount }) => rowCount > 0) : []
@@ -61,8 +68,19 @@ export class Compactor {
   }
 
   get #isShort(): boolean {
+    return this.#host.nowMs() < this.#shortUntilMs
+  }
+
+  #judgeRoom(writer: PackWriter): void {
     const { sizeBytes = 0, roomBytes = 0 } = this.#own.disk.space ?? {}
-    return roomBytes < Math.min(SHORT.bytesMax, Math.max(SHORT.bytesMin, SHORT.share * sizeBytes))
+    const littleBytes = Math.min(SHORT.bytesMax, Math.max(SHORT.bytesMin, SHORT.share * sizeBytes))
+    const wastedBlocks = writer.reader.table.packs.reduce(
+      (sum, pack) => sum + Math.max(0, pack.blocks - INDEX_BLOCKS - pack.liveBlocks),
+      0,
+    )
+    const share = this.#isShort ? WASTE.untilShare : WASTE.fromShare
+    if (roomBytes < littleBytes || wastedBlocks * BLOCK_BYTES >= share * roomBytes)
+      this.#shortUntilMs = this.#host.nowMs() + WASTE.ms
   }
 
   #isDue(writer: PackWriter, pack: Pack): boolean {

@@ -134,4 +134,19 @@ mixed(
   },
 )
 
+const onDisks = canMount() ? test : test.skip
+onDisks('a full disk frees every sixth file, and takes an upload into that room', async () => {
+  const cluster = await DiskCluster.of([{ args: ['--objects-dir', smallDisk(200e6)] }])
+  await cluster.fill(200_000)
+  const deleted = [...cluster.stored.keys()].filter((_, at) => at % 6 === 0)
+  for (const key of deleted) {
+    assert.is((await cluster.send({ method: 'DELETE', path: `/bucket/${key}` })).status, 204)
+    cluster.stored.delete(key)
+  }
+  const bytes = 0.85 * deleted.length * 200_000
+  await cluster.until(({ room }) => Number(room?.bytes) > bytes)
+  assert.is(await cluster.put('large', Math.floor(bytes)), 200)
+  await cluster.readAll()
+})
+
 test.run()

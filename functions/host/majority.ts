@@ -10,7 +10,9 @@ const RETRY_MS = 250
 export class NoMajority extends Error {}
 
 export function lacksLeader(error: unknown): boolean {
-  return ['no-leader', 'timeout'].includes((error as { code?: string } | null)?.code ?? '')
+  return ['no-leader', 'timeout', 'disk-full'].includes(
+    (error as { code?: string } | null)?.code ?? '',
+  )
 }
 
 /**
@@ -23,6 +25,10 @@ export async function requireMajority(client: Client, name: string): Promise<voi
     if (error?.code === 'no-leader')
       throw new NoMajority(`the function ${name} has state, which is unavailable: ${error.message}`)
   })
+  // A sole voter reads without leading, but an instance must also write.
+  const { leaderId, alarms } = await client.status()
+  if (leaderId === null && alarms.some(({ kind }) => kind === 'disk-full'))
+    throw new NoMajority(`the function ${name} has state, but the disk of this node is full`)
 }
 
 /**

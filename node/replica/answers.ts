@@ -102,21 +102,21 @@ export class Answers {
   }
 
   /**
-   * With no leader known, fails the request if the quorum is lost, or if it is a write and this
-   * node's disk is full. Returns whether it did.
+   * With no leader known, fails the request if the quorum is lost, or if this node's disk is
+   * full. Returns whether it did.
    */
   withoutLeader(
     pending: Pending,
     why: { readonly diskFull: boolean; readonly quorumLost: string | null },
   ): boolean {
     const { request, dispatched } = pending
-    if (why.diskFull && request.type === 'command') {
+    const isRead = request.type === 'query'
+    if (why.diskFull && (request.type === 'command' || (isRead && why.quorumLost === null))) {
       const message = 'the disk of this node is full and no other node leads'
-      this.fail(pending, 'disk-full', message, dispatched)
+      this.fail(pending, isRead ? 'no-leader' : 'disk-full', message, dispatched)
       return true
     }
     if (why.quorumLost === null) return false
-    const isRead = request.type === 'query'
     const fate = dispatched && !isRead ? 'it may have been applied' : UNCHANGED
     const error = errorBody(
       'no-leader',

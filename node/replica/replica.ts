@@ -658,9 +658,22 @@ export class Replica {
   }
 
   #noLeader(pending: Pending): void {
-    const { diskFull } = this.#raft
+    const { diskFull, log } = this.#raft
+    if (pending.request.type === 'query' && diskFull && this.#hasEveryCommit) {
+      mark('replica: a sole voter with a full disk serves a read')
+      return this.#reads.wait(log.appliedIndex, [pending])
+    }
     if (this.#answers.withoutLeader(pending, { diskFull, quorumLost: this.quorumLost })) return
     this.#requests.requeue(pending, this.#tick + 1)
+  }
+
+  /** Nothing is committed without the only voter's disk, so it need not lead to read (rule 69). */
+  get #hasEveryCommit(): boolean {
+    const { log, tracker } = this.#raft
+    const isSoleVoter = tracker.selfIsVoter && tracker.voters.length === 1
+    return (
+      isSoleVoter && log.appliedIndex >= Math.max(log.stableIndex, log.configuration?.index ?? 0)
+    )
   }
 
   #gather(pending: Pending, mayWait: boolean): void {

@@ -17,8 +17,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
-import { tmpdir } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
+import { spareFolders } from '../base/files/spare-folders.ts'
 import type { HostDisk } from './disk.ts'
 import { holderLives, socketTable } from './lock-holder.ts'
 import { type LockSocket, listenAt } from './lock-socket.ts'
@@ -247,16 +247,28 @@ async function withShortPath<T>(
   work: (path: string) => Promise<T>,
 ): Promise<T> {
   if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return work(path)
-  const name = `rp2p-${randomBytes(8).toString('hex')}`
-  const socketBytes = Buffer.byteLength(`/${name}/${basename(path)}`)
-  const fits = Buffer.byteLength(tmpdir()) + socketBytes <= SOCKET_PATH_BYTES_MAX
-  const link = `${fits ? tmpdir() : '/tmp'}/${name}`
-  disk.makeSymlink(dirname(path), link)
+  const link = linkToFolderOf(disk, path)
   try {
     return await work(`${link}/${basename(path)}`)
   } finally {
     disk.unlink(link)
   }
+}
+
+/** A long link takes a block, so a full folder for temporary files is passed over. */
+function linkToFolderOf(disk: HostDisk, path: string): string {
+  const failures: unknown[] = []
+  for (const folder of spareFolders()) {
+    const link = `${folder}/rp2p-${randomBytes(8).toString('hex')}`
+    if (Buffer.byteLength(`${link}/${basename(path)}`) > SOCKET_PATH_BYTES_MAX) continue
+    try {
+      disk.makeSymlink(dirname(path), link)
+      return link
+    } catch (error) {
+      failures.push(error)
+    }
+  }
+  throw failures[0]
 }
 
 /**

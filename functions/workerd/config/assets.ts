@@ -7,6 +7,16 @@ import type { Assets } from '../../store/record.ts'
 import { modifiedSecondsOf } from './asset-labels.ts'
 
 const PARALLEL_LOADS = 8
+const BLOCK_BYTES = 4096
+
+/** Returns how much of a disk the files will take. */
+export async function assetBytesOf(
+  assets: Assets | null,
+  load: (id: BlobId) => Promise<Uint8Array>,
+): Promise<number> {
+  const files = assets ? Object.values(manifestIn(await load(assets.manifest)).files) : []
+  return files.reduce((sum, { sizeBytes }) => sum + sizeBytes + BLOCK_BYTES, 0)
+}
 
 /** Writes the files, and returns the service's settings as JSON. */
 export async function writeAssets(

@@ -2,6 +2,7 @@
 import { accessSync, constants, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { inheritOwner } from '../../../base/files/owner.ts'
+import { spareFolders } from '../../../base/files/spare-folders.ts'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import type { FunctionRecord } from '../../store/record.ts'
 import { isStateful } from '../../store/workerd-bindings.ts'
@@ -32,17 +33,41 @@ export class Folders {
     this.#spare = spare
   }
 
-  /** Returns where the function's next folder goes. Rejects if its objects would find no room. */
-  async parentFor({ name, bindings }: FunctionRecord, offered?: string): Promise<string> {
+  /**
+   * Returns where the function's next folder goes, which begins with files of `sizeBytes`. On a full
+   * disk a function without state runs from a folder for temporary files. A stateful one is refused,
+   * because its databases could fill the memory there.
+   */
+  async parentFor(
+    { name, bindings }: FunctionRecord,
+    sizeBytes: number,
+    offered?: string,
+  ): Promise<string> {
     const parent = usableFolder(offered, this.#spare)
-    if (mkdirSync(parent, { recursive: true, mode: 0o700 }) !== undefined) inheritOwner(parent)
+    const hasRoom = async (folder: string): Promise<boolean> =>
+      (await roomBytesAt(folder)) >= START_BYTES_MIN + sizeBytes
+    const isUsable = (await this.#prepare(parent)) && (await hasRoom(parent))
+    if (isStateful(bindings.workerd)) {
+      const problem = isUsable ? this.#problems.get(name) : fullText(parent)
+      if (problem !== undefined) throw new Error(problem)
+    } else if (!isUsable) {
+      for (const spare of spareFolders())
+        if (isWritable(spare) && (await hasRoom(spare))) return spare
+    }
+    return parent
+  }
+
+  /** Returns false if the disk is too full for the folder itself. */
+  async #prepare(parent: string): Promise<boolean> {
+    try {
+      if (mkdirSync(parent, { recursive: true, mode: 0o700 }) !== undefined) inheritOwner(parent)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOSPC') return false
+      throw error
+    }
     this.#cleaned ??= removeLeftovers(parent)
     await this.#cleaned
-    if (!isStateful(bindings.workerd)) return parent
-    const isFull = (await roomBytesAt(parent)) < START_BYTES_MIN
-    const problem = isFull ? fullText(parent) : this.#problems.get(name)
-    if (problem !== undefined) throw new Error(problem)
-    return parent
+    return true
   }
 
   /** Looks after the folder of a process that has started, until the process ends. */
@@ -81,11 +106,15 @@ function fullText(parent: string): string {
 
 /** Returns the folder that the node has offered, unless this process may not create it. */
 export function usableFolder(offered: string | undefined, spare: string): string {
+  return offered !== undefined && isWritable(dirname(offered)) ? offered : spare
+}
+
+function isWritable(folder: string): boolean {
   try {
-    if (offered !== undefined) accessSync(dirname(offered), constants.W_OK)
-    return offered ?? spare
+    accessSync(folder, constants.W_OK)
+    return true
   } catch {
-    return spare
+    return false
   }
 }
 

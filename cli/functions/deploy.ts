@@ -17,6 +17,7 @@ import {
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
+import { pauseWarning } from './deploy-pause.ts'
 import { checkDerivedName, withOrigin } from './derived-name.ts'
 import {
   chooseEngine,
@@ -85,6 +86,8 @@ export const deploy: Run = async (invocation) => {
     // Scripts compare the output of a single module's deploy, so only a person is told.
     const isUnconfined = present.version === 0 && engine === 'built-in' && !access.confinesApps
     if (isUnconfined && invocation.io.stderr.isTTY) warn(invocation.io, ALL_KEYS)
+    const pause = await pauseWarning(client, present)
+    if (pause !== null) warn(invocation.io, pause)
     const deleted = deletedClasses(present, project)
     if (switchFlag(invocation, 'dry-run'))
       printWarnings(invocation, await checkRelease(access, project, choices))

@@ -3,7 +3,7 @@ import { createHmac } from 'node:crypto'
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { onAbort } from '../../client/signals.ts'
-import { loadBlob } from '../store/blobs.ts'
+import { type BlobId, loadBlob } from '../store/blobs.ts'
 import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
@@ -17,7 +17,7 @@ import { Peers } from './cluster/peers.ts'
 import { Registry } from './cluster/registry.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
 import { sweepUntil } from './cluster/sweeper.ts'
-import { writeAssets } from './config/assets.ts'
+import { assetBytesOf, writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
 import { Folders } from './folder/folders.ts'
@@ -65,12 +65,12 @@ export class WorkerdEngine {
     output.metGap = (id) => this.#mend(name, id)
     const link = this.#link
     const ports = await link.ports()
-    child.makeFolder(await this.#folders.parentFor(record, ports.folder))
+    const load = (id: BlobId): Promise<Uint8Array> => loadBlob(link.admin(), name, id)
+    const assetBytes = await assetBytesOf(bindings.assets, load)
+    child.makeFolder(await this.#folders.parentFor(record, assetBytes, ports.folder))
     const assetSettings =
       bindings.assets &&
-      (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, (id) =>
-        loadBlob(link.admin(), name, id),
-      ))
+      (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load))
     // A drill has the real secrets of outside services, and an object that a request wakes may run
     // its alarm. So nothing that a function does there may leave the cluster.
     const isDrill = (await link.admin().status()).isDrill === true
@@ -91,6 +91,10 @@ export class WorkerdEngine {
         : await this.#clusterOf({ name, isDrill }, child, membership, output)
     await child.start({ binary, plan, cluster, output })
     this.#folders.tend(record, child, output)
+    let told: Promise<unknown> = Promise.resolve()
+    membership?.followMoves((isMoving) => {
+      told = told.then(() => child.ask('/moving', `${isMoving}`)).catch(() => {})
+    })
     await membership?.ready()
     return membership
   }
@@ -170,6 +174,7 @@ export class WorkerdEngine {
       expiryMs: () => membership.expiryMs,
       unlisted: () => membership.unlisted,
       isCurrent: (record, etag) => membership.isCurrent(record, etag),
+      claimed: () => membership.countClaim(),
     })
     return {
       bucket: `s3://${bucketOf(name)}`,

@@ -20,6 +20,8 @@ export interface BucketProxyParts {
   readonly unlisted: () => readonly string[]
   /** Whether a renewal of this version of a record need not be stored. */
   readonly isCurrent: (key: string, etag: string) => Promise<boolean>
+  /** It is called for each write of an object's owner. */
+  readonly claimed?: () => void
   /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
   readonly hidesAlarms?: boolean
 }
@@ -40,6 +42,7 @@ export async function serveBucket({
   expiryMs,
   unlisted,
   isCurrent,
+  claimed,
   hidesAlarms,
 }: BucketProxyParts): Promise<string> {
   const record = new OwnRecord()
@@ -59,6 +62,7 @@ export async function serveBucket({
     if (hidesAlarms && method === 'GET' && key.startsWith('?') && key.includes(ALARMS_LISTING))
       return (listing) => listing.replace(/<(Contents|CommonPrefixes)>.*?<\/\1>/gs, '')
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
+    if (claim) claimed?.()
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
     // A restore brings back the epoch of a former owner, whose late write would then count.
     if (method !== 'GET' && !gate.isOpen && !key.startsWith(RECORDS_PREFIX)) await gate.opened()

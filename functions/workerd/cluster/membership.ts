@@ -26,6 +26,10 @@ const DRAIN_MS_MAX = 2000
 const CALLS_MS_MAX = 3000
 /** It releases them one by one, which for thousands takes too long. It is then killed. */
 const RELEASE_MS_MAX = 2000
+/** A process that has released this many objects in that time, and is not done, is killed at once. */
+const MANY_OBJECTS = 200
+/** The other hosts need this long to hold their queries back, and to end those under way. */
+const NOTICE_MS = 300
 const TRUST_MS = 3000
 const HOLD_MS_MAX = 15_000
 const HANDSHAKE_BYTES_MAX = 4096
@@ -53,7 +57,8 @@ export class Membership {
   #isStopping = false
   #predecessors: readonly NodeRecord[] = []
   #tunnel: Tunnel | null = null
-  #follow = (): void => {}
+  readonly #followers: (() => void)[] = []
+  #claims = 0
 
   /** Each membership must `leave`, also if `join` fails. */
   constructor(peers: Peers, { name, version }: FunctionRecord, failed: AbortSignal) {
@@ -176,9 +181,24 @@ export class Membership {
       announce: (rest) => this.#announce(STAGES.ready, rest),
       putAllToSleep: () => this.#peers.registry.putToSleep(this.#instance.name),
     })
-    this.#follow = () => rest.follow(this.#all)
-    this.#peers.followers.add(this.#follow)
+    this.#follow(() => rest.follow(this.#all))
     return rest
+  }
+
+  /** Tells whenever an instance of this version on another host begins or ends its hand-over. */
+  followMoves(tell: (isMoving: boolean) => void): void {
+    let wasMoving = false
+    this.#follow(() => {
+      const isMoving =
+        !this.#isReplaced && this.#others.some(({ stage }) => stage === STAGES.drained)
+      if (isMoving !== wasMoving) tell(isMoving)
+      wasMoving = isMoving
+    })
+  }
+
+  /** Counts a write of an object's owner, by which the process claims or releases the object. */
+  countClaim(): void {
+    this.#claims++
   }
 
   /** Resolves when the process may get its first request. */
@@ -194,15 +214,18 @@ export class Membership {
   async handOver({ isDrained, release, cutCalls }: HandOver): Promise<boolean> {
     const peers = this.#peers
     const { version, address } = this.#instance
-    const isReplaced = (): boolean => this.#all.some((one) => one.version > version)
     // If a stage cannot be announced, the other hosts continue after their time limit.
     const announce = (stage: number): Promise<boolean> => this.#announce(stage).catch(() => false)
-    await peers.until(() => isDrained(isReplaced()), DRAIN_MS_MAX)
-    if (isReplaced() && (await announce(STAGES.drained))) {
+    // A node that stops tells the others first, because its host may be killed before it is drained.
+    const isLeaving = !this.#isReplaced && this.#others.some(({ stage }) => stage === STAGES.ready)
+    const noticed = isLeaving && announce(STAGES.drained).then(() => pause(NOTICE_MS))
+    await Promise.all([noticed, peers.until(() => isDrained(this.#isReplaced), DRAIN_MS_MAX)])
+    if (this.#isReplaced && (await announce(STAGES.drained))) {
       const isQuiet = (one: Instance): boolean =>
         one.version > version || one.stage >= STAGES.drained
       await peers.until(() => this.#all.every(isQuiet), DRAIN_MS_MAX)
     }
+    const claims = this.#claims
     await release()
     this.#isStopping = true
     const hasLeft = (): Promise<boolean> =>
@@ -212,6 +235,7 @@ export class Membership {
       )
     if (!(await peers.until(hasLeft, CALLS_MS_MAX))) {
       cutCalls()
+      if (this.#claims - claims > MANY_OBJECTS) return false
       if (!(await peers.until(hasLeft, RELEASE_MS_MAX))) return false
     }
     if (!(await announce(STAGES.left))) return false
@@ -237,12 +261,21 @@ export class Membership {
     // The port is freed last, so that no other instance of this host has the address while its key
     // is removed.
     this.#tunnel?.close()
-    this.#peers.followers.delete(this.#follow)
+    for (const follower of this.#followers) this.#peers.followers.delete(follower)
     this.#peers.leave(name)
   }
 
   get #all(): Instance[] {
     return this.#peers.instancesOf(this.#instance.name)
+  }
+
+  get #others(): Instance[] {
+    const { version, address } = this.#instance
+    return this.#all.filter((one) => one.version === version && one.address !== address)
+  }
+
+  get #isReplaced(): boolean {
+    return this.#all.some((one) => one.version > this.#instance.version)
   }
 
   get #older(): Instance[] {
@@ -253,6 +286,11 @@ export class Membership {
 
   get #isSuccessor(): boolean {
     return this.#older.some(({ member }) => member === this.#instance.member)
+  }
+
+  #follow(follower: () => void): void {
+    this.#followers.push(follower)
+    this.#peers.followers.add(follower)
   }
 
   async #announce(stage: number, rest?: 'quiet'): Promise<boolean> {

@@ -7,7 +7,7 @@ import { decrypt, encrypt } from '../../store/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../../store/record.ts'
 
 /**
- * The stages of an instance, in their order. `drained` has no open request, and `left` has handed
+ * The stages of an instance, in their order. `drained` takes no new request, and `left` has handed
  * its objects over.
  */
 export const STAGES = { starting: 0, ready: 1, drained: 2, left: 3 } as const

@@ -11,7 +11,10 @@ interface Env {
     scheduled(event: { cron: string; scheduledTime: Date }): Promise<{ outcome: string }>
     changed(event: unknown): Promise<unknown>
   }
-  readonly D1: { locate(place: unknown): Promise<void> }
+  readonly D1?: {
+    locate(place: unknown): Promise<void>
+    setMoving(isMoving: boolean): Promise<void>
+  }
   readonly DATABASE: { getByName(name: string): { readonly fetch: typeof fetch } }
 }
 
@@ -39,7 +42,8 @@ async function answer(request: Request, env: Env): Promise<Response> {
   if (pathname === '/reports') return new Response(reports(env))
   if (pathname === '/close-workflows') await WORKFLOWS?.fetch('http://leave/')
   if (pathname === '/reset-objects') await unsafe.abortAllDurableObjects()
-  if (pathname === '/locate') await D1.locate(await request.json())
+  if (pathname === '/locate') await D1?.locate(await request.json())
+  if (pathname === '/moving') await D1?.setMoving(await request.json())
   if (pathname === '/changed') await APP.changed(await request.json())
   if (pathname === '/scheduled') {
     const { cron, scheduledTime } = await request.json()

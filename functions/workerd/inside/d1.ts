@@ -13,6 +13,7 @@ import Service, {
 import type { DatabaseRequest } from '../database-requests.ts'
 import { queryLine } from '../placement/query-line.ts'
 import { type Progress, progressLine } from '../progress-line.ts'
+import { patient, setMoving } from './d1-patience.ts'
 import { type Guard, transact } from './foreign-keys.ts'
 import { dump, quotedName } from './sql-dump.ts'
 import { changesWithoutKeys, tableUseOf } from './sql-effects.ts'
@@ -28,7 +29,15 @@ let place: { readonly address?: string; readonly isCounting?: boolean } = {}
 /** A function's bindings call this service, which calls the database wherever that runs. */
 export default class extends Service {
   constructor(ctx: { readonly props: { readonly database: string } }, env: Env) {
-    super(ctx, place.isCounting ? counting(env, ctx.props.database) : env)
+    const { database } = ctx.props
+    super(
+      ctx,
+      place.isCounting ? counting(patient(env, database), database) : patient(env, database),
+    )
+  }
+
+  setMoving(isMoving: boolean): void {
+    setMoving(isMoving)
   }
 
   locate(given: typeof place): void {

@@ -42,6 +42,13 @@ test('1,500 small writes leave few objects, from which a takeover reads all', as
   for (let round = 0; round < 3; round++) await app.ask(call('repeat', insert, 100), 'big')
 })
 
+test('deploy says that a large database will pause', async () => {
+  const warningsOf = async (name: string) =>
+    (await app.attempt(['deploy', sqlApp(name), '--dry-run'])).stderr
+  assert.match(await warningsOf('big'), /big has a database of at least \d+ MiB.*queries wait/)
+  assert.is(await warningsOf('piped'), '')
+})
+
 test('140 MB of blobs are exported, and imported again', async () => {
   const { file, digest } = await exported('big')
   assert.ok(statSync(file).size > 256 * 2 ** 20)

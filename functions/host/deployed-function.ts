@@ -14,6 +14,7 @@ import { callerOf, peerOf, type Trust } from '../caller.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { RequestMeter } from '../request-meter.ts'
 import { loadBlob } from '../store/blobs.ts'
+import { lastStarted, noteStarted } from '../store/last-started.ts'
 import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
@@ -145,7 +146,11 @@ export class DeployedFunction {
     this.#isProxy = trustedProxies.length === 0 ? () => false : inNetworks(trustedProxies)
     this.#newest = { record: deployment.record, revision: deployment.revision, packed: null }
     if (isNew || deployment.record.stopped) void this.#tryUntilServed(this.#newest)
-    else this.#serve(this.#newest)
+    else {
+      this.#serve(this.#newest)
+      // Assets are served without a process, so a version that has never started is tried now.
+      this.#lastStarted().then((earlier) => earlier && this.wake(() => {}).catch(() => {}))
+    }
     if (!parts.isDrill) void this.#keepRunning()
   }
 
@@ -265,8 +270,13 @@ export class DeployedFunction {
     }
     const isWanted = (): boolean => this.#newest === version && !this.#isOver
     for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
-      const tried = this.#start(version).then((process) => {
-        if (process === null) return
+      const tried = this.#start(version).then(async (process) => {
+        if (process === null) {
+          const earlier = this.#served === null ? await this.#lastStarted() : null
+          if (earlier === null || !isWanted() || this.#served !== null) return
+          this.#serve(earlier)
+          return this.#parts.changed()
+        }
         if (!isWanted()) return process.kill()
         this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
         this.failed = null
@@ -291,9 +301,30 @@ export class DeployedFunction {
     this.running = process
     if (process !== null || this.#newest !== version) return
     // Until the version starts again, other hosts must handle its scheduled runs and key changes.
-    this.#serve(null)
+    const earlier = version.hasRun ? null : await this.#lastStarted()
+    if (this.#served !== version) return
+    this.#serve(earlier)
     this.#parts.changed()
     void this.#tryUntilServed(version)
+  }
+
+  /** A note that fails, as without a majority, is repeated for as long as it matters. */
+  async #noteStarted(version: Version): Promise<void> {
+    if (version.hasRun) return
+    while (version === this.#newest && !this.#isOver) {
+      try {
+        return await noteStarted(this.deployment.access, version.record, version.revision)
+      } catch {
+        await pause(RESTART_MS_MAX, null, { ref: false })
+      }
+    }
+  }
+
+  /** Returns the version to serve in place of a newest one that has never started, or null. */
+  async #lastStarted(): Promise<Version | null> {
+    const { record, revision } = this.#newest
+    const earlier = await lastStarted(this.deployment.access, record).catch(() => null)
+    return earlier && { record: earlier, revision, packed: null }
   }
 
   #awaited(start: Promise<void>): Promise<void> {
@@ -315,6 +346,7 @@ export class DeployedFunction {
       const token = this.#token
       const process = this.#spawn(version, version.packed)
       await process.ready
+      if (version === this.#newest) void this.#noteStarted(version)
       version.hasRun = true
       if (token === this.#token) return process
       process.kill()

@@ -1,0 +1,43 @@
+/**
+ * Remembers the last version of a function that any host has started. A host that restarts falls
+ * back to it while the newest version does not start, just as a host that has kept running.
+ */
+import { decodeJsonObject } from '../../base/json.ts'
+import type { Access } from '../host/access.ts'
+import { type FunctionRecord, keyOf, keyOfVersion } from './record.ts'
+import { storedAt } from './versions.ts'
+
+/** A host also starts while its node is cut off. */
+const STALE = { consistency: 'stale' } as const
+
+function keyOfStarted(name: string): string {
+  return `${keyOf(name)}/started`
+}
+
+/** `revision` is that of the record's key. A version that has been replaced is not noted. */
+export async function noteStarted(
+  { client }: Access,
+  { name, version, codeOf }: FunctionRecord,
+  revision: number,
+): Promise<void> {
+  const [key, text] = [keyOfStarted(name), JSON.stringify({ version, codeOf })]
+  if ((await client.get(key)) === text) return
+  await client.txn({ if: [[keyOf(name), 'revision', '=', revision]], do: [['put', key, text]] })
+}
+
+/**
+ * Returns null if the newest code has started somewhere, because its failure here then has another
+ * cause. As in a rollback, the earlier code gets the present settings and secrets.
+ */
+export async function lastStarted(
+  access: Access,
+  newest: FunctionRecord,
+): Promise<FunctionRecord | null> {
+  const { name, settings, secrets, port, hosts, allowed, memoryMb } = newest
+  const text = (await access.client.get(keyOfStarted(name), STALE)) ?? ''
+  const { version, codeOf } = decodeJsonObject(Buffer.from(text)) ?? {}
+  if (typeof version !== 'number' || typeof codeOf !== 'number') return null
+  if (version >= newest.version || codeOf === newest.codeOf) return null
+  const kept = (await storedAt(access, name, keyOfVersion(name, codeOf), STALE))?.record ?? null
+  return kept && { ...kept, version, settings, secrets, port, hosts, allowed, memoryMb }
+}

@@ -2,7 +2,7 @@
 
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
+import { currentStatus, FIRST_CONTACT_MS, persistently } from '../../node/backup/cluster-calls.ts'
 import { BackupRun, type RunOptions, requireWhole } from '../../node/backup/run.ts'
 import { settingsOn } from '../../node/backup/settings.ts'
 import { BACKUP_DONE_OPERATION } from '../../protocol/points.ts'
@@ -18,6 +18,8 @@ export const run: Run = (invocation) =>
 
 async function runWith(invocation: Invocation, client: Client): Promise<number> {
   const given = givenSettings(invocation)
+  // A run that has begun outlasts a reboot. Before that, only an election is worth the wait.
+  await currentStatus(client, { givesUp: (_, failingMs) => failingMs > FIRST_CONTACT_MS })
   const repository = await openRepository(invocation, invocation.args[0], client)
   // Settings that cannot be read must not prevent a backup.
   const { bytesPerSecond } = { ...(await settingsOn(repository).catch(() => null)), ...given }

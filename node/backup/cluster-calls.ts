@@ -54,13 +54,15 @@ export async function persistently<T>(
   }
 }
 
-export function currentStatus(client: Client): Promise<NodeStatus> {
+export function currentStatus(client: Client, retrying: Retrying = {}): Promise<NodeStatus> {
   const attempt = async (): Promise<NodeStatus> => {
     const status = await client.status()
     if (status.leaderId === null || status.memberId === null)
       throw new CommandError(
         'no-leader',
-        'a backup needs a cluster with a leader, but this node knows none',
+        status.alarms.some(({ kind }) => kind === 'disk-full')
+          ? 'a backup needs a cluster with a leader, but the disk of this node is full'
+          : 'a backup needs a majority of the voters, but this node knows no leader',
       )
     if (status.featureLevel >= POINTS_LEVEL) return status
     throw new CommandError(
@@ -69,7 +71,7 @@ export function currentStatus(client: Client): Promise<NodeStatus> {
       'Upgrade all members first. Until then there is: raft-p2p snapshot save',
     )
   }
-  return persistently(attempt)
+  return persistently(attempt, retrying)
 }
 
 /** It waits for a chunk without a reachable copy, because its holder may be rebooting. */

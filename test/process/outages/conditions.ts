@@ -1,0 +1,113 @@
+/** The rows of the table. Each provokes a condition, and returns what ends it. */
+import { spawnSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { eventually } from '../../support/process/harness.ts'
+import { saturateUplink } from '../../support/process/uplink.ts'
+import type { Fleet, Member } from './fleet.ts'
+
+export interface Condition {
+  /** What a service that fails must say. Without it, none may fail. */
+  readonly cause?: RegExp
+  readonly begin: (fleet: Fleet) => Promise<() => unknown>
+}
+
+/** Another program takes each block of these disks, also those that become free. */
+function keepFull(disks: readonly string[]): () => void {
+  const fillers = disks.map((disk) => join(disk, 'filler'))
+  const fill = (): void => {
+    for (const path of fillers)
+      spawnSync('dd', ['if=/dev/zero', `of=${path}`, 'bs=64k', 'oflag=append', 'conv=notrunc'])
+  }
+  fill()
+  const timer = setInterval(fill, 500).unref()
+  return () => {
+    clearInterval(timer)
+    for (const path of fillers) rmSync(path)
+  }
+}
+
+async function turnOff(members: readonly Member[]): Promise<() => void> {
+  for (const { app } of members) await app.killAll()
+  return () => {
+    for (const { app } of members) app.node.restart()
+  }
+}
+
+async function silenceNames({ members }: Fleet, count: 0 | 1 | 2): Promise<void> {
+  await Promise.all(members.map(({ names }) => names.turnOff(count)))
+}
+
+export const CONDITIONS = {
+  'a full state': {
+    cause: /max-state/,
+    async begin({ db }) {
+      let count = 0
+      for (const bytes of [100_000, 5000, 200, 0]) {
+        const isRefused = (): Promise<boolean> =>
+          db.put(`filler/${count++}`, 'f'.repeat(bytes)).then(
+            () => false,
+            (error) => error.code === 'quota' || Promise.reject(error),
+          )
+        while (!(await isRefused()));
+      }
+      return () => db.deleteRange({ prefix: 'filler/' })
+    },
+  },
+  'a full data disk': {
+    cause: /disk.*(full|no room)|(full|no room).*disk/is,
+    async begin({ db, members }) {
+      const end = keepFull(members.map(({ dataDisk }) => dataDisk))
+      // The log first uses the room that its files have, and then its own spare file.
+      await eventually('that the log stops', () =>
+        db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
+          () => false,
+          async () => (await db.status()).alarms.some(({ kind }) => kind === 'disk-full'),
+        ),
+      )
+      return async () => {
+        end()
+        await eventually('a delete', () => db.delete('filler').catch(() => null))
+      }
+    },
+  },
+  'a full disk for files': {
+    cause: /no room|full/i,
+    begin: async ({ members }) => keepFull(members.map(({ filesDisk }) => filesDisk)),
+  },
+  'a saturated uplink': {
+    begin: ({ first, outsider }) => saturateUplink(first.machine, outsider),
+  },
+  'one member down': {
+    async begin({ members }) {
+      const roles = await Promise.all(members.map(({ app }) => app.node.status()))
+      return turnOff([members[roles[2]?.role === 'leader' ? 2 : 1] as Member])
+    },
+  },
+  'no majority': {
+    cause: /majority|quorum/i,
+    async begin({ members, first }) {
+      const end = await turnOff(members.slice(1))
+      await eventually('no leader', async () => (await first.app.node.status()).leaderId === null)
+      return end
+    },
+  },
+  'no internet': {
+    async begin(fleet) {
+      fleet.home.cut()
+      await silenceNames(fleet, 2)
+      await sleep(1000)
+      return () => {
+        fleet.home.heal()
+        return silenceNames(fleet, 0)
+      }
+    },
+  },
+  'slow DNS': {
+    async begin(fleet) {
+      await silenceNames(fleet, 1)
+      return () => silenceNames(fleet, 0)
+    },
+  },
+} satisfies Record<string, Condition>

@@ -37,6 +37,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['growth'] },
   { seed: 3, troubles: ['growth'] },
+  { seed: 3, troubles: ['stale reads'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })
 const IS_WHOLE = COUNT === RUNS.length

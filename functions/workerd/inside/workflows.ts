@@ -235,7 +235,7 @@ export class Engine extends DurableObject {
       checkedMs.set(key, Date.now())
       await nextCheck()
       this.#idleChecks++
-      if (isLeaving) this.#workflow.wake()
+      this.#workflow.tick()
       if (!this.#mayClose) continue
       // If this fails, as at an instance of 0.4.0, the Workflow keeps its own alarm.
       if (!isLeaving) await this.#shareAlarm().catch(() => {})

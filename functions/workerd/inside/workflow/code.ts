@@ -4,7 +4,7 @@
  * `finally` of the code runs.
  */
 import { Awaited, replaceCombinators } from './awaited.ts'
-import { type Link, STEP_METHODS, type StepMethod } from './link.ts'
+import { type Link, STEP_METHODS, STOPPED, type StepMethod } from './link.ts'
 
 type WorkflowClass = new (...args: unknown[]) => { run(event: unknown, step: object): unknown }
 type Target = new () => object
@@ -19,7 +19,7 @@ export function withSteps(given: WorkflowClass, RpcTarget: Target): WorkflowClas
       if (typeof flow.run !== 'function') return flow
       const run = (event: unknown, link: Link): Promise<unknown> =>
         new Promise((resolve, reject) => {
-          const steps = new Steps(link, () => resolve(undefined))
+          const steps = new Steps(link, () => resolve(STOPPED))
           Promise.resolve(flow.run(event, steps.asTarget(RpcTarget))).then(resolve, reject)
           steps.report()
         })
@@ -63,7 +63,7 @@ class Steps {
       this.#isReporting = false
       await this.#link.report({ ...this.#awaited.endTurn(), seen: this.#seen.splice(0) })
     }
-    send().catch(() => {})
+    send().catch(this.#stop)
   }
 
   #call(method: StepMethod, args: unknown[]): Promise<unknown> {

@@ -3,6 +3,9 @@
 export const STEP_METHODS = ['do', 'sleep', 'sleepUntil', 'waitForEvent'] as const
 export type StepMethod = (typeof STEP_METHODS)[number]
 
+/** `run` returns this once the code cannot reach its engine. It is no output. */
+export const STOPPED = 'raft-p2p has stopped this run'
+
 /** What the code is waiting for, once it has done all that it can. The numbers are of calls. */
 export interface Turn {
   /** The calls whose outcomes the code has got since the last report. */

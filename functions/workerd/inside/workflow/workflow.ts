@@ -8,7 +8,7 @@
 import type { Attempts } from './attempts.ts'
 import { errorOf, refusal, reportedError, revived, storedError, terminatedAs } from './errors.ts'
 import { History, hasEnded, type Meta, type Rest, type Storage, stepNameOf } from './history.ts'
-import type { Link } from './link.ts'
+import { type Link, STOPPED } from './link.ts'
 import { type Duration, dispose, msOf } from './options.ts'
 import { Rollback } from './rollback.ts'
 import { Run } from './run.ts'
@@ -45,6 +45,7 @@ const SILENT_WATCH_MS_MAX = 300_000
 const REST_MS = 60_000
 /** It first stays this long, because the code may have work outside steps that no report shows. */
 const LINGER_MS = { usual: 15_000, crowded: 1000 }
+const LATE_MS = 500
 const YEAR_MS = 365 * 86_400_000
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -75,13 +76,22 @@ export class Workflow {
     this.wake()
   }
 
+  /** Call it often, so that a Workflow in memory goes on although its alarm is late or lost. */
+  tick(): void {
+    if (this.#parts.now() >= this.#alarmMs + LATE_MS || this.#parts.isLeaving()) this.wake()
+  }
+
   wake(): void {
     const { storage, now } = this.#parts
     const dueMs = this.#advance()
-    if (dueMs === NEVER) return
-    const atMs = Math.round(Math.min(Math.max(dueMs, now()), now() + YEAR_MS))
-    // An early alarm is harmless, and setting a due one again would defer it.
-    if (atMs >= this.#alarmMs) return
+    if (dueMs === NEVER) {
+      this.#alarmMs = NEVER
+      return
+    }
+    // workerd drops an alarm that a handler sets to the time of the running one.
+    const atMs = Math.ceil(Math.min(Math.max(dueMs, now() + 1), now() + YEAR_MS))
+    // An early alarm is harmless. One that is due is not relied on, because it may never come.
+    if (atMs >= this.#alarmMs && this.#alarmMs > now()) return
     void storage.setAlarm(atMs)
     this.#alarmMs = atMs
   }
@@ -283,6 +293,8 @@ export class Workflow {
     this.#hasCodeEnded = false
     const ended = (result: { output: unknown } | { error: unknown }): void => {
       if (this.#run !== run) return
+      // The link has failed, and the next alarm begins another run.
+      if ('output' in result && result.output === STOPPED) return this.#endRun()
       this.#hasCodeEnded = true
       if (this.#meta.status === 'waitingForPause') this.#pause()
       else if (this.#meta.status !== 'rollingBack') this.#conclude(result)

@@ -38,6 +38,13 @@ export default {
     const [method, id, type, n] = request.url.split('/').at(-1).split(',')
     if (method === 'create') return Response.json((await env.FLOW.createBatch([{ id }])).length)
     const flow = await env.FLOW.get(id)
+    if (method === 'log') {
+      using entries = await flow.subscribe()
+      const lines = []
+      for (let one; (one = await Promise.race([entries.next(), pause(300)]))?.value; )
+        lines.push([one.value.timestamp - Date.now(), one.value.type, one.value.stepName].join(' '))
+      return Response.json(lines)
+    }
     return Response.json((await flow[method]({ type, payload: { id: crypto.randomUUID(), n: +n } })) ?? null)
   },
 }`
@@ -127,9 +134,13 @@ export async function runLoad({ nodes, count, faultsMs, longMs }: Load): Promise
   console.log(`${count} Workflows on ${nodes} nodes, through ${done.length} faults`)
   const statusOf = (id: number, isWanted?: (one: { status: string }) => boolean) =>
     any().until(`status,${id}`, isWanted, 'flows')
-  const stalled = []
-  for (const id of unfinished()) stalled.push({ id, did: did[id]?.at(-1), ...(await statusOf(id)) })
-  assert.is(JSON.stringify(stalled), '[]')
+  for (const id of unfinished()) {
+    const lines: string[] = await any().until(`log,${id}`, undefined, 'flows')
+    const events = lines.filter((line) => line.includes('wait_completed'))
+    console.log([`Workflow ${id}:`, ...events, '...', ...lines.slice(-20)].join('\n'))
+    console.log(JSON.stringify(await statusOf(id)), any().log.slice(-1500))
+  }
+  assert.equal(unfinished(), [])
   for (const [id, { end, undone }] of programs.entries()) {
     const status = await statusOf(id, ({ status }) => /complete|errored/.test(status))
     assert.equal({ error: undefined, ...status }, end, `Workflow ${id}`)

@@ -73,6 +73,7 @@ test('many faults in one Workflow change no result', () =>
     // More kills than these in one step would count as failures.
     let kills = 5
     await runWith(program, seed, (world) => {
+      world.latencyMs = seed % 2 === 0 ? 1 : 100
       const choice = draw(60)
       if (choice === 0 && kills-- > 0) world.kill(draw(2) * 10_000)
       if (choice === 1) world.deploy(draw(3))

@@ -25,6 +25,10 @@ export class WorkflowWorld {
   readonly did: string[] = []
   readonly warnings: string[] = []
   readonly stored = new Map<string, unknown>()
+  /** A message of RPC takes up to this long. */
+  latencyMs = 1
+  /** This many of the next calls of `isOpen` fail. */
+  failures = 0
   onCommit = (_count: number): void => {}
   onDid = (_text: string): void => {}
   #alarmMs: number | null = null
@@ -77,6 +81,10 @@ export class WorkflowWorld {
     if (this.#alarmMs !== null) this.#alarmMs = Math.max(this.#alarmMs, this.nowMs + downMs)
   }
 
+  loseAlarm(): void {
+    this.#alarmMs = null
+  }
+
   deploy(graceMs = 3000): void {
     const process = this.#process
     process.isLeaving = true
@@ -123,7 +131,11 @@ export class WorkflowWorld {
       }
     }
     const { step, isOpen, report } = link
-    const methods = { step: step.bind(link), isOpen: isOpen.bind(link), report: report.bind(link) }
+    const methods = {
+      step: step.bind(link),
+      report: report.bind(link),
+      isOpen: () => (this.failures-- > 0 ? Promise.reject(new Error('busy')) : isOpen.call(link)),
+    }
     const run = (given: object): unknown => new (withSteps(Flow, class {}))().run(event, given)
     this.runs++
     return this.#stub(process, 'code', run)(methods)
@@ -141,7 +153,10 @@ export class WorkflowWorld {
   #stub(process: Process, side: Side, target: (...args: never[]) => unknown) {
     const caller = side === 'code' ? 'engine' : 'code'
     const send = (to: Side, run: () => void): void => {
-      this.#arrivalMs[to] = Math.max(this.#arrivalMs[to], this.nowMs + this.#draw(2))
+      this.#arrivalMs[to] = Math.max(
+        this.#arrivalMs[to],
+        this.nowMs + this.#draw(this.latencyMs + 1),
+      )
       this.after(this.#arrivalMs[to] - this.nowMs, () => process.isAlive && run())
     }
     return (...args: unknown[]): Promise<unknown> =>

@@ -152,6 +152,20 @@ test('a thousand parallel steps run once, and their replay changes no status', a
   assert.equal([await outputAfter(world, 'go'), world.did.length], [1000, 1000])
 })
 
+test('a Workflow in memory outlasts a lost alarm, and sets the next one', async () => {
+  const world = await begun((step) => step.sleep('a', 5000).then(() => step.sleep('b', 5000)))
+  world.loseAlarm()
+  await world.run(5000)
+  world.workflow.tick()
+  await outputAfter(world)
+})
+
+test('a failed call between the code and its engine does not end the Workflow', async () => {
+  const world = await begun((step) => step.sleep('a', 5000).then(() => 'slept'))
+  world.failures = 1
+  assert.equal([await outputAfter(world), world.runs], ['slept', 2])
+})
+
 test('a pause does not count towards a sleep', async () => {
   const world = await begun((step) => step.sleep('sleep', 30_000))
   world.workflow.pause()

@@ -57,8 +57,8 @@ export async function stampAt(
 }
 
 /**
- * Writes the stamp, and runs the further steps, only if the key is unchanged since `seen`. Returns the new revision, or null
- * when the key has changed.
+ * Writes the stamp, and runs the further steps, only if the key is unchanged since `seen`. Returns
+ * the new revision, or null when the key has changed.
  */
 export async function replaceStamp(
   db: ScheduleClient,

@@ -19,7 +19,9 @@ export interface TriggerParts {
   readonly record: FunctionRecord
   /** The revision at which the function's record was stored. The first watch starts after it. */
   readonly revision: number
-  /** Resolves with the handler's error, or null. Rejects when no process could be given the event. */
+  /**
+   * Resolves with the handler's error, or null. Rejects when no process could be given the event.
+   */
   readonly run: (event: FunctionEvent) => Promise<string | null>
   readonly log: (line: string) => void
   readonly failed: (error: unknown) => void

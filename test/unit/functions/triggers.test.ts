@@ -1,4 +1,6 @@
-/** A function's watch resumes after the events that it has handled, skips no others, and retries. */
+/**
+ * A function's watch resumes after the events that it has handled, skips no others, and retries.
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { followTriggers } from '../../../functions/host/triggers.ts'

@@ -56,7 +56,7 @@ export const CONDITIONS = {
     },
   },
   'a full data disk': {
-    cause: /disk.*(full|no room)|(full|no room).*disk/is,
+    cause: /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is,
     async begin({ db, members }) {
       const end = keepFull(members.map(({ dataDisk }) => dataDisk))
       // The log first uses the room that its files have, and then its own spare file.

@@ -26,6 +26,7 @@ import {
 import { membershipIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, liveLockEntry } from './lock.ts'
 import { holderWrote } from './lock-holder.ts'
+import { linkToSpare, removeQuietly, spareOf } from './spare-endpoint.ts'
 import { StorageError } from './storage-error.ts'
 
 /** A marker file in a data directory, which says that its node has left the cluster for good. */
@@ -180,7 +181,9 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
   try {
-    if (readEndpoint(disk, path) !== null) removeEndpoint(disk, path)
+    // After a reboot a link leads nowhere, and anybody could create its target.
+    if (readEndpoint(disk, path) !== null || spareOf(`${path}/${ENDPOINT_FILE}`) !== null)
+      removeEndpoint(disk, path)
     return lock
   } catch (failure) {
     await lock.release()
@@ -386,7 +389,18 @@ export function openProgramFolders(
  */
 export function writeEndpoint(disk: HostDisk, directory: string, endpoint: Endpoint): void {
   const bytes = new TextEncoder().encode(`${JSON.stringify(endpoint)}\n`)
-  disk.replace(`${directory}/${ENDPOINT_FILE}`, bytes)
+  const path = `${directory}/${ENDPOINT_FILE}`
+  const spare = spareOf(path)
+  try {
+    // `replace` would write through a link.
+    disk.replace(spare === null ? path : `${path}.tmp`, bytes)
+    if (spare !== null) disk.rename(`${path}.tmp`, path)
+  } catch (error) {
+    const isFull = error instanceof StorageError && error.code === 'disk-full'
+    if (isFull && !Buffer.from(bytes).equals(disk.read(path) ?? NOTHING)) linkToSpare(path, bytes)
+    throw error
+  }
+  removeQuietly(spare)
 }
 
 /**
@@ -399,7 +413,9 @@ export function readEndpoint(disk: HostDisk, directory: string): Endpoint | null
 }
 
 export function removeEndpoint(disk: Disk, directory: string): void {
-  disk.remove(`${directory}/${ENDPOINT_FILE}`)
+  const path = `${directory}/${ENDPOINT_FILE}`
+  if (spareOf(path) !== null) for (const one of [spareOf(path), path]) removeQuietly(one)
+  disk.remove(path)
 }
 
 export function readSmall(disk: Disk, path: string): Uint8Array | null {

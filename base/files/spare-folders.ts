@@ -1,3 +1,4 @@
+/** Where short-lived files can go when their usual disk is full. */
 import { tmpdir } from 'node:os'
 
 /**

@@ -60,8 +60,8 @@ export function currentStatus(client: Client, retrying: Retrying = {}): Promise<
     if (status.leaderId === null || status.memberId === null)
       throw new CommandError(
         'no-leader',
-        status.alarms.some(({ kind }) => kind === 'disk-full')
-          ? 'a backup needs a cluster with a leader, but the disk of this node is full'
+        status.reports?.some(({ isLogFull }) => isLogFull)
+          ? 'a backup needs a cluster with a leader, but the disks of its voters are full'
           : 'a backup needs a majority of the voters, but this node knows no leader',
       )
     if (status.featureLevel >= POINTS_LEVEL) return status

@@ -161,6 +161,7 @@ export class Runtime implements Service, TransportEvents {
       alarms: this.#alarms,
       peers: this.#peers,
       describe: (replica) => describeLostQuorum(replica, this.#peers, this.#reports?.list ?? []),
+      reports: () => this.#reports?.list ?? [],
     })
     this.#quorumNews = new LostQuorumNews({
       alarms: this.#alarms,

@@ -45,6 +45,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/cluster/membership.ts': [1, 'workerd compares it with its own wall clock'],
   'functions/workerd/folder/cache-sweep.ts': [1, 'a cache entry expires at a time since 1970'],
   'functions/workerd/inside/alarm-retries.ts': [2, 'an alarm is a time since 1970'],
+  'functions/workerd/inside/d1-patience.ts': [2, 'a Worker has no monotonic clock'],
   'functions/workerd/inside/background.ts': [2, 'a Worker has no monotonic clock'],
   'functions/workerd/inside/workflow/expiry.ts': [3, 'an alarm is a time since 1970'],
   'functions/workerd/inside/workflows.ts': [3, 'alarms; a Worker has no monotonic clock'],

@@ -9,7 +9,7 @@
 import { mark } from '../../../base/pure/marks.ts'
 import { lostQuorumText } from '../../../diagnosis/lost-disks.ts'
 import { tickMsFor } from '../../../options/config.ts'
-import type { LostQuorum } from '../../../protocol/status.ts'
+import type { LostQuorum, MemberReport } from '../../../protocol/status.ts'
 import { majority, voteResult } from '../../raft/quorum.ts'
 import type { PeerId } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
@@ -58,6 +58,7 @@ export interface QuorumMonitorParts {
   readonly alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
   readonly peers: Pick<PeerBook, 'linkTo'>
   readonly describe: (replica: Replica) => LostQuorum
+  readonly reports?: () => readonly MemberReport[]
 }
 
 export class QuorumMonitor {
@@ -70,6 +71,7 @@ export class QuorumMonitor {
   readonly #alarms: Pick<Alarms, 'raise' | 'restate' | 'clear'>
   readonly #peers: Pick<PeerBook, 'linkTo'>
   readonly #describeLost: QuorumMonitorParts['describe']
+  readonly #reports: QuorumMonitorParts['reports']
   readonly #startedAt: Date
   /** When the last link to a peer ended. */
   readonly #lastSeen = new Map<PeerId, Date>()
@@ -88,6 +90,7 @@ export class QuorumMonitor {
     this.#alarms = shown.alarms
     this.#peers = shown.peers
     this.#describeLost = shown.describe
+    this.#reports = shown.reports
     this.#startedAt = options.wallClock()
     this.#withoutQuorumSince = this.#startedAt
   }
@@ -118,7 +121,7 @@ export class QuorumMonitor {
     // The final period is dropped, because the error message goes on with a semicolon and what
     // happened to the request.
     const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
-    replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : null
+    replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : this.#fullDisks(replica, reaches)
     if (isLost)
       this.#raise(
         'no-quorum',
@@ -198,6 +201,19 @@ export class QuorumMonitor {
         return `this node reaches ${reached} of ${half.length} voters${which}, and ${majority(half.length)} are needed`
       })
       .join(', and ')
+  }
+
+  /** Returns null unless full disks of other voters leave too few that could elect a leader. */
+  #fullDisks(replica: Replica, reaches: (peer: PeerId) => boolean): string | null {
+    const { tracker, self } = replica.raft
+    const reports = this.#reports?.().filter(({ isLogFull }) => isLogFull) ?? []
+    const full = tracker.voters.filter((peer) =>
+      reports.some(({ memberId }) => memberId === replica.memberOf(peer)?.memberId),
+    )
+    const votes = (peer: PeerId): boolean => reaches(peer) && !full.includes(peer)
+    if (full.every((peer) => peer === self) || voteResult(tracker.quorum, votes) === 'won')
+      return null
+    return `the disk is full on ${full.map((peer) => replica.memberOf(peer)?.name).join(', ')}`
   }
 
   #describe(replica: Replica, reaches: (peer: PeerId) => boolean): string {

@@ -59,11 +59,11 @@ export const CONDITIONS = {
     cause: /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is,
     async begin({ db, members }) {
       const end = keepFull(members.map(({ dataDisk }) => dataDisk))
-      // The log first uses the room that its files have, and then its own spare file.
+      // The log first uses the room that its files have.
       await eventually('that the log stops', () =>
         db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
           () => false,
-          async () => (await db.status()).alarms.some(({ kind }) => kind === 'disk-full'),
+          async () => (await db.status()).reports?.some(({ isLogFull }) => isLogFull),
         ),
       )
       return async () => {

@@ -53,7 +53,7 @@ async function tryAll(stock: Stock, phase: Phase, cause?: RegExp): Promise<strin
       (await Promise.all(Object.keys(probes).map((name) => tryOne(service, name)))).flat(),
     ),
   )
-  assert.is(wrong.length, 0, wrong.join('\n'))
+  assert.is(wrong.length, 0, [...wrong, stock.fleet.first.app.node.running.tail()].join('\n'))
   return working
 }
 

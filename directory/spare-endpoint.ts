@@ -1,7 +1,7 @@
 /**
- * Keeps the endpoint of a node whose disk has no free block in another folder. A short symlink takes
- * no block, so commands and the host of functions still find it in the data directory. Other users
- * can write to that folder, so the file is new and has a random name.
+ * Keeps the endpoint of a node whose disk has no free block in another folder. A short symlink
+ * takes no block, so commands and the host of functions still find it in the data directory. Other
+ * users can write to that folder, so the file is new and has a random name.
  */
 import { randomBytes } from 'node:crypto'
 import { readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -220,6 +220,9 @@ export class DeployedFunction {
     const isSameVersion =
       record.version === before.record.version && record.deployedAt === before.record.deployedAt
     if (!isSameVersion) {
+      // A version that was only the last known one must not open the new one's data (rule 71).
+      if (this.#served?.hasRun !== true && isStateful(this.#served?.record.bindings.workerd))
+        this.#serve(null)
       this.#newest = { record, revision, packed: null }
       void this.#tryUntilServed(this.#newest)
     }

@@ -4,15 +4,11 @@
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Access } from '../host/access.ts'
-import { type FunctionRecord, keyOf, keyOfVersion } from './record.ts'
+import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion } from './record.ts'
 import { storedAt } from './versions.ts'
 
 /** A host also starts while its node is cut off. */
 const STALE = { consistency: 'stale' } as const
-
-function keyOfStarted(name: string): string {
-  return `${keyOf(name)}/started`
-}
 
 /** `revision` is that of the record's key. A version that has been replaced is not noted. */
 export async function noteStarted(

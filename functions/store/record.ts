@@ -168,6 +168,11 @@ export function keyOf(name: string): string {
   return `${FUNCTIONS_PREFIX}${name}`
 }
 
+/** The key that names the last version that has started (last-started.ts). */
+export function keyOfStarted(name: string): string {
+  return `${FUNCTIONS_PREFIX}${name}/started`
+}
+
 /** The key under which a version is kept for a rollback. */
 export function keyOfVersion(name: string, version: number): string {
   return `${FUNCTIONS_PREFIX}${name}/versions/${version}`

@@ -16,6 +16,7 @@ import {
   type FunctionRecord,
   keyOf,
   keyOfPending,
+  keyOfStarted,
   keyOfVersion,
   NO_BINDINGS,
   nameIn,
@@ -154,6 +155,8 @@ export async function writeVersion(
       ['put', keyOfVersion(name, version), bare],
       ...kept.slice(VERSIONS_KEPT - 1).map((old): Step => ['delete', keyOfVersion(name, old)]),
     ]
+    // A function is stopped to replace its data, with which no earlier code may then be run.
+    const forgetStarted: Step = ['delete', keyOfStarted(name)]
     const { succeeded } = await client.txn(
       {
         if: [held.proof, [keyOf(name), 'revision', '=', item?.revision ?? 0]],
@@ -161,6 +164,7 @@ export async function writeVersion(
           ['put', keyOf(name), sealRecord(record, adminToken)],
           ['delete', keyOfPending(name)],
           ...(record.codeOf === version ? keep : []),
+          ...(record.stopped ? [forgetStarted] : []),
         ],
       },
       { signal: held.signal },

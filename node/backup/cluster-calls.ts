@@ -54,14 +54,18 @@ export async function persistently<T>(
   }
 }
 
+function isFullDisk({ kind }: { readonly kind: string }): boolean {
+  return kind === 'disk-full'
+}
+
 export function currentStatus(client: Client, retrying: Retrying = {}): Promise<NodeStatus> {
   const attempt = async (): Promise<NodeStatus> => {
     const status = await client.status()
     if (status.leaderId === null || status.memberId === null)
       throw new CommandError(
         'no-leader',
-        status.reports?.some(({ isLogFull }) => isLogFull)
-          ? 'a backup needs a cluster with a leader, but the disks of its voters are full'
+        [status, ...(status.reports ?? [])].some(({ alarms }) => alarms.some(isFullDisk))
+          ? 'a backup needs a cluster with a leader, but has none while a disk is full'
           : 'a backup needs a majority of the voters, but this node knows no leader',
       )
     if (status.featureLevel >= POINTS_LEVEL) return status

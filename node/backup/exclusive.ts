@@ -12,7 +12,10 @@ const FAILED_CLAIMS_MAX = 5
 export interface Turn {
   /** Aborts when the lock is lost, or the work is stopped. */
   readonly signal: AbortSignal
-  /** False without the lock: a custom state machine has none, and a state without a reserve refuses it. */
+  /**
+   * False without the lock: a custom state machine has none, and a state without a reserve refuses
+   * it.
+   */
   readonly isAlone: boolean
 }
 

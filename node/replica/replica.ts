@@ -562,6 +562,7 @@ export class Replica {
    */
   drain(hasTime: () => boolean = () => true): ReplicaEffects {
     this.#roles.note()
+    this.#requests.keepOrder(this.#pace.takeOwn)
     this.#passOn(this.#pace.release())
     this.#dispatch()
     this.#writes.endTurn()

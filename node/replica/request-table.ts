@@ -108,6 +108,7 @@ export class RequestTable {
    * end.
    */
   #queue: Pending[] = []
+  #hasRetries = false
   #open = 0
   #count = 0
   #bytes = 0
@@ -154,6 +155,19 @@ export class RequestTable {
     if (!pending.isOpen) return
     pending.notBefore = notBefore
     this.#queue.push(pending)
+    this.#hasRetries ||= pending.command !== null
+  }
+
+  /**
+   * If a write was queued again since the last call, the writes that wait for room on the line
+   * would overtake it. So they return to the queue, and all of it is put in order of arrival.
+   */
+  keepOrder(takeHeld: () => readonly Pending[]): void {
+    const held = this.#hasRetries ? takeHeld() : []
+    this.#hasRetries = false
+    if (held.length === 0) return
+    const queued = new Set([...this.#queue, ...held])
+    this.#queue = this.open.filter((pending) => queued.has(pending))
   }
 
   /** Cancels the retry delay of every queued request. Call it when the leader or term changes. */

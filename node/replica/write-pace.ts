@@ -6,6 +6,7 @@ import type { Command } from '../../protocol/protocol.ts'
 import { agreedIndex } from '../raft/quorum.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Index, PeerId } from '../raft/types.ts'
+import type { Pending } from './request-table.ts'
 import type { Write } from './write-intake.ts'
 import { WriteQueue } from './write-queue.ts'
 
@@ -80,6 +81,19 @@ export class WritePace {
     }
     this.#hasReleased = writes.length > 0
     return writes
+  }
+
+  /** Removes and returns the held writes of this node's own clients. */
+  readonly takeOwn = (): Pending[] => {
+    const writes = this.#large === null ? [] : [this.#large.write]
+    this.#large = null
+    while (!this.#queue.isEmpty) writes.push(this.#queue.shift() as Write)
+    return writes.flatMap((write) => {
+      const { command, requester, bytes } = write
+      if (requester.type === 'own') return Object.assign(requester, { isHeld: false })
+      this.#queue.push(command.session, write, bytes.length)
+      return []
+    })
   }
 
   /**

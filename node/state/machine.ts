@@ -133,7 +133,9 @@ export interface StateMachine {
    * counts as adding its own length.
    */
   growth?(operation: Uint8Array): number
-  /** @internal The share of a full state's reserve that the operation may fill. The default is 0. */
+  /**
+   * @internal The share of a full state's reserve that the operation may fill. The default is 0.
+   */
   reserveShare?(operation: Uint8Array): number
   /**
    * Returns how many keys the operation would touch besides those that it names, or the equivalent

@@ -1,8 +1,8 @@
 /**
  * Keeps the replicated state within `max-state` and the voters' memory: the leader asks here before
  * a write enters the log. In-flight writes count too, so that a thousand in one event-loop turn
- * cannot exceed the limit (rule 55). Beyond the limit lies a small reserve for leases, apps, logs and
- * undo, which data cannot use (kv/reserve.ts). Pure.
+ * cannot exceed the limit (rule 55). Beyond the limit lies a small reserve for leases, apps, logs
+ * and undo, which data cannot use (kv/reserve.ts). Pure.
  */
 
 import { mark } from '../../base/pure/marks.ts'

@@ -26,7 +26,9 @@ const DRAIN_MS_MAX = 2000
 const CALLS_MS_MAX = 3000
 /** It releases them one by one, which for thousands takes too long. It is then killed. */
 const RELEASE_MS_MAX = 2000
-/** A process that has released this many objects in that time, and is not done, is killed at once. */
+/**
+ * A process that has released this many objects in that time, and is not done, is killed at once.
+ */
 const MANY_OBJECTS = 200
 /** The other hosts need this long to hold their queries back, and to end those under way. */
 const NOTICE_MS = 300
@@ -216,7 +218,8 @@ export class Membership {
     const { version, address } = this.#instance
     // If a stage cannot be announced, the other hosts continue after their time limit.
     const announce = (stage: number): Promise<boolean> => this.#announce(stage).catch(() => false)
-    // A node that stops tells the others first, because its host may be killed before it is drained.
+    // A node that stops tells the others first, because its host may be killed before it is
+    // drained.
     const isLeaving = !this.#isReplaced && this.#others.some(({ stage }) => stage === STAGES.ready)
     const noticed = isLeaving && announce(STAGES.drained).then(() => pause(NOTICE_MS))
     await Promise.all([noticed, peers.until(() => isDrained(this.#isReplaced), DRAIN_MS_MAX)])

@@ -34,9 +34,9 @@ export class Folders {
   }
 
   /**
-   * Returns where the function's next folder goes, which begins with files of `sizeBytes`. On a full
-   * disk a function without state runs from a folder for temporary files. A stateful one is refused,
-   * because its databases could fill the memory there.
+   * Returns where the function's next folder goes, which begins with files of `sizeBytes`. On a
+   * full disk a function without state runs from a folder for temporary files. A stateful one is
+   * refused, because its databases could fill the memory there.
    */
   async parentFor(
     { name, bindings }: FunctionRecord,

@@ -121,7 +121,9 @@ export class QuorumMonitor {
     // The final period is dropped, because the error message goes on with a semicolon and what
     // happened to the request.
     const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
-    replica.quorumLost = isLost ? this.#shortage(replica, reaches) + because : this.#fullDisks(replica, reaches)
+    replica.quorumLost = isLost
+      ? this.#shortage(replica, reaches) + because
+      : this.#fullDisks(replica, reaches)
     if (isLost)
       this.#raise(
         'no-quorum',

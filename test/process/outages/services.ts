@@ -1,4 +1,6 @@
-/** The columns of the table. Each probe resolves if it works, and rejects with what a user is told. */
+/**
+ * The columns of the table. Each probe resolves if it works, and rejects with what a user is told.
+ */
 import { randomBytes } from 'node:crypto'
 import * as assert from 'uvu/assert'
 import type { Held } from '../../../client/coordination/locks.ts'

@@ -1,4 +1,6 @@
-/** Who serves linearizable reads while a full disk leaves the cluster without a leader (rule 69). */
+/**
+ * Who serves linearizable reads while a full disk leaves the cluster without a leader (rule 69).
+ */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { get, put, start, valueIn } from '../../../support/raft/raft-replicas.ts'

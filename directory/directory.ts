@@ -10,6 +10,7 @@
 import { join, resolve } from 'node:path'
 import { isTemporaryName } from '../base/files/atomic-file.ts'
 import { homeFolder } from '../base/files/home.ts'
+import { linkToSpare, removeQuietly, spareOf } from '../base/files/spare-link.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
 import type { Disk, HostDisk } from './disk.ts'
@@ -26,7 +27,6 @@ import {
 import { membershipIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, liveLockEntry } from './lock.ts'
 import { holderWrote } from './lock-holder.ts'
-import { linkToSpare, removeQuietly, spareOf } from './spare-endpoint.ts'
 import { StorageError } from './storage-error.ts'
 
 /** A marker file in a data directory, which says that its node has left the cluster for good. */

@@ -5,6 +5,7 @@ import { isAppState, isInstanceRecord } from '../../../objects/catalog/public.ts
 import { startsWith } from '../../../protocol/bytes.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import type { Operation, TransactionStep } from '../../../protocol/protocol.ts'
+import { unpackBytes } from '../sessions/kept-reply.ts'
 import { RESERVE_SHARES } from '../state-limits.ts'
 import { growthOf } from './costs.ts'
 import { growthOfEtcd } from './etcd/costs.ts'
@@ -13,9 +14,9 @@ import type { Keyspace } from './keyspace.ts'
 const { data, apps, upkeep, locks } = RESERVE_SHARES
 /** A claim or a change of an app's record that adds more than this counts as data. */
 const SMALL_BYTES_MAX = 2048
-const APP_KEYS = Buffer.from('functions/')
+const APP_KEYS = unpackBytes('functions/')
 /** Hosts announce themselves and their instances here, and answer `functions logs` and `d1`. */
-const HOST_KEYS = Buffer.from('functions/.')
+const HOST_KEYS = unpackBytes('functions/.')
 
 export function reserveShareOf(keyspace: Keyspace, step: Operation | TransactionStep): number {
   const growth = growthOf(keyspace, step)
@@ -46,8 +47,8 @@ export function reserveShareOfEtcd(keyspace: Keyspace, request: EtcdRequest): nu
       ...[...request.success, ...request.failure].map((one) => reserveShareOfEtcd(keyspace, one)),
     )
   if (request.type !== 'put' || request.lease === 0n || growth > SMALL_BYTES_MAX) return data
-  const key = Buffer.from(request.key).toString('latin1')
-  return key.endsWith(`/${request.lease.toString(16)}`) ? locks : data
+  const end = unpackBytes(`/${request.lease.toString(16)}`)
+  return startsWith(request.key.subarray(-end.length), end) ? locks : data
 }
 
 export function reserveShareOfChange(catalog: Catalog, operation: Uint8Array): number {

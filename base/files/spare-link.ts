@@ -1,11 +1,11 @@
 /**
- * Keeps the endpoint of a node whose disk has no free block in another folder. A short symlink
- * takes no block, so commands and the host of functions still find it in the data directory. Other
- * users can write to that folder, so the file is new and has a random name.
+ * Keeps a small file in another folder while its own disk has no free block. A short symlink takes
+ * no block, so readers still find it in its place. Other users can write to that folder, so the
+ * file there is new and has a random name.
  */
 import { randomBytes } from 'node:crypto'
 import { readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { spareFolders } from '../base/files/spare-folders.ts'
+import { spareFolders } from './spare-folders.ts'
 
 const SPARE = /\/rp2p-[\da-f]{24}$/
 

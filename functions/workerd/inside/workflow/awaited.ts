@@ -3,9 +3,10 @@
  * that has lost its race must not take an event, unless the code awaits it again later.
  *
  * `await`, `then` and `return` all read a promise's `constructor`, so a getter there sees each use.
- * `Promise.race` and its relatives are replaced, to see their members. A member that comes from
- * `then` or from an async function hides its step. Such members form a *group*, and the latest uses
- * are assumed to be theirs, as are the steps that the code goes on to from those.
+ * `Promise.race` and its relatives are replaced, to see their members, and so are `then`, `catch`
+ * and `finally` of each traced promise. A member that comes from an async function hides its step.
+ * Such members form a *group*, and the latest uses are assumed to be theirs, as are the steps that
+ * the code goes on to from those.
  */
 import type { Turn } from './link.ts'
 
@@ -21,14 +22,23 @@ interface Use {
   readonly tick: number
   /** A new promise gets a use in advance, because `return` reads it only in a later microtask. */
   isReal: boolean
-  /** The result of the combinator that has the promise itself as a member. */
+  /** The result of the combinator or the `then` that was given the promise itself. */
   by?: Traced
   group: Group | null
+  /** It was made before the list of the race that has claimed it, so it may be of other code. */
+  isGuess?: boolean
 }
 
 interface Group {
   readonly members: readonly Traced[]
   readonly uses: Use[]
+}
+
+interface Wait {
+  readonly call: number
+  readonly type: unknown
+  /** The newest wait of its type when this one was last known to be awaited. */
+  newest?: number | undefined
 }
 
 type Combinator = (this: unknown, values: Iterable<unknown>) => Promise<unknown>
@@ -46,7 +56,7 @@ let tick = 0
 let isOwnUse = false
 let areCombinatorsReplaced = false
 
-function unobserved<T>(work: () => T): T {
+export function unobserved<T>(work: () => T): T {
   const before = isOwnUse
   isOwnUse = true
   try {
@@ -54,6 +64,12 @@ function unobserved<T>(work: () => T): T {
   } finally {
     isOwnUse = before
   }
+}
+
+/** `return` and `new Promise` pass such functions to `then`, and so hide who awaits the result. */
+function isResolver(value: unknown): boolean {
+  if (typeof value !== 'function' || value.name !== '') return false
+  return Function.prototype.toString.call(value).endsWith('{ [native code] }')
 }
 
 export function replaceCombinators(): void {
@@ -81,9 +97,9 @@ export function replaceCombinators(): void {
 
 export class Awaited {
   readonly #changed: () => void
-  /** The unsettled steps and combinators. Each combinator has its members. */
+  /** The unsettled steps, combinators and results of `then`, with the promises that they follow. */
   readonly #pending = new Map<Traced, readonly Traced[]>()
-  readonly #waits = new Map<Traced, { readonly call: number; readonly type: unknown }>()
+  readonly #waits = new Map<Traced, Wait>()
   readonly #newestWaits = new Map<unknown, number>()
   /** The uses that a group may claim. */
   #uses: Use[] = []
@@ -94,10 +110,7 @@ export class Awaited {
     this.#changed = changed
   }
 
-  addStep(
-    promise: Promise<unknown>,
-    wait?: { readonly call: number; readonly type: unknown },
-  ): void {
+  addStep(promise: Promise<unknown>, wait?: Wait): void {
     const step = this.#trace(promise)
     this.#pending.set(step, [])
     this.#addUse(step, false)
@@ -112,16 +125,17 @@ export class Awaited {
     const members = promises.flatMap((one) => traced.get(one) ?? [])
     const own = members.filter(({ owner, isSettled }) => owner === this && !isSettled)
     const result = this.#trace(promise)
-    for (const member of own) {
-      const unused = member.uses.find(({ isReal }) => !isReal)
-      Object.assign(unused ?? this.#addUse(member, true), { isReal: true, by: result })
-    }
+    for (const member of own) this.#passOn(member, result)
     const group: Group = { members: hiding, uses: [] }
     for (let at = this.#uses.length - 1; at >= 0 && group.uses.length < hiding.length; at--) {
       const use = this.#uses[at] as Use
       if (use.by !== undefined || use.of.isSettled || use.group !== this.#group) continue
       use.group = group
       group.uses.push(use)
+      // Members that are made in the list of the race use their steps in the order of that list.
+      const first = members[0]?.uses[0]
+      if (first?.by === result && !hiding.includes(first.of) && this.#uses.includes(first, at))
+        use.isGuess = true
     }
     this.#pending.set(result, own)
     this.#addUse(result, false)
@@ -135,12 +149,12 @@ export class Awaited {
     this.#uses = this.#uses.filter(({ of, by, isReal }) => isReal && !by && !of.isSettled)
     const levels: Levels = new Map()
     const [lost, probablyLost]: [number[], number[]] = [[], []]
-    for (const [wait, { call, type }] of this.#waits) {
-      const level = levelOf(wait, levels)
+    for (const [step, wait] of this.#waits) {
+      const [level, newest] = [levelOf(step, levels), this.#newestWaits.get(wait.type)]
+      if (level === AWAITED || wait.newest === undefined) wait.newest = newest
       // In a loop, the wait of the next round replaces one about which there is any doubt.
-      const isReplaced = level < AWAITED && this.#newestWaits.get(type) !== call
-      if (level === LOST || isReplaced) lost.push(call)
-      else if (level === PROBABLY_LOST) probablyLost.push(call)
+      if (level === LOST || wait.newest !== newest) lost.push(wait.call)
+      else if (level === PROBABLY_LOST && !restsOnGuess(step)) probablyLost.push(wait.call)
     }
     // `run` itself waits for one thing, and so does each open member of a combinator. If the steps
     // and combinators are too few for that, something else is awaited.
@@ -171,11 +185,52 @@ export class Awaited {
       return type
     }
     Reflect.defineProperty(promise, 'constructor', { get, configurable: true })
+    for (const name of ['then', 'catch', 'finally']) {
+      const call = (args: unknown[]): Promise<unknown> =>
+        Reflect.apply(Reflect.get(Promise.prototype, name), promise, args)
+      const value = (...args: unknown[]): Promise<unknown> =>
+        isOwnUse || one.isSettled || isResolver(args[0]) ? call(args) : this.#chain(one, call, args)
+      Reflect.defineProperty(promise, name, { value, configurable: true, writable: true })
+    }
     return one
   }
 
+  /** The steps that a callback uses form a group, whose only member is the result of `call`. */
+  #chain(
+    source: Traced,
+    call: (args: unknown[]) => Promise<unknown>,
+    args: unknown[],
+  ): Promise<unknown> {
+    const inGroup = (callback: unknown): unknown => {
+      if (typeof callback !== 'function') return callback
+      return (...values: unknown[]): unknown => {
+        const before = this.#group
+        // From here on, only what the callback waits for can explain the result.
+        this.#pending.delete(result)
+        this.#group = { members: [result], uses: [] }
+        try {
+          return callback(...values)
+        } finally {
+          this.#group = before
+        }
+      }
+    }
+    const promise = unobserved(() => call(args.map(inGroup)))
+    const result = this.#trace(promise)
+    this.#passOn(source, result)
+    this.#pending.set(result, [source])
+    this.#addUse(result, false)
+    this.#changed()
+    return promise
+  }
+
+  #passOn(one: Traced, by: Traced): void {
+    const unused = one.uses.find(({ isReal }) => !isReal)
+    Object.assign(unused ?? this.#addUse(one, true), { isReal: true, by })
+  }
+
   #noteUse(one: Traced): void {
-    // `finally` reads the property twice.
+    // One use may read the property twice, as `await Promise.resolve(promise)` does.
     const known = one.uses.findLast((use) => !use.isReal || (use.tick === tick && !use.by))
     if (known === undefined) this.#addUse(one, true)
     else known.isReal = true
@@ -193,6 +248,10 @@ export class Awaited {
     for (const uses of [of.uses, this.#uses, this.#group?.uses]) uses?.push(use)
     return use
   }
+}
+
+function restsOnGuess({ uses, isSettled }: Traced): boolean {
+  return !isSettled && uses.some(({ by, isGuess }) => (by ? restsOnGuess(by) : isGuess))
 }
 
 /** A promise that nobody has used yet may be awaited later, so it counts as awaited. */

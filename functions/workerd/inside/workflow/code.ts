@@ -3,7 +3,7 @@
  * waits for (link.ts). When the engine ends a run, the open steps never settle, so no `catch` or
  * `finally` of the code runs.
  */
-import { Awaited, replaceCombinators } from './awaited.ts'
+import { Awaited, replaceCombinators, unobserved } from './awaited.ts'
 import { type Link, STEP_METHODS, STOPPED, type StepMethod } from './link.ts'
 
 type WorkflowClass = new (...args: unknown[]) => { run(event: unknown, step: object): unknown }
@@ -37,6 +37,7 @@ class Steps {
   readonly #seen: number[] = []
   #calls = 0
   #isReporting = false
+  #isInCallback = false
 
   constructor(link: Link, stop: () => void) {
     this.#link = link
@@ -77,13 +78,32 @@ class Steps {
         this.#seen.push(call)
         how(result)
       }
-      const send = async (): Promise<unknown> => this.#link.step(call, method, args)
+      const send = async (): Promise<unknown> =>
+        this.#link.step(
+          call,
+          method,
+          args.map((one) => this.#watched(one)),
+          this.#isInCallback,
+        )
       send().then(settle(resolve), settle(reject))
     })
     const wait = method === 'waitForEvent' ? { call, type: Object(args[1]).type } : undefined
     this.#awaited.addStep(outcome, wait)
     this.report()
     return likeCall(outcome)
+  }
+
+  /** Notes the steps that a step's callback calls before its first `await`. */
+  #watched(callback: unknown): unknown {
+    if (typeof callback !== 'function') return callback
+    return (...args: unknown[]): unknown => {
+      this.#isInCallback = true
+      try {
+        return callback(...args)
+      } finally {
+        this.#isInCallback = false
+      }
+    }
   }
 
   async #isOpen(): Promise<boolean> {
@@ -102,7 +122,7 @@ function likeCall(promise: Promise<unknown>): Promise<unknown> {
   const memberOf = (key: string): Promise<unknown> => {
     const member = promise.then((value) => Object(value)[key])
     // A library may only probe for the member.
-    member.catch(() => {})
+    unobserved(() => member.catch(() => {}))
     return likeCall(member)
   }
   const members = new Proxy(Object.create(Promise.prototype), {

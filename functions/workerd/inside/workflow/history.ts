@@ -46,6 +46,15 @@ const ANNOUNCEMENTS = {
   terminated: 'workflow_terminated',
 } as const
 
+/** The entries of the log that end a step, with the type of that step. */
+const ENDS: Readonly<Record<string, StepType>> = {
+  step_completed: 'do',
+  step_errored: 'do',
+  sleep_completed: 'sleep',
+  wait_completed: 'waitForEvent',
+  wait_timed_out: 'waitForEvent',
+}
+
 export type Status = keyof typeof ANNOUNCEMENTS
 export type StepType = 'do' | 'sleep' | 'waitForEvent'
 
@@ -88,6 +97,10 @@ export interface StepRecord {
   readonly count: number
   /** The position among the steps, by their end. The bundled engine does not store it. */
   order?: number
+  /** The position of the outcome to which the code was reacting when it first called the step. */
+  readonly after?: number
+  /** Another step's callback has called it, so a replay does not wait for it. */
+  readonly isNested?: boolean
   endedMs?: number
   done?: boolean
   value?: unknown
@@ -211,6 +224,29 @@ export class History {
       this.#kv.list<StepRecord>({ prefix: 's:' }),
       ([key, { value: _, ...record }]): [string, StepRecord] => [key, record],
     ).sort(([, a], [, b]) => a.ord - b.ord)
+  }
+
+  /**
+   * Returns positions for the outcomes that the bundled engine has stored, by the keys of their
+   * steps. They follow the log, and are fractions that lie between the stored positions.
+   */
+  missingOrders(steps: readonly [string, StepRecord][]): Map<string, number> {
+    const orders = new Map<string, number>()
+    const ended = steps.filter(([, record]) => hasEnded(record))
+    if (ended.every(([, { order }]) => order !== undefined)) return orders
+    const ends = new Map<string, number>()
+    for (const [, { type, stepName, eventId }] of this.entries())
+      if (type in ENDS) ends.set(`${ENDS[type]}:${stepName}`, eventId)
+    const endOf = (record: StepRecord): number =>
+      ends.get(`${record.type}:${stepNameOf(record)}`) ?? 0
+    let last = 0
+    for (const [key, record] of ended.sort(([, a], [, b]) => endOf(a) - endOf(b))) {
+      if (record.order === undefined) {
+        last += 1 / (ended.length + 1)
+        orders.set(key, last)
+      } else if (endOf(record) > 0) last = record.order
+    }
+    return orders
   }
 
   addEvent(type: string, payload: unknown): void {

@@ -20,7 +20,7 @@ export interface Turn {
 
 export interface Link {
   /** When the run ends, open calls return nothing. */
-  step(call: number, method: StepMethod, args: unknown[]): Promise<unknown>
+  step(call: number, method: StepMethod, args: unknown[], isInCallback: boolean): Promise<unknown>
   isOpen(): Promise<boolean>
   /** A report follows each call and each outcome. */
   report(turn: Turn): Promise<void>

@@ -78,14 +78,17 @@ export class Run implements Link {
   readonly #counts = new Map<string, number>()
   /** The positions of the stored outcomes that the code has not got yet. The next one is last. */
   #expected: number[]
+  readonly #missingOrders: ReadonlyMap<string, number>
   #lastOrder: number
   #steps = 0
   /** When the last outcome that the code has got was stored. A replay sees the same times. */
   #reachedMs: number
   /** It is null until the code has reported on its last call and its last outcome. */
   #turn: Turn | null = null
-  #unseen: number | null = null
+  /** The outcome to which the code is reacting. */
+  #unseen: Call | null = null
   #busySinceMs = NEVER
+  #hasSkipped = false
   #isOpen = true
 
   constructor(parts: RunParts) {
@@ -94,8 +97,11 @@ export class Run implements Link {
     this.#history = history
     this.activeMs = history.now()
     this.#reachedMs = history.meta?.created ?? 0
-    this.#expected = history.steps().flatMap(([, { order }]) => order ?? [])
-    this.#lastOrder = this.#expected.sort((a, b) => b - a)[0] ?? 0
+    const steps = history.steps()
+    this.#missingOrders = history.missingOrders(steps)
+    this.#expected = steps.flatMap(([, { order, isNested }]) => (isNested ? [] : (order ?? [])))
+    this.#expected.sort((a, b) => b - a)
+    this.#lastOrder = steps.reduce((last, [, { order = 0 }]) => Math.max(last, order), 0)
   }
 
   async isOpen(): Promise<boolean> {
@@ -103,7 +109,7 @@ export class Run implements Link {
   }
 
   async report(turn: Turn): Promise<void> {
-    if (!this.#isOpen || (this.#unseen !== null && !turn.seen.includes(this.#unseen))) return
+    if (!this.#isOpen || (this.#unseen !== null && !turn.seen.includes(this.#unseen.id))) return
     this.activeMs = this.#history.now()
     this.#busySinceMs = turn.isBusy ? Math.min(this.#busySinceMs, this.activeMs) : NEVER
     this.#unseen = null
@@ -111,12 +117,13 @@ export class Run implements Link {
     this.#parts.changed()
   }
 
-  step(id: number, method: StepMethod, args: unknown[]): Promise<unknown> {
+  step(id: number, method: StepMethod, args: unknown[], isInCallback: boolean): Promise<unknown> {
     if (!this.#isOpen) return Promise.resolve()
     this.#turn = null
     const outcome = new Promise((resolve, reject) => {
       const open = (type: StepType, first: () => Partial<StepRecord>): Call => {
-        const call = { id, resolve, reject, ...this.#recordOf(type, args[0], first) }
+        const fields = (): Partial<StepRecord> => ({ ...first(), ...this.#origin(isInCallback) })
+        const call = { id, resolve, reject, ...this.#recordOf(type, args[0], fields) }
         this.#calls.set(id, call)
         return call
       }
@@ -140,7 +147,10 @@ export class Run implements Link {
 
   /** When a replay stops waiting for the code to reach another step. */
   get gapEndMs(): number {
-    return this.#turn === null ? NEVER : this.activeMs + (this.#turn.isBusy ? BUSY_MS : GAP_MS)
+    if (this.#turn === null) return NEVER
+    // Code that has skipped one step may skip thousands, so further gaps are shorter.
+    const [busyMs, idleMs] = this.#hasSkipped && this.#next ? [GAP_MS, 0] : [BUSY_MS, GAP_MS]
+    return this.activeMs + (this.#turn.isBusy ? busyMs : idleMs)
   }
 
   get isBusy(): boolean {
@@ -165,7 +175,7 @@ export class Run implements Link {
 
   advance(mode: Mode): void {
     if (mode !== 'hold' && this.#turn !== null && !this.#handOutStored()) {
-      if (this.#history.now() >= this.gapEndMs) this.#expected = []
+      this.#skipUnreached()
       if (!this.#handOutStored() && mode === 'go' && this.#hasCaughtUp) this.#endEarliest()
     }
     for (const attempts of this.attempts)
@@ -206,6 +216,13 @@ export class Run implements Link {
   get #waits(): Call[] {
     const lost = this.#lost
     return [...this.#calls.values()].filter(({ id, wait }) => wait !== undefined && !lost.has(id))
+  }
+
+  /** What follows from the outcome of a nested step is part of the same callback. */
+  #origin(isInCallback: boolean): Partial<StepRecord> {
+    const { order, isNested } = this.#unseen?.record ?? {}
+    if (isInCallback || isNested) return { isNested: true }
+    return order === undefined ? {} : { after: order }
   }
 
   #recordOf(
@@ -309,28 +326,50 @@ export class Run implements Link {
     }
   }
 
-  /** The outcomes that the bundled engine has stored come first, in the order of the calls. */
-  #handOutStored(): boolean {
+  #orderOf({ key, record }: Call): number {
+    return record.order ?? this.#missingOrders.get(key) ?? 0
+  }
+
+  /** The earliest stored outcome that the code has asked for. */
+  get #next(): Call | undefined {
     let next: Call | undefined
     for (const call of this.#calls.values())
-      if (hasEnded(call.record) && (next === undefined || orderOf(call) < orderOf(next)))
+      if (
+        hasEnded(call.record) &&
+        (next === undefined || this.#orderOf(call) < this.#orderOf(next))
+      )
         next = call
-    if (next === undefined || orderOf(next) > (this.#expected.at(-1) ?? NEVER)) return false
-    if (orderOf(next) === this.#expected.at(-1)) this.#expected.pop()
+    return next
+  }
+
+  /**
+   * Gives up the positions that the code has passed by, and keeps the later ones for later races.
+   * No gap is needed if the code has already called a step that followed from such a position.
+   */
+  #skipUnreached(): void {
+    if (this.#expected.length === 0) return
+    const next = this.#next
+    const asked = next === undefined ? NEVER : this.#orderOf(next)
+    const isGapOver = this.#history.now() >= this.gapEndMs
+    const passed = isGapOver ? NEVER : (next?.record.after ?? 0)
+    this.#hasSkipped ||= isGapOver
+    this.#expected = this.#expected.filter((order) => order >= asked || order > passed)
+  }
+
+  #handOutStored(): boolean {
+    const [next, expected] = [this.#next, this.#expected.at(-1) ?? NEVER]
+    if (next === undefined || this.#orderOf(next) > expected) return false
+    if (this.#orderOf(next) === expected) this.#expected.pop()
     const { id, key, record, resolve, reject } = next
     this.#calls.delete(id)
     this.#turn = null
-    this.#unseen = id
+    this.#unseen = next
     this.#reachedMs = record.endedMs ?? NEVER
     if (record.error !== undefined) reject(next.error ?? revived(record.error))
     else if (record.stream) resolve(storedStream(this.#history.storage, key, record.stream))
     else resolve(record.value)
     return true
   }
-}
-
-function orderOf({ record }: Call): number {
-  return record.order ?? 0
 }
 
 /** RPC disposes the functions of a call when that returns, so they are duplicated. */

@@ -1,0 +1,171 @@
+/** A race of a Workflow keeps its winner, and keeps no event from another wait (rule 70). */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { type Code, WorkflowWorld } from './workflow-world.ts'
+
+type Step = Parameters<Code>[0]
+type World = Parameters<Code>[1]
+type Part = (step: Step, world: World) => unknown
+
+const HOUR_MS = 3_600_000
+
+async function begun(code: Code): Promise<WorkflowWorld> {
+  const world = new WorkflowWorld(code)
+  world.workflow.create({})
+  await world.run(1000)
+  return world
+}
+
+async function outputAfter(world: WorkflowWorld, ...payloads: number[]): Promise<unknown> {
+  for (const payload of payloads) {
+    world.workflow.sendEvent({ type: 'go', payload })
+    await world.run(1000)
+  }
+  await world.run(2 * HOUR_MS)
+  return Object(world.status).output
+}
+
+const wait = (step: Step) => step.waitForEvent('wait', { type: 'go' })
+const waiting = async (step: Step) => (await wait(step)).payload
+const work = (step: Step, name = 'work') => step.do(name, async () => name)
+
+const LISTENERS: Record<string, (step: Step, hear: () => void) => unknown> = {
+  '`then`': (step, hear) => wait(step).then(hear),
+  '`finally`': (step, hear) => wait(step).finally(hear),
+  'a chain': (step, hear) => wait(step).payload.catch(String).then(hear),
+  'a later wait': (step, hear) => work(step, 'before').then(() => wait(step).then(hear)),
+  'a race': (step, hear) => Promise.race([wait(step), wait(step)]).then(hear),
+  'an async function': (step, hear) => waiting(step).then(hear),
+}
+const LIMITS: Record<string, (step: Step) => unknown> = {
+  'a plain promise': () => new Promise(() => {}),
+  'a sleep with `then`': (step) => step.sleep('limit', '1 day').then(() => 'late'),
+  'a sleep in an async function': async (step) => await step.sleep('limit', '1 day'),
+}
+
+for (const [listener, listen] of Object.entries(LISTENERS))
+  for (const [kind, limitOf] of Object.entries(LIMITS))
+    test(`a listener with ${listener} hears its event after a race with ${kind}`, async () => {
+      const world = await begun(async (step) => {
+        let hasHeard = false
+        const limit = limitOf(step)
+        listen(step, () => {
+          hasHeard = true
+        })
+        const members = [work(step), limit]
+        await Promise.race(listener === 'an async function' ? members : members.toReversed())
+        await step.sleep('grace', HOUR_MS)
+        return hasHeard
+      })
+      assert.is(await outputAfter(world, 1), true)
+    })
+
+const LOSERS: Record<string, (step: Step) => unknown> = {
+  'a chain': (step) => wait(step).then(String).catch(String).finally(String),
+  'a returned chain': async (step) => wait(step).then(String),
+  'an async callback': (step) => work(step).then(async () => await wait(step)),
+  'a new promise': (step) => new Promise((resolve, reject) => wait(step).then(resolve, reject)),
+}
+
+for (const [kind, loserOf] of Object.entries(LOSERS))
+  test(`a wait that has lost behind ${kind} leaves its event to a later one`, async () => {
+    const world = await begun(async (step) => {
+      await Promise.race([loserOf(step), step.sleep('short', 100)])
+      await step.sleep('between', HOUR_MS)
+      return waiting(step)
+    })
+    assert.is(await outputAfter(world, 1), 1)
+  })
+
+test('an event reaches the second of three waits', async () => {
+  const world = await begun(async (step) => {
+    const waits = [1, 2, 3].map(() => waiting(step))
+    await Promise.race(waits)
+    return waits[1]
+  })
+  assert.is(await outputAfter(world, 1, 2), 2)
+})
+
+/** The code leaves memory after the race, so it ends in a replay. */
+function racing(race: Part): Promise<WorkflowWorld> {
+  return begun(async (step, world) => {
+    const winner = (await race(step, world)) ?? 'limit'
+    await step.do(`after ${winner}`, () => world.did(winner))
+    await step.sleep('later', HOUR_MS)
+    return winner
+  })
+}
+
+async function assertWinner(world: WorkflowWorld, winner: string): Promise<void> {
+  assert.equal([await outputAfter(world), world.did], [winner, [winner]])
+  assert.ok(world.runs > 1)
+}
+
+test('a loser that the bundled engine has ended does not win the replay', async () => {
+  const world = await racing((step) => Promise.race([work(step), step.sleep('limit', 5000)]))
+  world.kill()
+  const { stored } = world
+  const eventId = Number(stored.get('logs')) + 1
+  const entry = { type: 'sleep_completed', eventId, stepName: 'limit-1' }
+  stored.set('s:sleep:1:limit', { ...Object(stored.get('s:sleep:1:limit')), done: true })
+  stored.set(`l:${`${eventId}`.padStart(12, '0')}`, entry).set('logs', eventId)
+  await assertWinner(world, 'work')
+})
+
+test('a race keeps its winner, whichever of its steps the bundled engine has ended', async () => {
+  const keys = ['s:do:1:first', 's:do:1:work', 's:sleep:1:limit']
+  for (let chosen = 1; chosen < 2 ** keys.length; chosen++) {
+    const world = await racing((step) =>
+      Promise.race([step.sleep('limit', 500), work(step, 'first').then(() => work(step))]),
+    )
+    world.kill()
+    for (const key of keys.filter((_, at) => chosen & (1 << at))) {
+      const { order, endedMs, after, ...record } = Object(world.stored.get(key))
+      world.stored.set(key, record)
+    }
+    await assertWinner(world, 'work')
+  }
+})
+
+const againstTimer = (member: unknown, { pause }: World) => Promise.race([member, pause(10_000)])
+const RACES: Record<string, Part> = {
+  'a nested step': (step) =>
+    Promise.race([step.sleep('limit', 500), step.do('outer', () => work(step))]),
+  'a nested step and a timer': (step, world) =>
+    againstTimer(
+      step.do('outer', () => work(step)),
+      world,
+    ),
+  'several nested steps and a timer': (step, world) =>
+    againstTimer(
+      step.do('outer', () => step.sleep('inner', 5).then(() => work(step))),
+      world,
+    ),
+  'a step that was nested late': async (step, { pause }) => {
+    await step.do('outer', () => pause(5).then(() => work(step, 'inner')))
+    return Promise.race([step.sleep('limit', 500), pause(5).then(() => work(step))])
+  },
+  'a step that a replay skips, and a timer': async (step, world) => {
+    const startMs = await step.do('start', async () => world.now())
+    if (world.now() < startMs + 100) await step.sleep('until opening', 100)
+    return againstTimer(work(step), world)
+  },
+}
+
+for (const [kind, race] of Object.entries(RACES))
+  test(`a race keeps its winner after ${kind}`, async () =>
+    assertWinner(await racing(race), 'work'))
+
+test('a replay waits only once for steps that it does not reach', async () => {
+  const world = await begun(async (step, { pause }) => {
+    for (let count = 0; count < 20; count++)
+      await step.do('outer', () => pause(1).then(() => work(step)))
+    return waiting(step)
+  })
+  await world.run(HOUR_MS)
+  world.workflow.sendEvent({ type: 'go', payload: 1 })
+  await world.run(3000)
+  assert.equal([Object(world.status).output, world.runs], [1, 2])
+})
+
+test.run()

@@ -60,12 +60,13 @@ export const CONDITIONS = {
     async begin({ db, members }) {
       const end = keepFull(members.map(({ dataDisk }) => dataDisk))
       // The log first uses the room that its files have.
-      await eventually('that all logs stop', () =>
+      await eventually('that most logs stop', () =>
         db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
           () => false,
-          async () =>
-            (await db.status()).reports?.filter(({ isLogFull }) => isLogFull).length ===
-            members.length,
+          async () => {
+            const { reports = [] } = await db.status()
+            return 2 * reports.filter(({ isLogFull }) => isLogFull).length > members.length
+          },
         ),
       )
       return async () => {

@@ -185,11 +185,7 @@ test('an undo whose result fits max-state finishes', async () => {
     assert.match(await cluster.run('undo keys k/'), /600 to bring back, 0 to change, 600 to remove/)
     assert.match(await cluster.run('undo keys k/'), 'Nothing differs')
     for (let at = 0; await admin.put(`k/junk${at}`, 'x'.repeat(200)).catch(() => null); ) at++
-    assert.match(
-      await cluster.run('undo keys k/', { code: 1 }),
-      /Nothing was changed.*--without-point/,
-    )
-    await cluster.run('undo keys k/ --without-point')
+    assert.match(await cluster.run('undo keys k/'), /Restored. Point \d has the state from just/)
   })
   await cluster.putMany(30, 10)
   await cluster.run('points take')

@@ -223,7 +223,7 @@ async function perform(on: BareMachine, line: string): Promise<void> {
   } else if (line === `${RAFT} start`) {
     const output = await startNode(on, line)
     addingLine = printed(output, `${RAFT} start rp1`)
-    assert.match(output, /^Next steps.*? start rp1/ms.exec(PAGE)?.[0] as string)
+    assert.match(output, /^Next steps.*? start rp1/ms.exec(PAGE)?.[0] as string, output)
   } else if (line === `${RAFT} start <invitation>`) {
     await startNode(on, addingLine)
     await flows('n1')

@@ -222,8 +222,10 @@ async function perform(on: BareMachine, line: string): Promise<void> {
     await flows(on.name)
   } else if (line === `${RAFT} start`) {
     const output = await startNode(on, line)
+    // A later start leaves out the steps that are done.
+    if (!addingLine)
+      assert.match(output, /^Next steps.*? start rp1/ms.exec(PAGE)?.[0] as string, output)
     addingLine = printed(output, `${RAFT} start rp1`)
-    assert.match(output, /^Next steps.*? start rp1/ms.exec(PAGE)?.[0] as string, output)
   } else if (line === `${RAFT} start <invitation>`) {
     await startNode(on, addingLine)
     await flows('n1')

@@ -17,7 +17,9 @@ for (const role of ['follower', 'leader'])
     }
     if (role === 'follower') cluster.crash(leader)
     else {
-      for (let ticks = 0; ticks < 600 && (cluster.leader ?? leader) === leader; ticks++)
+      for (let ticks = 0; ticks < 300 && leader.replica.raft.role === 'leader'; ticks++)
+        cluster.tick()
+      for (let ticks = 0; ticks < 300 && (cluster.leader ?? leader) === leader; ticks++)
         cluster.tick()
       cluster.heal()
     }

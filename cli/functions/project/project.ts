@@ -38,7 +38,7 @@ import type { Config } from './config.ts'
 import type { Plan } from './plan.ts'
 import { bundleForWorkerd, workerdSource } from './workerd-bundle.ts'
 
-export interface Project {
+export interface Project extends Pick<Code, 'timersWarning'> {
   readonly name: string
   readonly path: string
   /** Null for a module without a wrangler file. */
@@ -55,6 +55,8 @@ export interface Code {
   /** It is absent for a module without a wrangler file on the built-in engine. */
   readonly compatibility?: Compatibility
   readonly warnings: readonly string[]
+  /** A warning that applies only if the app is not kept running. */
+  readonly timersWarning?: string | undefined
 }
 
 /**
@@ -119,7 +121,7 @@ export function projectOf(
   kept: Classes | null = null,
 ): Project {
   const { name, path, config, configError } = plan
-  const { source, compatibility } = code
+  const { source, compatibility, timersWarning } = code
   // A mistake in the wrangler file must not take the bindings from a function that has them.
   if (configError !== undefined && hasBindings(deployed)) throw configError
   const classes = withData(deployed.workerd)
@@ -152,7 +154,7 @@ export function projectOf(
   const stored = fitsInRecord(code)
     ? { code: source.code, bundle: null, bindings }
     : { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
-  return { name, path, config, source, stored, blobs, warnings }
+  return { name, path, config, source, stored, blobs, warnings, timersWarning }
 }
 
 function hasBindings({ vars, kv, assets, workerd }: Bindings): boolean {

@@ -7,6 +7,8 @@ export type Runtime = 'Node' | 'Deno' | 'Bun'
 
 /** The Durable Object class in which the program runs. It stores nothing. */
 export const SERVER_CLASS = 'RaftP2pServer'
+/** A request to the object for this URL starts the program, and calls none of its handlers. */
+export const START_URL = 'http://start.invalid/'
 /** workerd shows the modules whose names begin with this folder as files below PROJECT_PATH. */
 export const PROJECT_MODULES = 'app'
 export const PROJECT_PATH = `/bundle/${PROJECT_MODULES}`

@@ -5,7 +5,7 @@
  */
 import { Socket } from 'node:net'
 import process from 'node:process'
-import { type ProgramFacts, SERVER_CLASS } from '../../server-program.ts'
+import { type ProgramFacts, SERVER_CLASS, START_URL } from '../../server-program.ts'
 import { bunOf } from './bun.ts'
 import { denoOf } from './deno.ts'
 import { failure, Listeners } from './listeners.ts'
@@ -75,6 +75,7 @@ export function serverClass(
       await this.#started.catch((error) => this.#end(error))
       const handler = this.#listeners.chosen
       if (handler === undefined) return this.#end(new Error('the program has closed its server'))
+      if (request.url === START_URL) return new NATIVE.Response()
       return handler(request).then(withoutEncoding, failure)
     }
 

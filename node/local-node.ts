@@ -423,11 +423,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       data: this.#directory.path,
     })
     this.#startClock()
+    const events = guardedEvents(this.#runtime, this.#guard)
+    this.#transport.startForClients(events)
     this.#runtime.whenStartCounted(() => {
-      if (this.#stopping !== null) return
-      this.#transport.start(guardedEvents(this.#runtime, this.#guard))
-      this.#startDiscovery()
+      if (this.#stopping === null) this.#transport.start(events)
     })
+    if (this.#stopping === null) this.#startDiscovery()
   }
 
   /** @internal Lets founding go on without the first search, for a topic that nobody else has. */

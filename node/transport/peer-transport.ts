@@ -100,6 +100,7 @@ export class PeerTransport implements Transport {
   #nextLinkId = 1
   #cancelBeat: () => void = () => {}
   #beatMs = 0
+  #acceptsClients = false
   #started = false
   #closing: Promise<void> | null = null
 
@@ -196,15 +197,24 @@ export class PeerTransport implements Transport {
     return this.#addresses.working()
   }
 
-  /** Started, and not closing. */
+  /** Whether it takes inbound connections. */
   get accepts(): boolean {
-    return this.#started && this.#closing === null
+    return this.#acceptsClients && this.#closing === null
+  }
+
+  /**
+   * Lets clients in before `start`. A node on a full disk cannot save its count of starts, which no
+   * peer may see until then (rule 39), but it can still answer reads.
+   */
+  startForClients(events: TransportEvents): void {
+    this.#acceptsClients = true
+    this.#table.start(events)
   }
 
   start(events: TransportEvents): void {
     if (this.#started || this.#closing !== null) return
     this.#started = true
-    this.#table.start(events)
+    this.startForClients(events)
     for (const dialer of this.#dialers) dialer.start()
     this.#beatMs = this.#network.clock.nowMs()
     this.#scheduleBeat()
@@ -229,7 +239,7 @@ export class PeerTransport implements Transport {
       },
     })
     this.#keyed.set(network, dialer)
-    if (this.accepts) dialer.start()
+    if (this.#started && this.accepts) dialer.start()
     return {
       offer: (nodeKey, delayMs) => {
         if (nodeKey === this.#nodeKey) return
@@ -387,7 +397,11 @@ export class PeerTransport implements Transport {
       relayKey: this.#relaying.relayOf(channel),
       linkId: this.#nextLinkId++,
       channel,
-      options: { ...this.#linkOptions, hello: () => this.#ownHello(route) },
+      options: {
+        ...this.#linkOptions,
+        isForClients: !this.#started,
+        hello: () => this.#ownHello(route),
+      },
       events: this.#table,
     })
     this.#addresses.add(link, route)

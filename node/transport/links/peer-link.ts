@@ -44,6 +44,8 @@ export interface LinkOptions {
   /** The rate limit of topic proofs, shared by all links. */
   readonly exchanges: HandshakeLimit
   readonly acceptClient: AcceptClient
+  /** If set, this node sends no hello, and hangs up on anybody who is not a client. */
+  readonly isForClients?: boolean
   /** Returns what a named user proves in place of the topic, or null if this node cannot tell. */
   readonly capabilityOf?: ((user: string) => Uint8Array | null) | undefined
   readonly handshakeMs: number
@@ -343,7 +345,7 @@ export class PeerLink implements Link {
    * does nothing before the topic proof.
    */
   sendHello(): void {
-    if (this.#stage !== 'up' && this.#stage !== 'hello') return
+    if (!PROVED.has(this.#stage) || this.#options.isForClients) return
     this.#sendControl({ type: 'hello', body: encodeHello(this.#options.hello()) })
   }
 
@@ -416,6 +418,7 @@ export class PeerLink implements Link {
     if (this.#stage === 'hello' && !this.isInitiator && isClientHello(bytes)) {
       return this.#handOver(bytes)
     }
+    if (this.#options.isForClients) return this.close()
     this.receivedMs = this.#options.clock.nowMs()
     try {
       this.#onBatch(decodeBatch(bytes))

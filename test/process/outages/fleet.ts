@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Client } from '../../../client/client.ts'
 import { connect } from '../../../client/node.ts'
 import { BUILD, smallDisk } from '../../support/process/disk-cluster.ts'
-import { eventually } from '../../support/process/harness.ts'
+import { eventually, TOPIC } from '../../support/process/harness.ts'
 import { type NameServers, startNameServers } from '../../support/process/name-servers.ts'
 import {
   createNatLab,
@@ -111,8 +111,8 @@ export class Fleet {
 
   async #furnish(): Promise<void> {
     const { app } = this.first
-    const token = (await app.raft('token', '--role', 'admin')).trim()
-    this.db = await connect(await app.node.url(), { token, followLeader: false })
+    const options = { topic: TOPIC, role: 'admin', followLeader: false } as const
+    this.db = await connect(await app.node.url(), options)
     await eventually('all votes', async () => {
       const { members } = await this.db.status()
       return members.filter(({ role }) => role === 'voter').length === this.members.length

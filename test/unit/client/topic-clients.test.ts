@@ -9,7 +9,10 @@ import { clientTokens, epochOfClient } from '../../../node/gateway/access/client
 import type { GatewayOptions } from '../../../node/gateway/gateway.ts'
 import type { ClientAccess } from '../../../node/members/member-secret.ts'
 import type { AcceptClient } from '../../../node/transport/links/peer-link.ts'
-import { createTransport } from '../../../node/transport/web-socket-transport.ts'
+import {
+  createTransport,
+  type WebSocketTransport,
+} from '../../../node/transport/web-socket-transport.ts'
 import { ByteWriter } from '../../../protocol/bytes.ts'
 import { encodeKvQuery, writeRequest } from '../../../protocol/protocol.ts'
 import type { Channel, ChannelEvents } from '../../../protocol/secure/channel.ts'
@@ -35,6 +38,7 @@ async function openNode(
   capability = CAPABILITY,
   limits: GatewayOptions['limits'] = {},
   access: () => ClientAccess = () => ({ present: FIRST, earlier: null, revoked: false }),
+  start = (peer: TestPeer<WebSocketTransport>): unknown => peer.start(),
 ): Promise<Lab & { readonly url: string; readonly peer: TestPeer }> {
   const lab: Lab = await openLab({
     requireToken: true,
@@ -44,7 +48,8 @@ async function openNode(
   const url = `ws://127.0.0.1:${lab.port}`
   const acceptClient: AcceptClient = (channel, hello, hash) =>
     lab.gateway.accept(channel, hello, epochOfClient(access(), hello.proofs, hash))
-  const peer = new TestPeer(url, { capability, acceptClient }, createTransport).start()
+  const peer = new TestPeer(url, { capability, acceptClient }, createTransport)
+  start(peer)
   toClose.push(() => peer.close())
   return { ...lab, url, peer }
 }
@@ -66,6 +71,21 @@ async function refusal(call: Promise<unknown>): Promise<string> {
 
 const RENEWED = { present: { epoch: 1, secret: 'a'.repeat(64) }, revoked: false } as const
 const FIRST = { epoch: 0, secret: null }
+
+topics('a node whose start is not counted yet serves clients, and greets no peer', async () => {
+  // It has no events, so one that is reported throws.
+  const { url, peer } = await openNode(CAPABILITY, {}, undefined, ({ transport }) =>
+    transport.startForClients({} as never),
+  )
+  const other = new TestPeer('ws://127.0.0.1:1', {}, createTransport).start()
+  toClose.push(() => other.close())
+  other.transport.hint({ nodeKey: peer.nodeKey, url, source: 'test' })
+  await (await open([url], { topic: CAPABILITY })).put('a', '1')
+  await eventually('the end of the dial', () => other.transport.pendingDials === 0)
+  assert.equal([other.told, peer.transport.links], [[], []])
+  peer.start()
+  await eventually('the link', () => other.linkTo(peer))
+})
 
 topics(
   'a client that is connected while the secret is renewed goes on, also on new links',

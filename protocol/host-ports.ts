@@ -22,6 +22,11 @@ export const EARLIER_TOKENS_OPERATION = 'functions.earlier-tokens'
  * with the `folder` of HostPorts.
  */
 export const HOST_REPORT_OPERATION = 'functions.report'
+/**
+ * The admin operation that takes what `isLogQuery` accepts, and answers with the lines on the
+ * node's own disk.
+ */
+export const STORED_LOG_OPERATION = 'functions.log'
 /** The name of a function's user is this prefix and the function's name. */
 export const FUNCTION_USER_PREFIX = 'fn_'
 /**
@@ -79,6 +84,16 @@ export const isHostReport = objectOf({
   ),
 })
 export type HostReport = Checked<typeof isHostReport>
+
+export const isLogQuery = objectOf({
+  name: (value): value is string => typeof value === 'string' && /^[\w-]{1,64}$/.test(value),
+  sinceMs: optional(integer(Number.MIN_SAFE_INTEGER)),
+})
+
+/** Returns the file of a function's log, in the `folder` of HostPorts. */
+export function logPathOf(folder: string, name: string): string {
+  return `${folder}/logs/${name}.jsonl`
+}
 
 /** All ports are on 127.0.0.1. */
 export interface HostPorts {

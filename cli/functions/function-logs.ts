@@ -1,11 +1,21 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
+import type { LogLine } from '../../base/files/log-file.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
-import type { LogLine } from '../../functions/host/log-file.ts'
 import { followLogs, type WantedLines } from '../../functions/host/logs.ts'
+import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
-import { EXIT, type Invocation, reportData, switchFlag, textFlag, UsageError } from '../command.ts'
+import { STORED_LOG_OPERATION } from '../../protocol/host-ports.ts'
+import {
+  EXIT,
+  type Invocation,
+  reportData,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { MOMENT_RULE, momentOf } from '../output/moment.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -21,11 +31,7 @@ export async function printLogs(
   name: string,
 ): Promise<number> {
   const { stderr } = invocation.io
-  const since = textFlag(invocation, 'since')
-  const sinceMs = since === null ? undefined : momentOf(since.trim(), 'start')
-  if (sinceMs === null)
-    throw new UsageError(`--since takes ${MOMENT_RULE}, not ${JSON.stringify(since)}`)
-  const wanted = { name, sinceMs }
+  const wanted = wantedOf(invocation, name)
   const silent = new Set((await hostsOf(access)).map(({ node }) => node))
   if (silent.size === 0) stderr.write(`${NO_HOST}\n`)
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
@@ -43,6 +49,37 @@ export async function printLogs(
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
   all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
   return reportData(invocation, all, all.map(shown))
+}
+
+/**
+ * Lines cross the cluster as writes. If `failure` says that it takes none, this prints the lines on
+ * the connected node's own disk. Otherwise it throws that failure.
+ */
+export async function printOwnLogs(
+  invocation: Invocation,
+  { client }: Access,
+  name: string,
+  failure: Error,
+): Promise<number> {
+  if (!lacksLeader(failure)) throw failure
+  if (switchFlag(invocation, 'follow'))
+    throw Object.assign(failure, { hint: 'Without --follow, it prints the lines of this node' })
+  const [{ name: node }, lines] = await Promise.all([
+    client.status(),
+    client.admin(STORED_LOG_OPERATION, wantedOf(invocation, name)) as Promise<LogLine[]>,
+  ]).catch(() => Promise.reject(failure))
+  if (lines.length === 0) throw failure
+  warn(invocation.io, `these are only the lines on the disk of ${node}: ${failure.message}`)
+  const all = lines.map((line) => ({ node, ...line }))
+  return reportData(invocation, all, all.map(shown))
+}
+
+function wantedOf(invocation: Invocation, name: string): WantedLines {
+  const since = textFlag(invocation, 'since')
+  const sinceMs = since === null ? undefined : momentOf(since.trim(), 'start')
+  if (sinceMs === null)
+    throw new UsageError(`--since takes ${MOMENT_RULE}, not ${JSON.stringify(since)}`)
+  return { name, sinceMs }
 }
 
 async function follow(

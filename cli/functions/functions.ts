@@ -43,7 +43,7 @@ import {
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { engineNote } from './engine.ts'
-import { printLogs } from './function-logs.ts'
+import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { keepClasses } from './kept-classes.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
@@ -61,7 +61,9 @@ type Action = (invocation: Invocation, access: Access, name: string) => Promise<
 
 export const list: Run = (invocation) =>
   withAccess(invocation, (access) => listAll(invocation, access))
-export const logs: Run = onExisting(printLogs)
+export const logs: Run = onName((...args) =>
+  ifExisting(printLogs)(...args).catch((failure) => printOwnLogs(...args, failure)),
+)
 export const rollback: Run = onAnyName(rollBack)
 export const start: Run = onExisting(startStopped)
 export const remove: Run = onExisting(removeFunction)
@@ -72,10 +74,14 @@ export const allow: Run = onExisting(setLimit((text) => ({ allowed: allowedOf(te
 export const memory: Run = onExisting(setLimit((text) => ({ memoryMb: memoryMbOf(text) })))
 
 function onExisting(action: Action): Run {
-  return onName(async (invocation, access, name) => {
+  return onName(ifExisting(action))
+}
+
+function ifExisting(action: Action): Action {
+  return async (invocation, access, name) => {
     if (await exists(access, name)) return action(invocation, access, name)
     throw new CommandError('not-found', `there is no function ${name}`)
-  })
+  }
 }
 
 /** A rollback can restore a deleted function, and a setting may precede the first deploy. */

@@ -13,6 +13,7 @@ import {
   HOST_REPORT_OPERATION,
   type HostPorts,
   type HostReport,
+  logPathOf,
   REPORTED_FUNCTIONS_MAX,
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
@@ -64,8 +65,8 @@ const LOAD_MS_MAX = 10_000
 export class FunctionHost {
   readonly #parts: HostParts
   readonly #functions = new Map<string, DeployedFunction>()
-  #logFolder = ''
-  readonly #logs = new FunctionLogs((name) => join(this.#logFolder, `${name}.jsonl`))
+  #folder = ''
+  readonly #logs = new FunctionLogs((name) => logPathOf(this.#folder, name))
   readonly #router: Router
   readonly #engine: WorkerdEngine
   /** The functions whose stored version has no valid signature. */
@@ -120,10 +121,7 @@ export class FunctionHost {
     const { folder } = (await client
       .admin(HOST_REPORT_OPERATION, { problem: null })
       .catch(() => ({}))) as Pick<HostPorts, 'folder'>
-    this.#logFolder = join(
-      usableFolder(folder, join(this.#parts.spareFolder, nodeId.slice(0, 16))),
-      'logs',
-    )
+    this.#folder = usableFolder(folder, join(this.#parts.spareFolder, nodeId.slice(0, 16)))
     const serves = (name: string): boolean => {
       const one = this.#functions.get(name)
       return one !== undefined && (one.version !== null || one.failed === null)

@@ -6,12 +6,12 @@
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
+import { LINE_CHARS_MAX, LogFile, type LogLine, linesSince } from '../../base/files/log-file.ts'
 import type { WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX, isFunctionName } from '../store/record.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
-import { LINE_CHARS_MAX, LogFile, type LogLine } from './log-file.ts'
 
 export interface LogBatch {
   readonly node: string
@@ -22,7 +22,7 @@ export interface LogBatch {
 
 export interface WantedLines {
   readonly name: string
-  /** Without it, each host begins with its last LINES_MAX lines. */
+  /** Without it, each host begins with its last lines. */
   readonly sinceMs?: number | undefined
 }
 
@@ -118,13 +118,9 @@ export class FunctionLogs {
     send: (lines: readonly LogLine[], more?: boolean) => Promise<void>,
   ): Promise<never> {
     const { name, sinceMs, end } = reader
-    let stored: LogLine[] = []
-    await this.#fileOf(name).read((lines) => {
-      stored =
-        sinceMs === undefined
-          ? lines.slice(-LINES_MAX)
-          : lines.filter(({ at }) => Date.parse(at) >= sinceMs)
+    const stored = await this.#fileOf(name).read((lines) => {
       Object.assign(reader, { fresh: [], count: 0 })
+      return linesSince(lines, sinceMs)
     })
     do await send(stored.splice(0, LINES_MAX), stored.length > 0)
     while (stored.length > 0)

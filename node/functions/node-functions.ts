@@ -1,14 +1,19 @@
 /** What a node does for functions. The host beside it (`raft-p2p serve`) runs them. */
 
+import { LogFile, type LogLine, linesSince } from '../../base/files/log-file.ts'
 import {
   EARLIER_TOKENS_OPERATION,
   HOST_PORTS_OPERATION,
   HOST_REPORT_OPERATION,
   type HostReport,
   isHostReport,
+  isLogQuery,
+  logPathOf,
+  STORED_LOG_OPERATION,
 } from '../../protocol/host-ports.ts'
 import type { MemberReport } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
+import { refused } from '../local/note-admin.ts'
 import type { Alarms } from '../runtime/monitors/alarms.ts'
 import { LoopbackPorts, type LoopbackPortsParts } from './loopback-ports.ts'
 import { Rekeying, type RekeyingParts } from './rekeying.ts'
@@ -70,6 +75,7 @@ export class NodeFunctions implements Feature {
   admin(name: string, args: unknown): Promise<unknown> | null {
     if (name === HOST_PORTS_OPERATION) return this.#ports.open()
     if (name === EARLIER_TOKENS_OPERATION) return this.rekeying.earlierTokens()
+    if (name === STORED_LOG_OPERATION) return this.#storedLog(args)
     if (name !== HOST_REPORT_OPERATION) return null
     this.#report = isHostReport(args) ? args : null
     this.#reportedMs = performance.now()
@@ -79,5 +85,15 @@ export class NodeFunctions implements Feature {
 
   close(): void {
     this.#ports.close()
+  }
+
+  #storedLog(query: unknown): Promise<LogLine[]> {
+    if (!isLogQuery(query))
+      return refused(
+        'bad-request',
+        `${STORED_LOG_OPERATION} takes a function's "name", and optionally "sinceMs"`,
+      )
+    const file = new LogFile(logPathOf(this.#ports.folder, query.name))
+    return file.read((lines) => linesSince(lines, query.sinceMs))
   }
 }

@@ -1,21 +1,29 @@
 /**
- * The log of one function on this machine's disk: a file of JSON lines, and the full one before it.
+ * A bounded log on this machine's disk: a file of JSON lines, and the full one before it.
  * Nothing is synced. While the disk refuses them, the newest lines stay in memory.
  */
 import { appendFile, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { makeOwnedDirectory } from '../../base/files/owner.ts'
-import { decodeJson } from '../../base/json.ts'
-import { type Checked, objectOf, text } from '../../base/pure/shapes.ts'
+import { decodeJson } from '../json.ts'
+import { type Checked, objectOf, text } from '../pure/shapes.ts'
+import { makeOwnedDirectory } from './owner.ts'
 
 export const LINE_CHARS_MAX = 1000
 const FILE_BYTES_MAX = 2 ** 20
 const WAITING_LINES_MAX = 10_000
 const WRITE_MS = 200
+const LAST_LINES = 100
 
-/** `at` is the wall-clock time of the host that logged the line, in ISO 8601 form. */
+/** `at` is the wall-clock time of the machine that logged the line, in ISO 8601 form. */
 const isLine = objectOf({ at: text(32), text: text(LINE_CHARS_MAX) })
 export type LogLine = Checked<typeof isLine>
+
+/** Returns the lines from that time on, or without a time the last hundred. */
+export function linesSince(lines: readonly LogLine[], sinceMs: number | undefined): LogLine[] {
+  return sinceMs === undefined
+    ? lines.slice(-LAST_LINES)
+    : lines.filter(({ at }) => Date.parse(at) >= sinceMs)
+}
 
 export class LogFile {
   readonly #paths: readonly [older: string, newer: string]
@@ -45,7 +53,7 @@ export class LogFile {
   }
 
   /** Calls `take` with all lines so far, before any other can be added. */
-  read(take: (lines: LogLine[]) => void): Promise<void> {
+  read<T>(take: (lines: LogLine[]) => T): Promise<T> {
     return this.#inTurn(async () => {
       const texts = await Promise.all(
         this.#paths.map((path) => readFile(path, 'utf8').catch(() => '')),
@@ -54,7 +62,7 @@ export class LogFile {
         .join('')
         .split('\n')
         .map((line) => line && decodeJson(Buffer.from(line)))
-      take([...stored.filter(isLine), ...this.#waiting])
+      return take([...stored.filter(isLine), ...this.#waiting])
     })
   }
 

@@ -3,7 +3,7 @@ import { appendFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LogFile } from '../../../functions/host/log-file.ts'
+import { LogFile } from '../../../base/files/log-file.ts'
 import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
 
 const textsOf = (file: LogFile) =>

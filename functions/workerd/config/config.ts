@@ -14,7 +14,7 @@ import { WORKERD_DATE } from '../binary.ts'
 import { ALLOWED_EXTENSION, allowedOf } from './allowed.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
-import { BACKGROUND_EXTENSION, mainModuleOf } from './main-module.ts'
+import { BACKGROUND_EXTENSION, flagsOf, mainModuleOf } from './main-module.ts'
 import { outboundNetwork } from './network.ts'
 import { serviceWorkerOf } from './service-worker.ts'
 import { APP, insideCode, ON_DISK, servicesFor, withProps, workflowService } from './services.ts'
@@ -138,7 +138,8 @@ function codeOf(modules: WorkerdSource['modules'], env: readonly Struct[]): Stru
   }
 }
 
-function settingsOf({ bindings }: Version, { classes, workflows }: WorkerdBindings): Struct {
+function settingsOf({ bindings }: Version, workerd: WorkerdBindings): Struct {
+  const { classes, workflows } = workerd
   const engine = {
     actorClass: { name: 'workflows', entrypoint: 'Engine' },
     workflows: workflows.map(({ name, className }) => ({
@@ -149,7 +150,7 @@ function settingsOf({ bindings }: Version, { classes, workflows }: WorkerdBindin
   }
   return {
     compatibilityDate: bindings.compatibility?.date ?? WORKERD_DATE,
-    compatibilityFlags: bindings.compatibility?.flags,
+    compatibilityFlags: flagsOf(bindings.compatibility?.flags ?? [], workerd),
     cacheApiOutbound: 'cache',
     ...ON_DISK,
     durableObjectNamespaces: classes.map(({ className, storageKey, hasSql }) => ({

@@ -7,6 +7,15 @@ import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
 
+/** Returns the function's compatibility flags, with the one that this module needs for Workflows. */
+export function flagsOf(
+  given: readonly string[],
+  { workflows }: WorkerdBindings,
+): readonly string[] {
+  if (workflows.length === 0) return given
+  return [...given.filter((flag) => !flag.endsWith('nodejs_als')), 'nodejs_als']
+}
+
 /** Returns null for a service worker, which has no modules. */
 export function mainModuleOf(
   { modules: [main], exports }: WorkerdSource,
@@ -21,9 +30,11 @@ export function mainModuleOf(
     'export default app.default ?? {}',
     `export { report as ${REPORT_ENTRYPOINT} }`,
   ]
+  if (workflows.length > 0) lines.push(`import { AsyncLocalStorage } from 'node:async_hooks'`)
   // Several Workflows may share a class.
   const wrappers = new Map<string, (given: string) => string>()
-  for (const { className } of workflows) wrappers.set(className, (given) => `asWorkflow(${given})`)
+  for (const { className } of workflows)
+    wrappers.set(className, (given) => `asWorkflow(${given}, new AsyncLocalStorage())`)
   for (const { className, hasSql } of classes)
     wrappers.set(
       className,

@@ -5,13 +5,13 @@
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
-import { withSteps } from './workflow/code.ts'
+import { type Callbacks, withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
 export { withAnnouncedDeletes } from './facet-deletes.ts'
 
-export function asWorkflow(given: Parameters<typeof withSteps>[0]): unknown {
-  return withSteps(given, workers.RpcTarget)
+export function asWorkflow(given: Parameters<typeof withSteps>[0], callbacks: Callbacks): unknown {
+  return withSteps(given, workers.RpcTarget, callbacks)
 }
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */

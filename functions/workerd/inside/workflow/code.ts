@@ -3,14 +3,21 @@
  * waits for (link.ts). When the engine ends a run, the open steps never settle, so no `catch` or
  * `finally` of the code runs.
  */
+import type { AsyncLocalStorage } from 'node:async_hooks'
 import { Awaited, replaceCombinators, unobserved } from './awaited.ts'
 import { type Link, STEP_METHODS, STOPPED, type StepMethod } from './link.ts'
 
 type WorkflowClass = new (...args: unknown[]) => { run(event: unknown, step: object): unknown }
 type Target = new () => object
+/** Inside a step's callback, also after its awaits, it holds the steps of that run. */
+export type Callbacks = AsyncLocalStorage<object>
 
 /** A library's proxy may wrap `run` and the step, so each instance is wrapped from outside. */
-export function withSteps(given: WorkflowClass, RpcTarget: Target): WorkflowClass {
+export function withSteps(
+  given: WorkflowClass,
+  RpcTarget: Target,
+  callbacks: Callbacks,
+): WorkflowClass {
   if (typeof given !== 'function') return given
   replaceCombinators()
   return new Proxy(given, {
@@ -19,7 +26,7 @@ export function withSteps(given: WorkflowClass, RpcTarget: Target): WorkflowClas
       if (typeof flow.run !== 'function') return flow
       const run = (event: unknown, link: Link): Promise<unknown> =>
         new Promise((resolve, reject) => {
-          const steps = new Steps(link, () => resolve(STOPPED))
+          const steps = new Steps(link, callbacks, () => resolve(STOPPED))
           Promise.resolve(flow.run(event, steps.asTarget(RpcTarget))).then(resolve, reject)
           steps.report()
         })
@@ -30,6 +37,7 @@ export function withSteps(given: WorkflowClass, RpcTarget: Target): WorkflowClas
 
 class Steps {
   readonly #link: Link
+  readonly #callbacks: Callbacks
   readonly #stop: () => void
   readonly #awaited = new Awaited(() => this.report())
   /** The promises of open steps must stay reachable, or workerd rejects them. */
@@ -37,10 +45,10 @@ class Steps {
   readonly #seen: number[] = []
   #calls = 0
   #isReporting = false
-  #isInCallback = false
 
-  constructor(link: Link, stop: () => void) {
+  constructor(link: Link, callbacks: Callbacks, stop: () => void) {
     this.#link = link
+    this.#callbacks = callbacks
     this.#stop = stop
   }
 
@@ -83,7 +91,7 @@ class Steps {
           call,
           method,
           args.map((one) => this.#watched(one)),
-          this.#isInCallback,
+          this.#callbacks.getStore() === this,
         )
       send().then(settle(resolve), settle(reject))
     })
@@ -93,17 +101,10 @@ class Steps {
     return likeCall(outcome)
   }
 
-  /** Notes the steps that a step's callback calls before its first `await`. */
+  /** A replay skips the callback of a finished step, so it must know which steps that has called. */
   #watched(callback: unknown): unknown {
     if (typeof callback !== 'function') return callback
-    return (...args: unknown[]): unknown => {
-      this.#isInCallback = true
-      try {
-        return callback(...args)
-      } finally {
-        this.#isInCallback = false
-      }
-    }
+    return (...args: unknown[]): unknown => this.#callbacks.run(this, () => callback(...args))
   }
 
   async #isOpen(): Promise<boolean> {

@@ -218,10 +218,9 @@ export class Run implements Link {
     return [...this.#calls.values()].filter(({ id, wait }) => wait !== undefined && !lost.has(id))
   }
 
-  /** What follows from the outcome of a nested step is part of the same callback. */
   #origin(isInCallback: boolean): Partial<StepRecord> {
-    const { order, isNested } = this.#unseen?.record ?? {}
-    if (isInCallback || isNested) return { isNested: true }
+    if (isInCallback) return { isNested: true }
+    const order = this.#unseen?.record.order
     return order === undefined ? {} : { after: order }
   }
 

@@ -145,6 +145,13 @@ const RACES: Record<string, Part> = {
     await step.do('outer', () => pause(5).then(() => work(step, 'inner')))
     return Promise.race([step.sleep('limit', 500), pause(5).then(() => work(step))])
   },
+  'a step that was nested late, and a timer': (step, world) =>
+    againstTimer(
+      step.do('outer', () => world.pause(5).then(() => work(step))),
+      world,
+    ),
+  'a late step beside a callback': (step, { pause }) =>
+    Promise.race([step.do('slow', () => pause(500)), pause(5).then(() => work(step))]),
   'a step that a replay skips, and a timer': async (step, world) => {
     const startMs = await step.do('start', async () => world.now())
     if (world.now() < startMs + 100) await step.sleep('until opening', 100)
@@ -157,9 +164,12 @@ for (const [kind, race] of Object.entries(RACES))
     assertWinner(await racing(race), 'work'))
 
 test('a replay waits only once for steps that it does not reach', async () => {
-  const world = await begun(async (step, { pause }) => {
-    for (let count = 0; count < 20; count++)
-      await step.do('outer', () => pause(1).then(() => work(step)))
+  const world = await begun(async (step, { now, pause }) => {
+    const startMs = await step.do('start', async () => now())
+    for (let count = 0; count < 20; count++) {
+      if (now() < startMs + HOUR_MS) await work(step, 'skipped')
+      await pause(1).then(() => work(step))
+    }
     return waiting(step)
   })
   await world.run(HOUR_MS)

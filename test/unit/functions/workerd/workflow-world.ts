@@ -2,6 +2,7 @@
  * One Workflow in virtual time: the real engine and the real wrapper of the code, with RPC between
  * them, a storage that outlasts the process, and an alarm. Nothing else ever wakes the Workflow.
  */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as microtasksDone } from 'node:timers/promises'
 import { withSteps } from '../../../../functions/workerd/inside/workflow/code.ts'
 import type { Storage } from '../../../../functions/workerd/inside/workflow/history.ts'
@@ -14,6 +15,7 @@ type Side = 'code' | 'engine'
 // biome-ignore lint/suspicious/noExplicitAny: the code under test is plain JavaScript
 export type Code = (step: any, world: any) => Promise<unknown>
 
+const CALLBACKS = new AsyncLocalStorage<object>()
 const TASKS_MAX = 200_000
 
 export class WorkflowWorld {
@@ -136,7 +138,8 @@ export class WorkflowWorld {
       report: report.bind(link),
       isOpen: () => (this.failures-- > 0 ? Promise.reject(new Error('busy')) : isOpen.call(link)),
     }
-    const run = (given: object): unknown => new (withSteps(Flow, class {}))().run(event, given)
+    const run = (given: object): unknown =>
+      new (withSteps(Flow, class {}, CALLBACKS))().run(event, given)
     this.runs++
     return this.#stub(process, 'code', run)(methods)
   }

@@ -35,6 +35,21 @@ async function turnOff(members: readonly Member[]): Promise<() => void> {
   }
 }
 
+/**
+ * A leader whose own log still has room serves reads until it loses its quorum once. Which log
+ * fills first is chance, so the table shows the worse case.
+ */
+async function unseatLeader(members: readonly Member[]): Promise<void> {
+  const nodes = members.map(({ app }) => app.node)
+  const roles = await Promise.all(nodes.map((node) => node.status()))
+  const [leader] = nodes.filter((_, at) => roles[at]?.role === 'leader')
+  if (leader === undefined) return
+  const others = nodes.filter((node) => node !== leader)
+  for (const { running } of others) running.signal('SIGSTOP')
+  await eventually('no leader', async () => (await leader.status()).role !== 'leader')
+  for (const { running } of others) running.signal('SIGCONT')
+}
+
 async function silenceNames({ members }: Fleet, count: 0 | 1 | 2): Promise<void> {
   await Promise.all(members.map(({ names }) => names.turnOff(count)))
 }
@@ -69,6 +84,7 @@ export const CONDITIONS = {
           },
         ),
       )
+      await unseatLeader(members)
       return async () => {
         end()
         await eventually('a delete', () => db.delete('filler').catch(() => null))

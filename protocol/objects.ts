@@ -292,11 +292,12 @@ export interface FileRequests extends PointRequests {
   salvage: [Path & { readonly version?: number }, EarlierVersion | null]
   /**
    * Deletes the empty Durable Objects in one page of a function's bucket. `next` is the `after` of
-   * the next page. It answers null below feature level 6.
+   * the next page, and `owned` counts those that stay because their owner runs. It answers null
+   * below feature level 6.
    */
   sweep: [
     { readonly bucket: string; readonly after: string },
-    { readonly next: string | null } | null,
+    { readonly next: string | null; readonly owned: number } | null,
   ]
   resumeCollection: [object, null]
   /** Changes the given limits, of which null removes one, and returns all that are set. */

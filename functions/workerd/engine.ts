@@ -16,7 +16,7 @@ import { Membership } from './cluster/membership.ts'
 import { Peers } from './cluster/peers.ts'
 import { Registry } from './cluster/registry.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
-import { sweepUntil } from './cluster/sweeper.ts'
+import { Sweeper } from './cluster/sweeper.ts'
 import { assetBytesOf, writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
@@ -75,7 +75,9 @@ export class WorkerdEngine {
     // its alarm. So nothing that a function does there may leave the cluster.
     const isDrill = (await link.admin().status()).isDrill === true
     const plan = planOf(record, source, assetSettings ?? '', isDrill)
-    const membership = isStateful(bindings.workerd) ? await this.#membershipOf(record, child) : null
+    const membership = isStateful(bindings.workerd)
+      ? await this.#membershipOf(record, child, output)
+      : null
     const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {
       name,
       targets: plan.targets,
@@ -130,7 +132,11 @@ export class WorkerdEngine {
     )
   }
 
-  async #membershipOf(record: FunctionRecord, child: WorkerdChild): Promise<Membership> {
+  async #membershipOf(
+    record: FunctionRecord,
+    child: WorkerdChild,
+    output: Output,
+  ): Promise<Membership> {
     const forget = (): void => {
       this.#peers = null
     }
@@ -143,7 +149,8 @@ export class WorkerdEngine {
       child.kill("this node's lease has ended, so other nodes take its objects over"),
     )
     const ended = new AbortController()
-    const swept = sweepUntil(ended.signal, this.#link.admin, membership)
+    const log = (line: string): void => output.printed(line)
+    const swept = new Sweeper({ end: ended.signal, admin: this.#link.admin, membership, log }).run()
     void child.ended.then(async () => {
       cancel()
       ended.abort()

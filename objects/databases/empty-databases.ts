@@ -54,18 +54,21 @@ export class EmptyDatabases {
       return folder !== null && key === folder + OWNER_FILE ? folder : []
     })
     // What cannot be read or deleted stays.
-    await Promise.allSettled(folders.map((folder) => this.#deleteIfEmpty(folder)))
-    return { next: next?.key ?? null }
+    const outcomes = await Promise.all(
+      folders.map((one) => this.#deleteIfEmpty(one).catch(() => {})),
+    )
+    return { next: next?.key ?? null, owned: outcomes.filter((one) => one === 'owned').length }
   }
 
-  async #deleteIfEmpty(folder: string): Promise<void> {
+  /** Returns `owned` if the object is empty, but its owner may still write. */
+  async #deleteIfEmpty(folder: string): Promise<'owned' | undefined> {
     const [store, bucket] = [this.#store, this.#bucket]
     const page = { bucket, prefix: folder, delimiter: '', after: '', limit: BATCH_MAX }
     const listed = await store.host.read((catalog) => listObjects(catalog, page))
     // Whatever is read from here on has the listed version, or else the delete is refused.
     const { node, from } = await this.#jsonAt(folder + OWNER_FILE)
     if (typeof node !== 'string' || typeof from !== 'number' || listed.next !== null) return
-    if (node !== '' && (await this.#mayRun(node))) return
+    const isOwned = node !== '' && (await this.#mayRun(node))
     const files = listed.entries.flatMap(({ key, size }) => {
       const file = databaseFileOf(key)
       return file === null ? [] : { ...file, size }
@@ -75,8 +78,10 @@ export class EmptyDatabases {
     const session = Math.max(...files.flatMap((one) => (one.session <= from ? one.session : [])))
     if (files.length > 0 && !(await this.#isEmpty(files.filter((one) => one.session === session))))
       return
+    if (isOwned) return 'owned'
     const objects = listed.entries.map(({ key, version }) => ({ key, condition: { version } }))
     await store.attempt(this.#caller, { type: 'delete', bucket, objects, folder })
+    return undefined
   }
 
   /** An instance stores its record before it claims anything, and never renews an expired one. */

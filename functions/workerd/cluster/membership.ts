@@ -203,6 +203,10 @@ export class Membership {
     this.#claims++
   }
 
+  get claims(): number {
+    return this.#claims
+  }
+
   /** Resolves when the process may get its first request. */
   async predecessorsLeft(): Promise<void> {
     if (this.#isSuccessor) await this.#peers.until(() => this.#older.length === 0, HOLD_MS_MAX)

@@ -1,10 +1,15 @@
 /**
  * Has the node delete the empty objects that earlier instances of a function have left in its
  * bucket (objects/databases/empty-databases.ts).
+ *
+ * An object of a running instance cannot be deleted. So a busy function, which never sleeps, gets
+ * new instances before its empty objects fill the state.
  */
 import type { Client } from '../../../client/client.ts'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import { askFiles } from '../../../client/file-requests.ts'
+import { accessOf } from '../../host/access.ts'
+import { addVersion } from '../../store/versions.ts'
 import { bucketOf } from '../account.ts'
 import type { Membership } from './membership.ts'
 import { STAGES } from './registry.ts'
@@ -12,43 +17,106 @@ import { STAGES } from './registry.ts'
 const CHECK_MS = 5000
 /** After each page it pauses this many times as long as the page has taken. */
 const PAUSE_FACTOR = 4
+/** An empty object takes up to this much of the state. */
+const OBJECT_BYTES = 1200
+/** In a state that is half full, a function's empty objects may take this share of the limit. */
+const OWNED_SHARE_MAX = 0.1
+/** Several hosts make objects, so each counts them when it has made this share of the most. */
+const RECOUNT_SHARE = 0.25
 
-/**
- * Sweeps once for each set of instances, because only the end of one gives it more to delete. It
- * never rejects. The instance must stay registered until it resolves: a vacuum and an undo wait for
- * that before they change the files.
- */
-export async function sweepUntil(
-  end: AbortSignal,
-  admin: () => Client,
-  membership: Membership,
-): Promise<void> {
-  const bucket = bucketOf(membership.instance.name)
-  /** Returns null while another host is to sweep, or while objects move. */
-  const instances = (): string | null => {
-    const { peers, instance, gate } = membership
+export interface SweeperParts {
+  readonly end: AbortSignal
+  readonly admin: () => Client
+  readonly membership: Membership
+  readonly log: (line: string) => void
+}
+
+export class Sweeper {
+  readonly #parts: SweeperParts
+  /** The set of instances for which the last sweep has ended. */
+  #swept = ''
+  /** The instance's count of claims at the last look at the state's size, and at the last sweep. */
+  readonly #claims = { seen: 0, swept: 0 }
+
+  constructor(parts: SweeperParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * It never rejects. The instance must stay registered until it resolves: a vacuum and an undo
+   * wait for that before they change the files.
+   */
+  async run(): Promise<void> {
+    const { end } = this.#parts
+    while (!end.aborted) {
+      const instances = this.#instances
+      // The records of the instances that have ended are marked during this pause.
+      await SYSTEM_CLOCK.wait(CHECK_MS, end)
+      if (instances !== null && instances === this.#instances)
+        await this.#sweepIfDue(instances).catch(() => {})
+    }
+  }
+
+  /** The addresses of the function's instances, or null while objects move. */
+  get #instances(): string | null {
+    const { peers, instance, gate } = this.#parts.membership
     const all = peers.instancesOf(instance.name)
-    const addresses = all.map(({ address }) => address).sort()
     const isSteady = all.every(
       ({ version, stage }) => version === instance.version && stage === STAGES.ready,
     )
-    return gate.isOpen && isSteady && addresses[0] === instance.address ? `${addresses}` : null
+    if (this.#parts.end.aborted || !gate.isOpen || !isSteady) return null
+    return `${all.map(({ address }) => address).sort()}`
   }
-  let [swept, after] = ['', '' as string | null]
-  for (let pauseMs = CHECK_MS; ; ) {
-    const before = instances()
-    await SYSTEM_CLOCK.wait(pauseMs, end)
-    if (end.aborted) return
-    pauseMs = CHECK_MS
-    // The records of the instances that have ended are marked during this pause.
-    if (before === null || before !== instances()) continue
-    if (before !== swept) [swept, after] = [before, '']
-    if (after === null) continue
-    const startMs = performance.now()
-    const request = { bucket, after }
-    const page = await (async () => askFiles(admin(), 'sweep', request))().catch(() => null)
-    if (!page?.head) continue
-    after = page.head.next
-    pauseMs = PAUSE_FACTOR * (performance.now() - startMs)
+
+  /** Only the end of an instance gives more to delete, so one host sweeps once for each set. */
+  async #sweepIfDue(instances: string): Promise<void> {
+    const { instance, claims } = this.#parts.membership
+    const ownedMax = claims > this.#claims.seen ? await this.#ownedMax() : Number.POSITIVE_INFINITY
+    const isNewSet = instances !== this.#swept && instances.split(',')[0] === instance.address
+    if (isNewSet || claims - this.#claims.swept >= RECOUNT_SHARE * ownedMax) {
+      const owned = await this.#sweep(instances)
+      if (owned === null) return
+      this.#swept = instances
+      this.#claims.swept = claims
+      // An undo may hold the function's lock until `run` has resolved, so this is not awaited.
+      if (owned >= ownedMax) this.#replaceInstances(owned).catch(() => {})
+    }
+    this.#claims.seen = claims
+  }
+
+  async #ownedMax(): Promise<number> {
+    const { state } = await this.#parts.admin().status()
+    if (!state || state.bytes < state.bytesMax / 2) return Number.POSITIVE_INFINITY
+    return (OWNED_SHARE_MAX * state.bytesMax) / OBJECT_BYTES
+  }
+
+  /** Returns how many empty objects running instances own, or null if the instances change. */
+  async #sweep(instances: string): Promise<number | null> {
+    const { admin, membership, end } = this.#parts
+    const bucket = bucketOf(membership.instance.name)
+    let owned = 0
+    for (let after = ''; instances === this.#instances; ) {
+      const startMs = performance.now()
+      const page = await askFiles(admin(), 'sweep', { bucket, after }).catch(() => null)
+      if (page?.head) {
+        owned += page.head.owned
+        if (page.head.next === null) return owned
+        after = page.head.next
+      }
+      const pauseMs = page?.head ? PAUSE_FACTOR * (performance.now() - startMs) : CHECK_MS
+      await SYSTEM_CLOCK.wait(pauseMs, end)
+    }
+    return null
+  }
+
+  /** A new version with the same code makes all hosts hand over without a failed request. */
+  async #replaceInstances(owned: number): Promise<void> {
+    const { admin, membership, log } = this.#parts
+    const { name, version } = membership.instance
+    const record = await addVersion(await accessOf(admin()), name, (present) => {
+      if (present.version !== version) throw new Error('another version has been stored')
+      return present
+    })
+    log(`it restarts as version ${record.version}, so that ${owned} empty objects leave the state`)
   }
 }

@@ -7,7 +7,9 @@ import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
 
-/** Returns the function's compatibility flags, with the one that this module needs for Workflows. */
+/**
+ * Returns the function's compatibility flags, with the one that this module needs for Workflows.
+ */
 export function flagsOf(
   given: readonly string[],
   { workflows }: WorkerdBindings,

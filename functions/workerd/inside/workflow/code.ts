@@ -101,7 +101,9 @@ class Steps {
     return likeCall(outcome)
   }
 
-  /** A replay skips the callback of a finished step, so it must know which steps that has called. */
+  /**
+   * A replay skips the callback of a finished step, so it must know which steps that has called.
+   */
   #watched(callback: unknown): unknown {
     if (typeof callback !== 'function') return callback
     return (...args: unknown[]): unknown => this.#callbacks.run(this, () => callback(...args))

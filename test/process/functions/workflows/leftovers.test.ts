@@ -6,6 +6,8 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
+import { story } from '../../../support/story.ts'
 import { filesOf } from '../upkeep/lasting-app.ts'
 import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cluster.ts'
 
@@ -42,20 +44,22 @@ const TRIGGERS = `export default {
 
 let app: AppNode
 
+const folders = async (): Promise<number> =>
+  new Set((await filesOf(app, 'cells', 'v1/do/')).map(({ key }) => key.split('/')[3])).size
+const step = story(test)
+
 test.before(async () => {
   ;[app] = (await startApps([BUILD])) as [AppNode]
 })
 test.after(cleanUp)
 
-test('empty objects go after a deploy and after a kill, and can be used again', async () => {
+step('empty objects go after a deploy and after a kill, and can be used again', async () => {
   const config = {
     workflows: [{ name: 'flow', binding: 'FLOW', class_name: 'Flow' }],
     durable_objects: { bindings: [{ name: 'CELL', class_name: 'Cell' }] },
     migrations: [{ tag: 'v1', new_sqlite_classes: ['Cell'] }],
   }
   await app.raft('deploy', projectOf('cells', CODE, config))
-  const folders = async (): Promise<number> =>
-    new Set((await filesOf(app, 'cells', 'v1/do/')).map(({ key }) => key.split('/')[3])).size
   const replacements = [
     () => app.raft('functions', 'set', 'cells', 'A', 'b'),
     () => signalAll(app.instancePids, 'SIGKILL'),
@@ -78,6 +82,26 @@ test('empty objects go after a deploy and after a kill, and can be used again', 
   signalAll(app.instancePids, 'SIGKILL')
   assert.is(await app.until('get,a', undefined, 'cells'), 1)
 })
+
+step(
+  'a busy app restarts for its empty objects, but only in a state that is half full',
+  async () => {
+    const use = async (prefix: string, count: number) => {
+      for (let at = 0; at < count; at++) await app.ask(`both,${prefix}${at}`, 'cells')
+    }
+    await app.raft('config', 'set', 'max-state=1MiB')
+    await use('early', 100)
+    await pause(8000)
+    assert.ok((await folders()) > 100)
+    await asAdmin(app.node, (admin) => admin.put('filler', 'f'.repeat(500_000)))
+    await use('late', 30)
+    await eventually('few folders', async () => {
+      assert.is(await app.ask('get,kept', 'cells'), 2)
+      return (await folders()) < 40 || pause(500, false)
+    })
+    assert.is(app.log.match(/it restarts as version \d+, so that 1\d\d empty/g)?.length, 1)
+  },
+)
 
 test('with --retries a change that throws runs again, and so does the tick of a killed node', async () => {
   const project = projectOf('triggers', TRIGGERS)

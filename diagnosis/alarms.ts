@@ -144,7 +144,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
-    'function-down': (status) => ({
+    'function-down': (status, { detail }) => ({
       // The lines of `functions logs` travel as keys, so that command fails in a full state.
       steps: hasAlarm(status, 'quota')
         ? [
@@ -153,8 +153,10 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
             ),
           ]
         : [
-            step('Remove the cause. The function then starts again by itself'),
-            step('See the whole error', 'raft-p2p functions logs <name>'),
+            step('Remove the cause. The function then recovers, and this finding ends by itself'),
+            ...functionsIn(detail).map((name) =>
+              step(`See the errors of ${name}`, `raft-p2p functions logs ${name}`),
+            ),
           ],
     }),
     'alerts-failing': () => ({
@@ -205,6 +207,11 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     }),
   } satisfies Partial<Record<AlarmKind, Advice>>),
 )
+
+/** Returns the names in the sentences of functions/host/problems.ts. */
+function functionsIn(detail: string): string[] {
+  return [...new Set(detail.match(/(?<=The function )[a-z\d-]+(?= does not run| keeps failing)/g))]
+}
 
 /** The original has the same name, and only the copy itself knows its directory. */
 function retireCopy(words = ''): Step {

@@ -10,6 +10,7 @@ export class RequestMeter {
   readonly #log: (line: string) => void
   #durations = new Histogram()
   #errors = 0
+  #thrown = 0
 
   constructor(log: (line: string) => void) {
     this.#log = log
@@ -20,6 +21,12 @@ export class RequestMeter {
     return { counts: [...counts], sumMs, errors: this.#errors }
   }
 
+  /** An exception gives the status 500. The host's own refusals have others. */
+  get totals(): { readonly requests: number; readonly thrown: number } {
+    const requests = this.#durations.counts.reduce((sum, count) => sum + count, 0)
+    return { requests, thrown: this.#thrown }
+  }
+
   /** The query is left out of the log, because it often holds a token. */
   watch({ method, url = '' }: IncomingMessage, outgoing: ServerResponse): void {
     const startMs = performance.now()
@@ -27,6 +34,7 @@ export class RequestMeter {
       this.#durations.add(performance.now() - startMs)
       if (outgoing.statusCode < 500) return
       this.#errors++
+      if (outgoing.statusCode === 500) this.#thrown++
       this.#log(`${method} ${url.split('?', 1)[0]} has failed with status ${outgoing.statusCode}`)
     })
   }
@@ -34,17 +42,20 @@ export class RequestMeter {
   /** Returns the work since the last call. */
   take(): Work {
     const { work, crowdedBy } = this
+    const thrown = this.#thrown
+    this.#thrown = 0
     this.crowdedBy = undefined
     this.#durations = new Histogram()
     this.#errors = 0
-    return { ...work, ...(crowdedBy && { crowdedBy }) }
+    return { ...work, ...(thrown > 0 && { thrown }), ...(crowdedBy && { crowdedBy }) }
   }
 
-  add({ counts, sumMs, errors, crowdedBy }: Work): void {
+  add({ counts, sumMs, errors, thrown = 0, crowdedBy }: Work): void {
     this.crowdedBy ??= crowdedBy
     const own = this.#durations
     own.counts.set(counts.map((count, at) => count + (own.counts[at] ?? 0)))
     own.sumMs += sumMs
     this.#errors += errors
+    this.#thrown += thrown
   }
 }

@@ -57,6 +57,8 @@ export const isWork = objectOf({
   counts: listOf(integer(0), BOUNDS_MS.length + 1),
   sumMs: (value): value is number => typeof value === 'number' && value >= 0 && value < 2 ** 50,
   errors: integer(0),
+  /** A function's process tells its host how many of the errors had the status 500. */
+  thrown: optional(integer(0)),
   /** A function's process tells its host of its own port in this way. See `HostReport`. */
   crowdedBy: optional(text(64)),
 })
@@ -66,7 +68,7 @@ export const REPORTED_FUNCTIONS_MAX = 100
 /** With this limit, the addresses of all functions fit into a member's report. */
 export const REPORTED_URL_CHARS_MAX = 128
 export const isHostReport = objectOf({
-  /** Why functions do not run. */
+  /** Why functions do not run, or how they keep failing. */
   problem: orNull(text(Number.POSITIVE_INFINITY)),
   entrance: optional(isEntrance),
   /** If callers were refused since the last report: the origin with the most connections. */

@@ -13,7 +13,7 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { OPERATOR, timeoutOf, withClient } from '../connect/with-client.ts'
+import { OPERATOR, openClient, timeoutOf, withClient } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import * as changes from './changes.ts'
 import { withRevocation } from './revocation.ts'
@@ -21,6 +21,8 @@ import { showLeader, showMembers, showStatus } from './status.ts'
 
 /** Client options for asking the named node itself, without following the leader. */
 const HERE = { ...OPERATOR, followLeader: false }
+/** `status` goes on without the errors of functions if it is no administrator by then. */
+const ADMIN_MS = 2000
 
 export const status: Run = async (invocation) => {
   const isCheck = switchFlag(invocation, 'check')
@@ -34,7 +36,11 @@ export const status: Run = async (invocation) => {
   return withClient(
     invocation,
     'read',
-    (client, view) => showStatus(client, view, isCheck),
+    (client, view, target) =>
+      showStatus(client, view, isCheck, async (work) => {
+        const admin = await openClient({ ...target, ...HERE, role: 'admin', timeoutMs: ADMIN_MS })
+        return work(admin).finally(() => admin.close())
+      }),
     HERE,
   ).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error

@@ -2,7 +2,7 @@
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import type { NodeStatus } from '../../client/client.ts'
+import type { Client, NodeStatus } from '../../client/client.ts'
 import {
   admitCommand,
   awaitsAdmission,
@@ -13,6 +13,7 @@ import { hasAlarm } from '../../diagnosis/hosts.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
+import type { AsAdmin } from '../functions/last-errors.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
 import type { ShellClient, View } from '../output/types.ts'
@@ -27,8 +28,11 @@ export async function showStatus(
   client: ShellClient,
   view: View,
   isCheck = false,
+  asAdmin: AsAdmin = (work) => work(client as Client),
 ): Promise<number> {
-  const status = await client.status({ signal: view.signal })
+  let status = await client.status({ signal: view.signal })
+  if (diagnose(status).findings.some(({ kind }) => kind === 'function-down'))
+    status = await (await import('../functions/last-errors.ts')).withLastErrors(status, asAdmin)
   await view.print(view.json ? statusJson(status) : statusScreen(status, view))
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable

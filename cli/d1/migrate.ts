@@ -11,7 +11,7 @@ import { type Config, configOf } from '../functions/project/config.ts'
 import { entryOf } from '../functions/project/entry.ts'
 import { hasWranglerFile, isFolder, wranglerFileIn } from '../functions/project/wrangler-file.ts'
 import { type Ask, withDatabase } from './database.ts'
-import { migrationNames } from './migration-files.ts'
+import { migrationNames, sharesMigrations } from './migration-files.ts'
 
 type Declared = Config['databases'][number]
 
@@ -82,14 +82,7 @@ function chosenIn({ databases, file }: Config, wanted: string | null): Declared[
   const chosen = named.filter(({ migrationsDirectory }) => isFolder(migrationsDirectory))
   if (chosen.length === 0)
     throw new UsageError(`there is no folder ${named[0].migrationsDirectory}`)
-  const shared = chosen.find((one) =>
-    chosen.some(
-      (other) =>
-        other.database !== one.database &&
-        other.migrationsDirectory === one.migrationsDirectory &&
-        other.migrationsPattern === one.migrationsPattern,
-    ),
-  )
+  const shared = chosen.find((one) => chosen.some((other) => sharesMigrations(one, other)))
   if (shared === undefined) return chosen
   throw new UsageError(
     `several databases have their migrations in ${shared.migrationsDirectory}: choose one with --database`,

@@ -33,6 +33,14 @@ export function migrationNames({
   )
 }
 
+export function sharesMigrations(one: Database, other: Database): boolean {
+  return (
+    other.database !== one.database &&
+    other.migrationsDirectory === one.migrationsDirectory &&
+    other.migrationsPattern === one.migrationsPattern
+  )
+}
+
 function matching(folder: string, pattern: string): string[] {
   const isMatch = picomatch(pattern)
   const paths = readdirSync(folder, { recursive: true }) as string[]

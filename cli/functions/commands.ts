@@ -29,6 +29,9 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'port N': 'serve it at the root of this port on every machine',
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
+      'keep-running':
+        "start it without a request, and never stop it when idle, as a server's timers need",
+      'no-keep-running': 'turn that off; later versions keep either choice',
       'share-with NAME':
         "use this function's D1 databases and R2 buckets of the same names; none: its own",
       'without-point': 'take no restore point before a Durable Object class is deleted',

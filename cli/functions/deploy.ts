@@ -4,8 +4,9 @@ import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { presentOf, unsignedWarning } from '../../functions/store/versions.ts'
-import type { Engine } from '../../functions/store/workerd-bindings.ts'
+import { type Engine, isServer } from '../../functions/store/workerd-bindings.ts'
 import {
+  aimed,
   EXIT,
   type Invocation,
   markDone,
@@ -15,6 +16,7 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { migrationWarnings } from '../d1/unapplied.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { hostsOfFlag, portOfFlag } from './addresses.ts'
 import { pauseWarning } from './deploy-pause.ts'
@@ -45,17 +47,32 @@ import { reportVersion, rollout } from './rollout.ts'
  */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
-const FOR_NEW_CODE = ['cron', 'watch', 'retries', 'port', 'host', 'env', 'engine', 'share-with']
+const FOR_NEW_CODE = [
+  'cron',
+  'watch',
+  'retries',
+  'port',
+  'host',
+  'env',
+  'engine',
+  'share-with',
+  'keep-running',
+  'no-keep-running',
+]
 
 const ALL_KEYS =
   'on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: raft-p2p config set access=strict'
 const NO_ADDRESS = 'For other machines, deploy it again with --port 8080, or give it a domain.'
+const KEPT_ONCE = 'keeps running, once in the cluster'
+const KEPT_ON_EACH = 'keeps running on every machine. For work that must run once, use --cron.'
 
 export const deploy: Run = async (invocation) => {
   const { args } = invocation
   if (switchFlag(invocation, 'rollback')) {
     if (args.length !== 1) throw new UsageError(FORMS)
-    const flag = FOR_NEW_CODE.find((one) => textFlag(invocation, one) !== null)
+    const flag = FOR_NEW_CODE.find(
+      (one) => textFlag(invocation, one) !== null || switchFlag(invocation, one),
+    )
     if (flag !== undefined) throw new UsageError(`--${flag} is for a deploy with a file`)
     return rollback(invocation)
   }
@@ -81,6 +98,9 @@ export const deploy: Run = async (invocation) => {
     const project = withOrigin(projectOf(plan, code, present.bindings, kept), plan)
     const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
     printWarnings(invocation, project)
+    const { keepsRunning } = { ...present, ...choices }
+    if (project.timersWarning && !keepsRunning)
+      printWarnings(invocation, { warnings: [project.timersWarning] })
     printWarnings(invocation, { warnings: await checkTokens(access, plan, code) })
     for (const text of droppedSettings(present, project, choices)) warn(invocation.io, text)
     // Scripts compare the output of a single module's deploy, so only a person is told.
@@ -117,13 +137,21 @@ export const deploy: Run = async (invocation) => {
       ...(nodes.length === 0 ? [NO_HOST] : [...urls].map((url) => `  ${url}`)),
       ...engineNote(record),
       ...recognisedNote(plan),
+      ...(record.keepsRunning
+        ? [isServer(record.bindings.workerd) ? KEPT_ONCE : KEPT_ON_EACH]
+        : []),
       ...(needsAddress ? [NO_ADDRESS] : []),
       ...(plan.config !== null && !plan.recognised && namesModule(path)
         ? [`configured by ${plan.config.file}`]
         : []),
       ...notes,
     ]
-    return reportVersion(invocation, record, nodes, lines, { recognised: plan.recognised })
+    const exitCode = reportVersion(invocation, record, nodes, lines, {
+      recognised: plan.recognised,
+    })
+    const unapplied = await migrationWarnings(access, plan, record, { env: environment })
+    printWarnings(invocation, { warnings: unapplied.map((text) => aimed(invocation.io, text)) })
+    return exitCode
   })
 }
 
@@ -173,6 +201,8 @@ async function choicesOf(invocation: Invocation): Promise<Choices> {
   const keeper = textFlag(invocation, 'share-with')
   return {
     ...(await triggersOf(invocation)),
+    ...(switchFlag(invocation, 'keep-running') && { keepsRunning: true }),
+    ...(switchFlag(invocation, 'no-keep-running') && { keepsRunning: undefined }),
     ...(keeper !== null && { shareWith: keeper === NONE ? null : keeper }),
     ...(port !== null && { port: port === NONE ? null : portOfFlag(port, 1) }),
     ...(host !== null && { hosts: host === NONE ? [] : hostsOfFlag(host) }),

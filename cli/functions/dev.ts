@@ -26,6 +26,7 @@ import {
   UsageError,
 } from '../command.ts'
 import { openClient } from '../connect/with-client.ts'
+import { migrationWarnings } from '../d1/unapplied.ts'
 import { onEndingSignal } from '../signals.ts'
 import { portOfFlag } from './addresses.ts'
 import { printWarnings, recognisedNote, triggersOf } from './deploy.ts'
@@ -44,6 +45,8 @@ interface Session {
   readonly invocation: Invocation
   readonly path: string
   readonly access: Access
+  /** The data directory of the throwaway node. */
+  readonly data: string
   readonly triggers: Choices
   readonly engineFlag: Engine | null
   /**
@@ -84,7 +87,7 @@ export const dev: Run = async (invocation) => {
   const closers: (() => unknown)[] = [node.close]
   const run = async (): Promise<void> => {
     const access = await startHost(invocation, node, settings, closers)
-    const state = { name: null, port, fingerprint: '' }
+    const state = { name: null, port, fingerprint: '', data: node.directory }
     invocation.io.stdout.write(
       `Its keys last until Ctrl-C: raft-p2p list --data ${node.directory}\n`,
     )
@@ -190,6 +193,8 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   session.fingerprint = fingerprint
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
   invocation.io.stdout.write([ready, ...first, ...notes, ''].join('\n'))
+  const flags = { env: environment, data: session.data }
+  printWarnings(invocation, { warnings: await migrationWarnings(access, plan, record, flags) })
   return true
 }
 

@@ -130,7 +130,7 @@ async function exists({ client }: Access, name: string): Promise<boolean> {
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const rolledBack = async (present: FunctionRecord): Promise<FunctionRecord> => {
     const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
-    const { settings, secrets, port, hosts, stopped, allowed, memoryMb } = present
+    const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
     if (earlier === null)
       throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
     if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
@@ -142,7 +142,18 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
     // A rollback leaves the data as it is, and so also whose data the function uses.
     const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
     checkStillKept(present, bindings, await othersOf(access, name))
-    return { ...earlier, bindings, settings, secrets, port, hosts, stopped, allowed, memoryMb }
+    return {
+      ...earlier,
+      bindings,
+      settings,
+      secrets,
+      port,
+      hosts,
+      stopped,
+      allowed,
+      memoryMb,
+      keepsRunning,
+    }
   }
   if (switchFlag(invocation, 'dry-run')) {
     const { codeOf } = await rolledBack(await presentOf(access, name))
@@ -286,6 +297,7 @@ function summaryOf(record: FunctionRecord | null): string {
     ...hosts,
     ...crons.map(({ text }) => `at ${text}`),
     watch && `on changes of ${watch}`,
+    record.keepsRunning && 'keeps running',
     record.retries && `retries ${record.retries}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),

@@ -34,7 +34,10 @@ import { checkConsumers, checkStillKept, counterpartIn, othersOf } from './share
  * otherwise from the current version.
  */
 export type Choices = Partial<
-  Pick<FunctionRecord, 'crons' | 'watch' | 'retries' | 'port' | 'hosts' | 'settings'>
+  Pick<
+    FunctionRecord,
+    'crons' | 'watch' | 'retries' | 'port' | 'hosts' | 'settings' | 'keepsRunning'
+  >
 > & {
   /** The function whose databases and buckets it uses, or null for its own. */
   readonly shareWith?: string | null

@@ -13,15 +13,17 @@ import { inNetworks } from '../../discovery/addresses.ts'
 import { callerOf, peerOf, type Trust } from '../caller.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { RequestMeter } from '../request-meter.ts'
+import { RestartDelay } from '../restart-delay.ts'
 import { loadBlob } from '../store/blobs.ts'
 import { lastStarted, noteStarted } from '../store/last-started.ts'
 import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
-import { isStateful } from '../store/workerd-bindings.ts'
-import type { WorkerdEngine } from '../workerd/engine.ts'
+import { isServer, isStateful } from '../store/workerd-bindings.ts'
+import { LEASE_ENDED, type WorkerdEngine } from '../workerd/engine.ts'
 import { Routes } from '../workerd/placement/routes.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
 import { type Access, tokenOfFunction } from './access.ts'
+import { briefError, type Failing, Failures } from './failures.ts'
 import { FunctionProcess } from './function-process.ts'
 import { IdleAssets } from './idle-assets.ts'
 import type { FunctionStatus } from './presence.ts'
@@ -54,7 +56,7 @@ export interface FunctionParts extends FunctionSettings {
    * work before it exits.
    */
   readonly adopt: (socket: Socket) => void
-  /** Called when `record` or `failed` has changed. */
+  /** Called when `record`, `failed` or `lastError` has changed. */
   readonly changed: () => void
 }
 
@@ -76,6 +78,9 @@ interface Version {
   packed: Uint8Array | null
   hasRun?: boolean
   assets?: IdleAssets
+  /** These exist from its first start on. */
+  failures?: Failures
+  delay?: RestartDelay
 }
 
 const IDLE_MS_DEFAULT = 30_000
@@ -109,6 +114,8 @@ export class DeployedFunction {
     this.#parts.log(this.record.name, redactorOf(this.record.secrets)(line)),
   )
   restarts = 0
+  /** How the served version keeps failing, as of the last `judge`. */
+  failing: Failing | null = null
   readonly #parts: FunctionParts
   readonly #isProxy: Trust['isProxy']
   /** What was learned about the requests outlasts a sleep and a deploy. */
@@ -166,6 +173,20 @@ export class DeployedFunction {
   /** Whether work would have to wait for a process to start, or to be roused. */
   get isAsleep(): boolean {
     return this.running === null || this.running.rest?.isQuiet === true
+  }
+
+  /** The error to show while the function does not start, or keeps failing. */
+  get lastError(): string | undefined {
+    return this.#served === null && this.failed
+      ? briefError(this.failed.reason)
+      : this.failing?.error
+  }
+
+  /** Call it about once a second. */
+  judge(): void {
+    const before = this.lastError
+    this.failing = this.#served?.failures?.judge(this.meter.totals) ?? null
+    if (this.lastError !== before) this.#parts.changed()
   }
 
   /** Answers a request for a static asset without a process. Returns false for any other. */
@@ -357,6 +378,8 @@ export class DeployedFunction {
     } catch (error) {
       const { message } = error as Error
       if (this.#isOver) return null
+      // A stateful version usually fails for an outage, and must be back soon after it.
+      if (!isStateful(version.record.bindings.workerd)) version.delay?.ended(performance.now())
       for (const line of `version ${number} does not start: ${message}`.split('\n')) {
         this.#parts.log(name, line)
       }
@@ -374,8 +397,14 @@ export class DeployedFunction {
   #spawn(version: Version, packed: Uint8Array): Running {
     const { name } = version.record
     const { log } = this.#parts
+    version.failures ??= new Failures(this.meter.totals)
+    version.delay ??= new RestartDelay()
+    const { failures, delay } = version
     const process: Running = this.#processOf(version, unpackSource(packed), {
-      printed: (line) => log(name, line),
+      printed: (line) => {
+        failures.printed(line)
+        log(name, line)
+      },
       idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),
     })
     const joined = process.ready.then(async () => {
@@ -386,6 +415,9 @@ export class DeployedFunction {
       if (reason === '') return
       this.restarts++
       log(name, `the process ended: ${reason}`)
+      if (reason === LEASE_ENDED) return
+      failures.ended(reason)
+      delay.ended(performance.now())
     })
     joined.catch(() => {})
     return process
@@ -395,12 +427,23 @@ export class DeployedFunction {
     const { record } = version
     const { urls, tls, adopt, engine, trustedProxies = [], unconfined = false } = this.#parts
     if (engineOf(record) === 'workerd') {
+      const isKept = this.#isKept(record)
       const process: Running = new WorkerdProcess({
         ...{ engine, record, source, ...events },
         trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
         routes: this.#routes,
         isAsset: async (incoming) => this.#assetsOf(version)?.has(incoming) ?? false,
-        sleepAfterMs: SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),
+        mayStart:
+          isKept && isServer(record.bindings.workerd)
+            ? () => this.running === process && this.#isDue(version)
+            : null,
+        serverEnded: () => {
+          this.restarts++
+          version.failures?.ended()
+        },
+        sleepAfterMs: isKept
+          ? Number.POSITIVE_INFINITY
+          : SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),
         asleep: () => {
           if (this.running !== process) return
           this.running = null
@@ -422,9 +465,21 @@ export class DeployedFunction {
     })
   }
 
+  #isKept({ keepsRunning, bindings }: FunctionRecord): boolean {
+    const { isDrill, idleMs } = this.#parts
+    const isNeverIdle = idleMs === Number.POSITIVE_INFINITY
+    return !isDrill && (keepsRunning === true || (isNeverIdle && isServer(bindings.workerd)))
+  }
+
+  /** Whether the version is kept running, and its backoff is over. */
+  #isDue(version: Version | null): boolean {
+    if (version === null || !this.#isKept(version.record)) return false
+    return version.delay?.isOver(performance.now()) ?? true
+  }
+
   /**
    * A stateful function runs unless it sleeps, because its alarms, queues and workflows do not wait
-   * for a request.
+   * for a request. Any other one is started here only if it is kept running.
    */
   async #keepRunning(): Promise<void> {
     while (!this.#isOver) {
@@ -433,8 +488,9 @@ export class DeployedFunction {
       if (sleep !== null)
         await this.#parts.engine.untilNeeded(this.record.name, sleep.signal).catch(() => {})
       if (this.#sleep === sleep) this.#sleep = null
-      if (this.running === null && isStateful(this.#served?.record.bindings.workerd))
-        await this.wake(() => {}).catch(() => {})
+      const isWanted =
+        isStateful(this.#served?.record.bindings.workerd) || this.#isDue(this.#served)
+      if (this.running === null && isWanted) await this.wake(() => {}).catch(() => {})
       await pause(RESTART_MS_MIN, null, { ref: false })
     }
   }
@@ -445,6 +501,7 @@ export class DeployedFunction {
   #stopIfIdle(process: Running, idleMs: number, wasUsed: boolean): void {
     const { idleMs: limitMs = IDLE_MS_DEFAULT } = this.#parts
     if (process !== this.running || limitMs === Number.POSITIVE_INFINITY) return
+    if (this.#isKept(this.record)) return
     if (idleMs < (wasUsed ? limitMs : Math.min(limitMs, UNUSED_MS_MAX))) return
     this.running = null
     process.retire()
@@ -469,11 +526,15 @@ export class DeployedFunction {
     if (this.#served === null || this.#parts.isDrill) return
     this.#triggers = new AbortController()
     const { signal } = this.#triggers
-    const { record, revision } = this.#served
+    const version = this.#served
+    const { record, revision } = version
     const { client } = this.deployment.access
     const log = (line: string): void => this.#parts.log(record.name, line)
-    const run = (event: FunctionEvent): Promise<string | null> =>
-      this.wake((process) => process.run(event))
+    const run = async (event: FunctionEvent): Promise<string | null> => {
+      const error = await this.wake((process) => process.run(event))
+      version.failures?.ran(event.event, error)
+      return error
+    }
     const failed = (error: unknown): void => {
       if (!signal.aborted) log(`${error}`)
     }

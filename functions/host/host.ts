@@ -160,9 +160,9 @@ export class FunctionHost {
     this.#router.update()
     if (!this.#router.isSettled) return
     const statuses: Record<string, FunctionStatus> = {}
-    for (const [name, { version, failed }] of this.#functions) {
+    for (const [name, { version, failed, lastError }] of this.#functions) {
       const addresses = this.#router.addressesOf(name)
-      statuses[name] = { version, failed, ...addresses }
+      statuses[name] = { version, failed, lastError, ...addresses }
       for (const problem of addresses.problems) {
         if (!this.#statuses[name]?.problems?.includes(problem)) this.#log(name, problem)
       }
@@ -173,6 +173,7 @@ export class FunctionHost {
   }
 
   #report(entrance: Entrance): HostReport {
+    for (const one of this.#functions.values()) one.judge()
     const functions = Array.from(this.#functions, ([name, { meter, restarts }]) => ({
       name,
       restarts,

@@ -24,6 +24,8 @@ export interface FunctionStatus {
   readonly urls: readonly string[]
   /** The newest version, if it does not start here. */
   readonly failed: { readonly version: number; readonly reason: string } | null
+  /** It is set while the function has no version that starts, or keeps failing. */
+  readonly lastError?: string | undefined
   /** Why its dedicated port or one of its host names is not served here. */
   readonly problems: readonly string[]
 }

@@ -1,9 +1,9 @@
 /** The host's report to its node, for the alarm `function-down`, the metrics and the domains. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { HOST_REPORT_OPERATION, type HostReport } from '../../protocol/host-ports.ts'
-import { type FunctionRecord, isPaused } from '../store/record.ts'
+import { isPaused } from '../store/record.ts'
 import type { Access } from './access.ts'
-import type { FunctionStatus } from './presence.ts'
+import type { DeployedFunction } from './deployed-function.ts'
 
 const REPORT_MS = 1000
 /** An unchanged report is sent only in every fourth round. */
@@ -13,18 +13,16 @@ const UNSIGNED =
 
 /**
  * A new version that fails while the old one answers is no problem. An error of the function's own
- * code is not quoted, because a read token shows the status.
+ * code is not quoted, because a read token shows the status. diagnosis/alarms.ts finds the names in
+ * these sentences.
  */
 export function problemOf(
-  functions: ReadonlyMap<
-    string,
-    Pick<FunctionStatus, 'version' | 'failed'> & { readonly record?: FunctionRecord }
-  >,
+  functions: ReadonlyMap<string, DeployedFunction>,
   unsigned: ReadonlySet<string>,
 ): string | null {
   const reasons = new Map([...unsigned].map((name) => [name, UNSIGNED]))
   for (const [name, { version, failed, record }] of functions) {
-    if (isPaused(record?.stopped))
+    if (isPaused(record.stopped))
       reasons.set(
         name,
         `a vacuum or an import has stopped it. If that was interrupted, run \`raft-p2p functions start ${name}\``,
@@ -34,6 +32,8 @@ export function problemOf(
     reasons.set(name, ofFiles ?? `version ${failed.version} does not start`)
   }
   const sentences = [...reasons].map(([name, why]) => `The function ${name} does not run: ${why}.`)
+  for (const [name, { failing }] of functions)
+    if (failing) sentences.push(`The function ${name} keeps failing: ${failing.symptom}.`)
   return sentences.join(' ') || null
 }
 

@@ -29,11 +29,13 @@ export async function lastStarted(
   access: Access,
   newest: FunctionRecord,
 ): Promise<FunctionRecord | null> {
-  const { name, settings, secrets, port, hosts, allowed, memoryMb } = newest
+  const { name, settings, secrets, port, hosts, allowed, memoryMb, keepsRunning } = newest
   const text = (await access.client.get(keyOfStarted(name), STALE)) ?? ''
   const { version, codeOf } = decodeJsonObject(Buffer.from(text)) ?? {}
   if (typeof version !== 'number' || typeof codeOf !== 'number') return null
   if (version >= newest.version || codeOf === newest.codeOf) return null
   const kept = (await storedAt(access, name, keyOfVersion(name, codeOf), STALE))?.record ?? null
-  return kept && { ...kept, version, settings, secrets, port, hosts, allowed, memoryMb }
+  return (
+    kept && { ...kept, version, settings, secrets, port, hosts, allowed, memoryMb, keepsRunning }
+  )
 }

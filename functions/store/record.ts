@@ -123,6 +123,8 @@ export interface FunctionRecord {
   /** The `HOST:PORT` on its own machine that it may reach on workerd. */
   readonly allowed?: readonly string[] | undefined
   readonly memoryMb?: number | undefined
+  /** It starts without a request, and is never stopped as idle. Hosts before 0.6.0 ignore it. */
+  readonly keepsRunning?: true | undefined
   readonly deployedAt: string
   /** While it is set, no host runs the function. */
   readonly stopped?: Stopped | undefined

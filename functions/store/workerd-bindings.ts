@@ -3,6 +3,8 @@
  * and assets that both engines have.
  */
 
+import { SERVER_CLASS } from '../workerd/server-program.ts'
+
 export type Engine = 'built-in' | 'workerd'
 
 export interface ObjectClass {
@@ -96,6 +98,11 @@ export function isStateful(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined) return false
   const { classes, consumers, workflows } = bindings
   return classes.length + consumers.length + workflows.length + keptStores(bindings).length > 0
+}
+
+/** Whether the version is a Node, Deno or Bun server. */
+export function isServer(bindings: WorkerdBindings | undefined): boolean {
+  return bindings?.classes.some(({ className }) => className === SERVER_CLASS) === true
 }
 
 export function keptStores(bindings: WorkerdBindings | undefined): Store[] {

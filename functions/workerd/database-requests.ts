@@ -10,6 +10,7 @@ import { CommandError } from '../../base/command-error.ts'
 import { encodeJson } from '../../base/json.ts'
 import type { Client, WatchEvent } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { linkedSignal } from '../../client/signals.ts'
 import { type Access, grantLease, keepLease } from '../host/access.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
@@ -62,6 +63,7 @@ export async function askDatabase(
   request: DatabaseRequest,
   waitMs: number,
   advance?: (chars: number) => void,
+  signal = new AbortController().signal,
 ): Promise<Buffer> {
   const { client, adminToken } = access
   const key = REQUESTS_PREFIX + randomUUID()
@@ -69,7 +71,7 @@ export async function askDatabase(
   const lease = await grantLease(client)
   const progress = { key: `${key}/progress`, lease }
   const bytes = encodeJson({ ...guarded(request), progress })
-  const end = new AbortController()
+  const end = linkedSignal(signal)
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
     await putFile(client, path, bytes)

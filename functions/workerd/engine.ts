@@ -28,6 +28,7 @@ import type { Progress } from './progress-line.ts'
 
 /** The host ends a stopping instance by its own limits, which are all shorter than this. */
 const STOP_MS_MAX = 20 * 60_000
+export const LEASE_ENDED = "this node's lease has ended, so other nodes take its objects over"
 
 export class WorkerdEngine {
   readonly #link: NodeLink
@@ -145,9 +146,7 @@ export class WorkerdEngine {
       this.#peers.then(({ lease }) => onAbort(lease.ended, forget), forget)
     }
     const membership = new Membership(await this.#peers, record, child.failed)
-    const cancel = onAbort(membership.lease.ended, () =>
-      child.kill("this node's lease has ended, so other nodes take its objects over"),
-    )
+    const cancel = onAbort(membership.lease.ended, () => child.kill(LEASE_ENDED))
     const ended = new AbortController()
     const log = (line: string): void => output.printed(line)
     const swept = new Sweeper({ end: ended.signal, admin: this.#link.admin, membership, log }).run()

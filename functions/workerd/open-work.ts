@@ -6,6 +6,8 @@ export interface WorkReport {
   /** The number of unfinished `waitUntil` tasks. */
   readonly tasks: number
   readonly newestAgeMs: number
+  /** How often a server's program has ended in this process. */
+  readonly serverEnds: number
   /** Whether an alarm waits for a retry whose number is only in memory. */
   readonly isRetrying: boolean
 }
@@ -62,6 +64,10 @@ export class OpenWork {
 
   get isRetrying(): boolean {
     return this.#report.isRetrying === true
+  }
+
+  get serverEnds(): number {
+    return this.#report.serverEnds ?? 0
   }
 
   get tasks(): number {

@@ -18,6 +18,7 @@ import { refuseOn } from '../http-server.ts'
 import type { FunctionEvent } from '../messages.ts'
 import type { Assets, FunctionRecord } from '../store/record.ts'
 import type { Source, WorkerdSource } from '../store/source.ts'
+import { isServer } from '../store/workerd-bindings.ts'
 import { WorkerdChild } from './child.ts'
 import type { Membership } from './cluster/membership.ts'
 import type { Rest } from './cluster/rest.ts'
@@ -27,7 +28,6 @@ import { OpenWork, WAIT_UNTIL_MS } from './open-work.ts'
 import { Output } from './output.ts'
 import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
-import { SERVER_CLASS } from './server-program.ts'
 
 export interface WorkerdProcessParts
   extends RunningEvents,
@@ -40,6 +40,10 @@ export interface WorkerdProcessParts
   readonly sleepAfterMs: number
   /** Called when the process is stopped for that. */
   readonly asleep: () => void
+  /** For a server that is kept running, it tells whether the program should be started now. */
+  readonly mayStart: (() => boolean) | null
+  /** Called when a server's program has ended, which leaves the process running. */
+  readonly serverEnded: () => void
 }
 
 /**
@@ -58,6 +62,9 @@ const STATEMENT_MS_MAX = 60_000
 
 /** A quiet instance is examined this often, because its peers may wake its objects. */
 const QUIET_CHECK_MS = 10_000
+
+/** A request to start a server may never be answered if it went to a frozen node. */
+const START_AGAIN_MS = 4000
 
 const CALLS_CUT =
   'objects that are still busy are reset, so that they can move: their calls fail, and their alarms and queue batches run again'
@@ -86,6 +93,9 @@ export class WorkerdProcess implements Running {
   #isRetired = false
   readonly #sleepAfterMs: number
   #examinedMs = 0
+  readonly #mayStart: WorkerdProcessParts['mayStart']
+  readonly #serverEnded: () => void
+  #nextStartMs = 0
 
   constructor({
     engine,
@@ -96,6 +106,8 @@ export class WorkerdProcess implements Running {
     idle,
     sleepAfterMs,
     asleep,
+    mayStart,
+    serverEnded,
     routes,
     isAsset,
   }: WorkerdProcessParts) {
@@ -114,7 +126,9 @@ export class WorkerdProcess implements Running {
     this.#assets = record.bindings.assets
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
-    this.#isServer = source.workerd?.exports.includes(SERVER_CLASS) === true
+    this.#mayStart = mayStart
+    this.#serverEnded = serverEnded
+    this.#isServer = isServer(record.bindings.workerd)
     this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
     this.ended = this.#child.ended.finally(() => this.#logCutWork())
     this.ready = engine
@@ -296,7 +310,24 @@ export class WorkerdProcess implements Running {
 
   #heard(report: Uint8Array): void {
     this.#watchdog.heard()
+    const before = this.#open.serverEnds
     this.#open.hear(report)
+    for (let ends = before; ends < this.#open.serverEnds; ends++) this.#serverEnded()
+  }
+
+  /** Adds the time until which a server that is kept running may run (inside/kept-server.ts). */
+  #withLease(path: string): string {
+    if (this.#mayStart === null || this.#membership === null) return path
+    return `${path}?${Math.floor(Date.now() + this.#membership.lease.openMs)}`
+  }
+
+  /** Every host asks, and workerd leads all of them to the one object. */
+  async #startServer(): Promise<void> {
+    const { nowMs } = this.#watchdog
+    if (nowMs < this.#nextStartMs || this.#held !== null || !this.#mayStart?.()) return
+    this.#nextStartMs = nowMs + START_AGAIN_MS
+    await this.#child.ask(this.#withLease('/start')).catch(() => {})
+    this.#nextStartMs = 0
   }
 
   #logCutWork(): void {
@@ -319,7 +350,8 @@ export class WorkerdProcess implements Running {
 
   #check(): void {
     const ignore = (): void => {}
-    this.#child.ask('/ping').then(
+    void this.#startServer()
+    this.#child.ask(this.#withLease('/ping')).then(
       (report) => this.#heard(report),
       ({ code }: NodeJS.ErrnoException) => {
         // No file event tells of a folder above that was moved or unmounted.

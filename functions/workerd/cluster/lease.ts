@@ -50,7 +50,12 @@ export class HostLease implements Gate {
   }
 
   get isOpen(): boolean {
-    return !this.ended.aborted && this.#ageMs() < this.#parts.ttlMs * SAFE_SHARE
+    return this.openMs > 0
+  }
+
+  /** For how long the gate stays open without a further renewal. */
+  get openMs(): number {
+    return this.ended.aborted ? 0 : this.#parts.ttlMs * SAFE_SHARE - this.#ageMs()
   }
 
   async opened(): Promise<void> {

@@ -14,6 +14,7 @@ import { WORKERD_DATE } from '../binary.ts'
 import { ALLOWED_EXTENSION, allowedOf } from './allowed.ts'
 import type { Struct } from './capnp.ts'
 import { EXTENSION, envOf, frontOf, type Target, type Version } from './env.ts'
+import { startableModules } from './first-adapter.ts'
 import { BACKGROUND_EXTENSION, flagsOf, mainModuleOf } from './main-module.ts'
 import { outboundNetwork } from './network.ts'
 import { serviceWorkerOf } from './service-worker.ts'
@@ -102,7 +103,7 @@ export function planOf(
       {
         name: APP,
         worker: {
-          ...codeOf(main === null ? source.modules : [main, ...source.modules], [
+          ...codeOf(main === null ? source.modules : [main, ...startableModules(source)], [
             ...env,
             ...allowed.bindings,
           ]),

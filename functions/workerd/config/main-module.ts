@@ -3,6 +3,7 @@
  */
 import type { WorkerdModule, WorkerdSource } from '../../store/source.ts'
 import type { WorkerdBindings } from '../../store/workerd-bindings.ts'
+import { SERVER_CLASS } from '../server-program.ts'
 
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
@@ -26,7 +27,7 @@ export function mainModuleOf(
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
   const lines = [
-    `import { report, withAlarmRetries, withAnnouncedDeletes, asWorkflow } from '${BACKGROUND_EXTENSION}'`,
+    `import { report, withAlarmRetries, withAnnouncedDeletes, asServer, asWorkflow } from '${BACKGROUND_EXTENSION}'`,
     `import * as app from ${path}`,
     `export * from ${path}`,
     'export default app.default ?? {}',
@@ -42,6 +43,7 @@ export function mainModuleOf(
       className,
       (given) => `withAnnouncedDeletes(withAlarmRetries(${given}, ${hasSql}))`,
     )
+  wrappers.set(SERVER_CLASS, (given) => `asServer(${given})`)
   for (const [at, [className, wrap]] of [...wrappers].entries()) {
     if (className === 'default' || !exports.includes(className)) continue
     const name = JSON.stringify(className)

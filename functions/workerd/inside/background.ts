@@ -5,10 +5,12 @@
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
+import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
 import { type Callbacks, withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
 export { withAnnouncedDeletes } from './facet-deletes.ts'
+export { asServer } from './kept-server.ts'
 
 export function asWorkflow(given: Parameters<typeof withSteps>[0], callbacks: Callbacks): unknown {
   return withSteps(given, workers.RpcTarget, callbacks)
@@ -42,7 +44,11 @@ const { Response } = globalThis
 
 /** The entrypoint that answers the host's pings. */
 export const report = {
-  fetch(_request: Request, _env: unknown, ctx: object): Response {
+  async fetch({ url }: Request, _env: unknown, ctx: Context): Promise<Response> {
+    const [path, untilMs] = url.slice('http://report'.length).split('?')
+    if (untilMs) extendLease(Number(untilMs))
+    if (path === '/leased') return untilLeased().then(() => new Response())
+    if (path === '/start') await startServer(ctx)
     // Only an instance leads to this prototype. The first ping comes before any request.
     if (!countsContexts) countTasksOf(Object.getPrototypeOf(ctx))
     countsContexts = true
@@ -50,6 +56,7 @@ export const report = {
     for (const task of tasks) if (nowMs - task.startMs > TASK_MS_MAX) tasks.delete(task)
     return Response.json({
       tasks: tasks.size,
+      serverEnds: serverEnds(),
       newestAgeMs: nowMs - lastStartMs,
       isRetrying: hasUnstoredRetry(),
     } satisfies WorkReport)

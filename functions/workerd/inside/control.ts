@@ -20,8 +20,8 @@ interface Env {
 
 const REPORT_MS = 100
 
-async function reportOf({ REPORT }: Env): Promise<string> {
-  return (await REPORT?.fetch('http://report/'))?.text() ?? '{}'
+async function reportOf({ REPORT }: Env, path = '/'): Promise<string> {
+  return (await REPORT?.fetch(`http://report${path}`))?.text() ?? '{}'
 }
 
 /** A stopping process takes no new connection, and exits once its open ones have ended. */
@@ -36,9 +36,10 @@ function reports(env: Env): ReadableStream {
 
 async function answer(request: Request, env: Env): Promise<Response> {
   const { APP, D1, DATABASE, WORKFLOWS } = env
-  const { pathname, searchParams } = new URL(request.url)
+  const { pathname, search, searchParams } = new URL(request.url)
   if (pathname === '/d1') return DATABASE.getByName(searchParams.get('name') ?? '').fetch(request)
-  if (pathname === '/ping') return new Response(await reportOf(env))
+  if (pathname === '/ping' || pathname === '/start')
+    return new Response(await reportOf(env, pathname + search))
   if (pathname === '/reports') return new Response(reports(env))
   if (pathname === '/close-workflows') await WORKFLOWS?.fetch('http://leave/')
   if (pathname === '/reset-objects') await unsafe.abortAllDurableObjects()

@@ -1,0 +1,151 @@
+// timeout: 400 s
+// long
+/** A server that is kept running needs no visit, and its timers run once in the cluster. */
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { BUILD } from '../../../support/process/disk-cluster.ts'
+import {
+  cleanUp,
+  eventually,
+  ROOT,
+  Running,
+  runtimeCommand,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
+import { writeFiles } from '../../../support/project-files.ts'
+import { haveRelease, releaseCli } from '../../../support/release.ts'
+import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cluster.ts'
+
+const TIMERS = `const run = crypto.randomUUID()
+setInterval(() => console.log('tick', run, Date.now()), 100)
+require('node-cron').schedule('* * * * * *', () => console.log('cron', run))
+require('http').createServer((_, answer) => { console.log('visited'); answer.end('1') }).listen(8080)`
+const EXITING = `console.log('began', Date.now())
+setTimeout(() => process.exit(3), 50)
+require('http').createServer().listen(8080)`
+
+test.after.each(cleanUp)
+
+function serverOf(code: string): string {
+  const folder = writeFiles(temporaryDirectory(), { 'package.json': {}, 'server.js': code })
+  const cron = 'node_modules/node-cron'
+  cpSync(join(ROOT, cron), join(folder, cron), { recursive: true })
+  return folder
+}
+
+/** Waits until both kinds of timer fire in a run that is not in `seen`, and returns its node. */
+function nextRun(apps: readonly AppNode[], seen: Set<string>): Promise<AppNode> {
+  const hasNew = ({ log }: AppNode): boolean => {
+    const run = log.match(/(?<=cron )[\w-]{36}/g)?.find((one) => !seen.has(one))
+    return run !== undefined && log.includes(`tick ${run}`) && Boolean(seen.add(run))
+  }
+  const logs = (): string => apps.map(({ log }) => log.slice(-1500)).join('\n\n')
+  return eventually(
+    () => `run ${seen.size + 1}\n${logs()}`,
+    () => apps.find(hasNew),
+  )
+}
+
+test('the setting outlasts a deploy, a rollback, a crash and a restart, until it is turned off', async () => {
+  let [app] = (await startApps([BUILD])) as [AppNode]
+  const folder = serverOf(TIMERS)
+  const seen = new Set<string>()
+  for (const args of [[folder, '--keep-running'], [folder], ['--rollback']]) {
+    const { code, stderr } = await app.attempt(['deploy', 'timers', ...args])
+    assert.is(code, 0, stderr)
+    assert.not.match(stderr, '--keep-running')
+    await nextRun([app], seen)
+  }
+  assert.match(await app.raft('functions'), 'keeps running')
+  signalAll(app.instancePids, 'SIGKILL')
+  await nextRun([app], seen)
+  await app.killAll()
+  app = app.with({})
+  await nextRun([app], seen)
+  await app.raft('deploy', 'timers', folder, '--no-keep-running')
+  assert.not.match(await app.raft('functions'), 'keeps running')
+
+  await app.raft('deploy', 'exits', serverOf(EXITING), '--keep-running')
+  const starts = (): number[] => app.log.match(/(?<=began )\d+/g)?.map(Number) ?? []
+  await eventually('five starts', () => starts().length >= 5)
+  const [fourth = 0, fifth = 0] = starts().slice(3)
+  assert.ok(fifth - fourth >= 4000, `${starts()}`)
+  const [{ problem }] = JSON.parse(await app.raft('status', '--json')).findings
+  assert.match(problem, /exits keeps failing: it exits .*exited with code 3/)
+  assert.ok(app.log.match(/(?<=tick )\S+/g)?.every((run) => seen.has(run)))
+  assert.not.match(app.log, 'visited')
+})
+
+test('an app that is kept running is not stopped as idle, on either engine', async () => {
+  const [app] = (await startApps([{ ...BUILD, args: ['--functions-idle', '1s'] }])) as [AppNode]
+  await app.raft('deploy', 'timers', serverOf(TIMERS), '--keep-running')
+  for (const engine of ['built-in', 'workerd']) {
+    const project = projectOf(engine, 'export default { fetch: () => new Response() }')
+    await app.raft('deploy', project, '--engine', engine, '--keep-running')
+  }
+  const killed = app.instancePids
+  signalAll(killed, 'SIGKILL')
+  await eventually(
+    'new processes',
+    () => app.instancePids.filter((pid) => !killed.includes(pid)).length === 3,
+  )
+  const pids = app.instancePids
+  // A stateful function would sleep after 30 s.
+  await sleep(36_000)
+  assert.equal(app.instancePids, pids)
+})
+
+test('--functions-idle 0 starts a server that 0.5.0 has deployed', async () => {
+  if (!haveRelease('0.5.0')) return
+  const [app] = (await startApps([{ ...BUILD, args: ['--functions-idle', '0'] }])) as [AppNode]
+  const args = ['deploy', 'timers', serverOf(TIMERS), '--data', `${app.node.options.data}`]
+  const deploy = new Running({ command: [process.execPath, releaseCli('0.5.0'), ...args] })
+  assert.is((await deploy.ended(120_000)).code, 0, deploy.stderr)
+  await nextRun([app], new Set())
+  assert.not.match(app.log, 'visited')
+  assert.is(await app.ask('', 'timers'), 1)
+})
+
+test('dev starts the timers', async () => {
+  const dev = new Running({
+    command: [...runtimeCommand('node'), 'dev', serverOf(TIMERS), '--port', '0'],
+  })
+  await eventually(
+    () => `the timers: ${dev.stderr}`,
+    () => /^cron /m.test(dev.stdout),
+  )
+  dev.child.kill('SIGINT')
+  await dev.ended()
+})
+
+test('on three nodes, no two runs overlap through a deploy, a cut, a freeze and a kill', async () => {
+  const apps = await startApps([BUILD, BUILD, BUILD])
+  const seen = new Set<string>()
+  await apps[0]?.raft('deploy', 'timers', serverOf(TIMERS), '--keep-running')
+  await nextRun(apps, seen)
+  await apps[1]?.raft('functions', 'set', 'timers', 'A', '1')
+  let owner = await nextRun(apps, seen)
+  // A host whose node is frozen is cut off. In both rounds workerd itself runs on.
+  for (const count of [1, 2]) {
+    const frozen = owner
+    const pids = frozen.pids.slice(0, count)
+    const [instance] = frozen.instancePids
+    signalAll(pids, 'SIGSTOP')
+    owner = await nextRun(apps, seen).finally(() => signalAll(pids, 'SIGCONT'))
+    await eventually('the end of the old instance', () => frozen.instancePids[0] !== instance)
+    await frozen.until('', undefined, 'timers')
+  }
+  await owner.killAll()
+  await nextRun(apps, seen)
+  const runs = apps
+    .flatMap(({ log }) => [...log.matchAll(/tick (\S+) (\d+)/g)])
+    .sort((a, b) => Number(a[2]) - Number(b[2]))
+    .map(([, run]) => run)
+    .filter((run, at, all) => run !== all[at - 1])
+  assert.equal(runs, [...new Set(runs)])
+})
+
+test.run()

@@ -64,16 +64,16 @@ export function namesModule(path: string): boolean {
 
 /** Throws UsageError. */
 export async function entryOf(request: EntryRequest): Promise<Entry> {
-  const { path, touch } = request
+  const { path, touch, mode } = request
   if (namesModule(path)) {
     const entry = moduleEntry(request)
-    const translation = entry.config === null ? await recognise(path, 'module', touch) : null
+    const translation = entry.config === null ? await recognise(path, 'module', touch, mode) : null
     return translation === null ? entry : translatedEntry(request, translation)
   }
   const isBare = isFolder(path) && !hasWranglerFile(path, touch)
   const around = isBare ? await pagesEntryAround(request) : null
   if (around !== null) return around
-  const translation = isBare ? await recognise(path, 'folder', touch) : null
+  const translation = isBare ? await recognise(path, 'folder', touch, mode) : null
   return translation === null ? projectEntry(request) : translatedEntry(request, translation)
 }
 

@@ -38,8 +38,11 @@ export function projectFiles(search: Search, warnings: Set<string>): string[] {
     ...sources.readByPackages,
     ...(code.match(IN_PACKAGE) ?? []).map((one) => join(root, one)),
   ]
-  const whole = server.ownsFolder ? collect(search, [root, ...ofPackages]) : null
-  const found = whole ?? collect(search, [...namedIn(code, search), ...ofPackages])
+  const beside = (own: readonly string[]): Found | null =>
+    collect(search, [...own, ...ofPackages, ...sources.mayBeRead]) ??
+    collect(search, [...own, ...ofPackages])
+  const whole = server.ownsFolder ? beside([root]) : null
+  const found = whole ?? beside(namedIn(code, search))
   const limit = `${FILES_MAX} files and ${roomBytes} bytes beside its code`
   if (found === null) {
     throw new UsageError(
@@ -68,9 +71,15 @@ function namedIn(code: string, { root, sources }: Search): string[] {
 }
 
 /** Returns null if the files below `starts` exceed a limit. */
-function collect({ root, server, roomBytes, touch }: Search, starts: string[]): Found | null {
+function collect(
+  { root, server, sources, roomBytes, touch }: Search,
+  starts: string[],
+): Found | null {
+  // Nitro builds the program and its public files into a hidden folder.
+  const isOfNitro = [...sources.own.keys()].some((path) => path.startsWith(join(root, '.output/')))
   const ignored = new IgnoreList(root, touch, [
     ...UNNEEDED,
+    ...(isOfNitro ? ['!/.output'] : []),
     ...(server.runtime === 'Deno' ? ['/vendor'] : []),
   ])
   const nameOf = (path: string): string => relative(root, path).replace(/^.*node_modules\//, '')

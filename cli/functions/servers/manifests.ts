@@ -1,25 +1,14 @@
-/** What package.json and deno.json say about the start of a program. */
-import { existsSync, statSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+/** Finds a project's manifests, packages and modules. */
+import { existsSync, readdirSync, statSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { Runtime } from '../../../functions/workerd/server-program.ts'
 import { packageIn } from '../project/translation.ts'
-import { Table, TEXT, type Touch, tableOf } from '../project/wrangler-file.ts'
+import { Table, type Touch, tableOf } from '../project/wrangler-file.ts'
 
-export interface Start {
-  readonly path: string
-  /** The runtime that a script starts it with, or null if no script does. */
-  readonly runtime: Runtime | null
-}
-
+export const MODULE = /\.[cm]?[jt]sx?$/
 const DENO_NAMES = ['deno.json', 'deno.jsonc']
 const EXTENSIONS = ['ts', 'js', 'mjs', 'cjs', 'mts', 'tsx', 'jsx']
-const USUAL_STEMS = ['', 'src/'].flatMap((folder) =>
-  ['server', 'main', 'index', 'app'].map((stem) => folder + stem),
-)
-const RUNNER = /(?:^|\s)(node|nodemon|tsx|ts-node(?:-dev)?|bun|deno)\s(.*)/
-/** The word after one of these is not the main module. */
-const WITH_VALUE =
-  /(^|\s)(-r|--require|--import|--loader|--preload|--env-file|-c|--config|--import-map)\s+\S+/g
+const NOT_OF_THE_PROGRAM = /^(\.|node_modules$|tests?$|__tests__$)|[.-](spec|test)\.\w+$/
 
 export function isFile(path: string): boolean {
   return existsSync(path) && statSync(path).isFile()
@@ -55,46 +44,43 @@ export function runtimeIn(root: string, touch: Touch): Runtime | null {
   return isBun ? 'Bun' : null
 }
 
-/** Lists the possible main modules, the likeliest first. One that a script names may be missing. */
-export function startsIn(root: string, touch: Touch): Start[] {
-  const { scripts, main, module } = packageIn(root, touch).values
-  const { tasks, exports } = denoConfigIn(root, touch).values
-  const all = { ...Object(scripts), ...Object(tasks) }
-  const named = (names: readonly unknown[]): Start[] =>
-    names
-      .filter(TEXT.has)
-      .flatMap((name) => moduleAt(resolve(root, name)) ?? [])
-      .map((path) => ({ path, runtime: null }))
-  touch(root)
-  return [
-    ...startsOfScript(root, all, 'start'),
-    ...named([main, module, exports]),
-    ...['serve', 'dev'].flatMap((name) => startsOfScript(root, all, name)),
-    ...named(USUAL_STEMS),
-  ]
+/**
+ * Returns the keys of a JSON file that is only a clue, so that a missing or broken one is empty.
+ */
+export function cluesIn(file: string): Table['values'] {
+  try {
+    return tableOf(file).values
+  } catch {
+    return {}
+  }
 }
 
-function startsOfScript(root: string, scripts: Record<string, unknown>, name: string): Start[] {
-  const { [name]: script = '', ...others } = scripts
-  const commands = `${Object(script).command ?? script}`.split(/[&|;]+/)
-  return commands.reverse().flatMap((command) => {
-    const [, called = ''] = /\b(?:npm|pnpm|yarn|bun|deno) (?:run |task )?(\S+)/.exec(command) ?? []
-    if (Object.hasOwn(others, called)) return startsOfScript(root, others, called)
-    const [, runner, rest = ''] = RUNNER.exec(command) ?? []
-    const words = rest.replace(WITH_VALUE, '').split(/[\s"']+/)
-    const paths = words
-      .filter((one) => /^(?!-|\.$)[^:]+$/.test(one))
-      .map((one) => resolve(root, one))
-    const path =
-      paths.find((one) => /\.[cm]?[jt]sx?$/.test(one)) ?? paths.map(moduleAt).find(Boolean)
-    const runtime = runner === 'deno' ? 'Deno' : runner === 'bun' ? 'Bun' : 'Node'
-    return path === undefined || path.startsWith(join(root, 'node_modules'))
-      ? []
-      : { path, runtime }
-  })
+export function dependenciesOf(root: string): string[] {
+  const { dependencies, devDependencies } = packageIn(root, () => {}).values
+  return Object.keys({ ...Object(dependencies), ...Object(devDependencies) })
 }
 
-function moduleAt(path: string): string | undefined {
+/** Returns where a package is installed for the modules in `folder`. */
+export function packageAt(folder: string, name: string): string | undefined {
+  return upwardsFrom(folder)
+    .map((one) => join(one, 'node_modules', name))
+    .find((one) => existsSync(one))
+}
+
+/** Leaves out packages, tests, links, hidden files, and folders that cannot be read. */
+export function filesBelow(folder: string): string[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+      if (NOT_OF_THE_PROGRAM.test(entry.name)) return []
+      const path = join(folder, entry.name)
+      return entry.isDirectory() ? filesBelow(path) : entry.isFile() ? path : []
+    })
+  } catch {
+    return []
+  }
+}
+
+export function moduleAt(path: string): string | undefined {
   const stems = [path, join(path, 'index')]
   return [path, ...stems.flatMap((stem) => EXTENSIONS.map((one) => `${stem}.${one}`))].find(isFile)
 }

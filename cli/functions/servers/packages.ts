@@ -4,8 +4,8 @@ import { builtinModules } from 'node:module'
 import { join } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { packageIn } from '../project/translation.ts'
-import { upwardsFrom } from './manifests.ts'
-import { isOwn, SCOPE } from './sources.ts'
+import { packageAt } from './manifests.ts'
+import { isOwn, packageOf, SCOPE } from './sources.ts'
 import { alternativeTo } from './unsupported.ts'
 
 /** Bun lists these packages as built in. */
@@ -23,14 +23,15 @@ export function packages(root: string, warnings: Set<string>): Plugin {
       onResolve({ filter: /^[^./]|\.node$/ }, async (args) => {
         const { path, importer, kind, resolveDir, pluginData } = args
         const atRunTime = { path, namespace: 'run-time' }
-        const isDirect = isOwn(root, importer)
+        const isDirect = args.namespace === 'file' && isOwn(root, importer)
         if (isDirect && /^(bun:|node:sqlite$|cloudflare:(?!workers$))/.test(path))
           return { errors: [{ text: `a server cannot import ${path}: ${alternativeTo(path)}` }] }
         if (/^(node:|bun:|bun$|cloudflare:)/.test(path) || BUILT_IN.includes(path)) return atRunTime
+        // Jade loads this minifier for a filter that few views use, and it needs node:vm to load.
+        if (path === 'uglify-js' && packageOf(importer) === 'transformers')
+          return { path, namespace: 'minifier' }
         const [name = ''] = /^(@[^/]+\/)?[^/]+/.exec(path) ?? []
-        const folder = upwardsFrom(resolveDir)
-          .map((one) => join(one, 'node_modules', name))
-          .find((one) => existsSync(one))
+        const folder = packageAt(resolveDir, name)
         const isFile = /^[./]/.test(path)
         if (isFile ? existsSync(join(resolveDir, path)) : folder && isAddon(folder)) {
           const text = `${path} is a native addon, which cannot run here: ${alternativeTo(path)}`
@@ -43,6 +44,9 @@ export function packages(root: string, warnings: Set<string>): Plugin {
         const found = await resolve(path, { kind, importer, resolveDir, pluginData: 'optional' })
         return found.errors.length > 0 ? atRunTime : found
       })
+      onLoad({ filter: /./, namespace: 'minifier' }, () => ({
+        contents: `exports.minify = () => { throw new Error("Jade's filter uglify-js needs node:vm, which is not available") }`,
+      }))
       // The program becomes the body of a function, where `import` statements are not allowed.
       onLoad({ filter: /./, namespace: 'run-time' }, ({ path }) => ({
         contents: `module.exports = ${SCOPE}.require(${JSON.stringify(path)})`,

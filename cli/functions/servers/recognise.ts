@@ -3,23 +3,44 @@
  * program with a default export counts only if it clearly is none.
  */
 import { realpathSync, statSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import { relative, resolve } from 'node:path'
 import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
 import type { Runtime } from '../../../functions/workerd/server-program.ts'
+import { pastable } from '../../../options/data-flag.ts'
 import { UsageError } from '../../command.ts'
 import type { Job } from '../project/compile.ts'
-import type { Translation } from '../project/translation.ts'
+import { packageIn, type Translation } from '../project/translation.ts'
 import type { Touch } from '../project/wrangler-file.ts'
-import { isFile, rootOf, runtimeIn, startsIn, upwardsFrom } from './manifests.ts'
+import { buildCommandIn, builtFrom, frameworkOutputIn, staleWarning } from './builds.ts'
+import { needsMetadata } from './decorators.ts'
+import {
+  dependenciesOf,
+  isFile,
+  MODULE,
+  packageAt,
+  rootOf,
+  runtimeIn,
+  upwardsFrom,
+} from './manifests.ts'
 import { type Outline, outlineOf } from './outline.ts'
 import type { Server } from './server.ts'
+import { isOwn, packageOf } from './sources.ts'
+import { type Start, startsIn } from './starts.ts'
 
 type Recognised = Required<Pick<Translation, 'recognised' | 'server'>>
+
+interface Place {
+  readonly root: string
+  readonly main: string
+  readonly touch: Touch
+}
 
 const FRAMEWORKS: Readonly<Record<string, string>> = {
   express: 'an Express server',
   koa: 'a Koa server',
   fastify: 'a Fastify server',
+  '@nestjs/core': 'a NestJS server',
 }
 const SERVER_PACKAGES = /^(node:)?http$|^(express|koa|fastify|polka|connect|elysia|@nestjs\/core)$/
 const STARTS_ITSELF = /^(@hono\/node-server|@hapi\/hapi|@apollo\/server\/standalone|ws|socket\.io)$/
@@ -32,63 +53,177 @@ const SERVICE_WORKER_PACKAGES = /^(worktop(\/(cache|sw|cfw))?|@cfworker\/web|hon
 const HANDLER =
   /(?:^ +|[{,] |async |function )(?:fetch|scheduled|changed|queue)(?:\([^()]*\) \{|:|,|$| \})|\.(?:fetch|scheduled|changed) = |\baddEventListener\(["'](?:fetch|scheduled)/m
 
-export async function serverInFolder(path: string, touch: Touch): Promise<Translation | null> {
+export async function serverInFolder(
+  path: string,
+  touch: Touch,
+  mode: Job['mode'] = 'production',
+): Promise<Translation | null> {
   const root = realpathSync(path)
-  const starts = startsIn(root, touch)
-  for (const main of new Set(starts.map((one) => one.path).filter(isReadable))) {
+  const isSite = isFile(resolve(root, 'index.html'))
+  const starts = startsIn(root, touch, mode).filter(
+    (one) => packageOf(relative(root, one.path)) === '',
+  )
+  const output = isSite ? undefined : frameworkOutputIn(root)
+  const all: Start[] =
+    output === undefined ? starts : [...starts, { path: output, runtime: 'Node' }]
+  const warnings: string[] = []
+  let passedOver: Translation | null = null
+  for (const main of new Set(all.map((one) => one.path))) {
+    const same = all.filter((one) => one.path === main)
+    const start = same.find((one) => one.runtime !== null)
+    const isOptional = same.every((one) => one.isForProduction)
+    if (!isReadable(main)) {
+      if (main === all[0]?.path) warnings.push(`${relative(root, main)} is not built`)
+      continue
+    }
     const outline = await outlineOf(main, root, touch)
-    const scripted = starts.find((one) => one.path === main && one.runtime !== null)?.runtime
-    const runtime = runtimeOf(outline, scripted ?? runtimeIn(root, touch))
-    // A site's script may call a `listen()` too.
-    const isProgram =
-      scripted ||
-      runtimeOf(outline, null) !== 'Node' ||
-      imports(outline, SERVER_PACKAGES) ||
-      imports(outline, STARTS_ITSELF)
-    const exportsHandler =
-      runtime !== 'Node' &&
-      outline.exports.includes('default') &&
-      (scripted || isWorker(outline) || isBunObject(outline))
-    if (!(isProgram && startsServer(outline)) && !exportsHandler) continue
-    const server = { runtime, cwd: root, ownsFolder: true, isAlsoModule: false }
-    return { root, keys: { main }, ...described(outline, server, main) }
+    const runtime = runtimeOf(outline, start?.runtime ?? runtimeIn(root, touch))
+    if (!isMainModule(outline, runtime, start !== undefined)) continue
+    const server = {
+      runtime,
+      cwd: root,
+      ownsFolder: true,
+      isAlsoModule: false,
+      launch: start?.launch,
+    }
+    const found = { root, keys: { main }, ...described(outline, server, { root, main, touch }) }
+    const flaw = isOptional ? flawOf(outline, { root, main, touch }) : null
+    if (flaw !== null) {
+      if (!isSite) passedOver ??= found
+      warnings.push(`${relative(root, main)} ${flaw}`)
+    } else if (needsMetadata(root, main, outline)) return passedOver ?? found
+    else
+      return {
+        ...found,
+        warnings:
+          mode === 'production'
+            ? warnings.map((one) => `${one}, so ${relative(root, main)} is deployed`)
+            : [],
+      }
   }
-  const [first] = starts
-  if (first === undefined || isFile(first.path) || isFile(resolve(root, 'index.html'))) return null
-  touch(first.path)
-  throw new UsageError(
-    `a script of ${path} starts ${relative(root, first.path)}, but there is no such file`,
-    'Build the project first',
+  const first = starts.find((one) => !one.isForProduction)?.path
+  if (passedOver !== null || isSite || first === undefined || isFile(first) || !MODULE.test(first))
+    return passedOver
+  throw unbuilt(path, first, touch)
+}
+
+/**
+ * Recognises a project whose script starts the command of a package, such as `fastify start`. Many
+ * sites have such a script for a preview, so this is tried after them.
+ */
+export function serverOfPackage(path: string, touch: Touch, mode: Job['mode']): Translation | null {
+  const root = realpathSync(path)
+  const starts = startsIn(root, touch, mode).filter((one) => one.launch !== undefined)
+  const start = starts.find((one) => !isOwn(root, one.path) && isReadable(one.path))
+  if (start !== undefined) {
+    const { path: main, runtime, launch } = start
+    const lacking = launch?.args
+      .map((one) => resolve(root, one))
+      .find((one) => /^[^=$"']*\.[cm]?js$/.test(one) && !isFile(one))
+    if (lacking !== undefined) throw unbuilt(path, lacking, touch)
+    const server = {
+      runtime: runtime ?? 'Node',
+      cwd: root,
+      ownsFolder: true,
+      isAlsoModule: false,
+      launch,
+    }
+    return {
+      root,
+      keys: { main },
+      server,
+      recognised: `a server of the package ${packageOf(main)}`,
+    }
+  }
+  const needed = dependenciesOf(root)
+  if (hasStartScript(root) && needed.length > 0 && !needed.some((name) => packageAt(root, name))) {
+    throw new UsageError(
+      `the start script of ${path} needs its packages, but none is installed`,
+      `Install the packages into the project: (cd ${pastable(root)} && npm install)`,
+    )
+  }
+  const main = frameworkOutputIn(root) ?? starts[0]?.path
+  if (main === undefined || isFile(main)) return null
+  throw unbuilt(path, main, touch)
+}
+
+function hasStartScript(root: string): boolean {
+  return 'start' in Object(packageIn(root, () => {}).values.scripts)
+}
+
+function unbuilt(path: string, main: string, touch: Touch): UsageError {
+  const root = realpathSync(path)
+  touch(main)
+  return new UsageError(
+    `the server of ${path} starts with ${relative(root, main)}, but there is no such file`,
+    `Build the project first: ${buildCommandIn(root)}`,
   )
 }
 
-export async function serverInModule(path: string, touch: Touch): Promise<Translation | null> {
+/** Returns why the project's usual main module is a better choice than this one for production. */
+function flawOf(outline: Outline, { root, main, touch }: Place): string | null {
+  if (imports(outline, /^((node:)?cluster|throng)$/)) return 'starts other processes'
+  const declared = dependenciesOf(root)
+  const lacking = outline.imports.find(
+    (one) => !isBuiltin(one) && declared.includes(one) && !packageAt(root, one),
+  )
+  if (lacking !== undefined) return `needs ${lacking}, which is not installed`
+  return staleWarning(root, main, touch) === undefined ? null : 'is older than its source'
+}
+
+function isMainModule(outline: Outline, runtime: Runtime, isScripted: boolean): boolean {
+  // A site's script may call a `listen()` too.
+  const isProgram =
+    isScripted ||
+    runtimeOf(outline, null) !== 'Node' ||
+    imports(outline, SERVER_PACKAGES) ||
+    imports(outline, STARTS_ITSELF)
+  const exportsHandler =
+    runtime !== 'Node' &&
+    outline.exports.includes('default') &&
+    (isScripted || isWorker(outline) || isBunObject(outline))
+  return (isProgram && startsServer(outline)) || exportsHandler
+}
+
+export async function serverInModule(
+  path: string,
+  touch: Touch,
+  mode: Job['mode'] = 'production',
+): Promise<Translation | null> {
   if (/^\/(dev\/(stdin|fd)|proc)\b/.test(path) || !isReadable(path)) return null
   const main = realpathSync(path)
   const root = rootOf(main)
   const outline = await outlineOf(main, root, touch)
   if (!isServer(outline)) return null
-  const start = startsIn(root, touch).find((one) => one.path === main)
+  const start = startsIn(root, touch, mode).find((one) => one.path === main)
   const isAround = upwardsFrom(resolve()).includes(root) && upwardsFrom(main).includes(resolve())
   const server = {
     runtime: runtimeOf(outline, start?.runtime ?? runtimeIn(root, touch)),
     cwd: isAround && !start?.runtime ? resolve() : root,
-    ownsFolder: Boolean(start?.runtime),
+    ownsFolder: Boolean(start?.runtime) || main === frameworkOutputIn(root),
+    launch: start?.launch,
     isAlsoModule:
       outline.exports.includes('default') && isWorker(outline) && !SERVES.test(outline.code),
   }
-  return { root, keys: { main }, ...described(outline, server, main) }
+  return { root, keys: { main }, ...described(outline, server, { root, main, touch }) }
 }
 
 /** Recognises the `main` of a wrangler file, which gives a server bindings. */
-export async function serverInProject({ main, options, touch }: Job): Promise<Recognised | null> {
+export async function serverInProject({
+  main,
+  options,
+  touch,
+  mode,
+}: Job): Promise<Recognised | null> {
   if (options.noBundle || /^\s*export\b|\bas default\b/m.test(main.text)) return null
   if (!isReadable(main.path)) return null
   const [path, cwd] = [realpathSync(main.path), realpathSync(options.root)]
   const outline = await outlineOf(path, cwd, touch)
   if (outline.exports.length > 0 || !isServer(outline)) return null
   const runtime = runtimeOf(outline, runtimeIn(cwd, touch))
-  return described(outline, { runtime, cwd, ownsFolder: true, isAlsoModule: false }, path)
+  const launch = startsIn(cwd, touch, mode).find((one) => one.path === path)?.launch
+  const server = { runtime, cwd, ownsFolder: true, isAlsoModule: false, launch }
+  return described(outline, server, { root: cwd, main: path, touch })
 }
 
 function isReadable(path: string): boolean {
@@ -166,8 +301,12 @@ function imports(outline: Outline, pattern: RegExp): boolean {
   return packagesOf(outline).some((one) => pattern.test(one))
 }
 
-function described(outline: Outline, server: Server, main: string): Recognised {
+function described(outline: Outline, server: Server, { root, main, touch }: Place): Recognised {
   const framework = packagesOf(outline).find((one) => Object.hasOwn(FRAMEWORKS, one))
   const kind = FRAMEWORKS[framework ?? ''] ?? `a ${server.runtime} server`
-  return { server, recognised: `${kind} in ${relative(server.cwd, main)}` }
+  const built = needsMetadata(root, main, outline) ? builtFrom(root, main, touch) : undefined
+  return {
+    server: { ...server, built },
+    recognised: `${kind} in ${relative(server.cwd, built ?? main)}`,
+  }
 }

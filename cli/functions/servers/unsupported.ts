@@ -1,6 +1,8 @@
 /** Finds what a server's own code uses that cannot work on workerd, and names the alternative. */
-import { relative } from 'node:path'
+import { gapUsesIn } from '../../../functions/workerd/server-gaps.ts'
 import { PROVIDED } from '../../../functions/workerd/server-program.ts'
+import { AUTOLOADER, COMPUTED_LOAD, modulesLoadedBy } from './computed-modules.ts'
+import { placeOf, withoutComments } from './sources.ts'
 
 const STORE = 'keep data in env.kv, D1 or R2 (docs/guide/servers.md), or in a database server'
 const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
@@ -8,30 +10,21 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   [/bcrypt|argon2|password/, 'use bcryptjs, or scrypt of node:crypto'],
   [/hash|sha\d|uuid/i, 'use node:crypto'],
   [/cron/, 'deploy a function with a "scheduled" handler and --cron'],
-  [/spawn|Command|\.run|\$|child_process|dlopen|ffi/, 'run that work elsewhere, and fetch() it'],
-  [/cluster|worker_threads/, 'start the server in the main thread'],
-  [/listen|serveHttp|udp|dgram/, 'serve HTTP or WebSockets, with serve() or node:http'],
+  [/spawn|Command|\.run|\$|dlopen|ffi/, 'run that work elsewhere, and fetch() it'],
+  [/listen|serveHttp|udp/, 'serve HTTP or WebSockets, with serve() or node:http'],
   [/connect|sockets/, 'use node:net or node:tls'],
   [/sql|redis|s3/i, 'use a client from npm'],
-  [/BroadcastChannel/, 'all sockets are in one program, so send to them directly'],
   [/cookie/i, 'use the headers Cookie and Set-Cookie'],
   [/^(Deno|Bun)\./, 'use a web API or a module of Node'],
 ]
-const PROBLEMS: readonly (readonly [RegExp, (found: string) => string])[] = [
-  [
-    /(?<!Deno\.)\b((write|append)File(Sync)?|createWriteStream|diskStorage|multer(?=\(\{\s*dest))(?=\()/g,
-    (found) => `${found} can write only to /tmp, which does not last: ${STORE}`,
-  ],
-  [
-    /(?<=(from |require\()['"](node:)?)(child_process|cluster|worker_threads|dgram)(?=['"])|(?<=new )BroadcastChannel|\b(req|request)\.cookies\.(get|set)\b/g,
-    missingText,
-  ],
-  [
-    /(?<![.\w])(require|import)(?=\(\s*[\w$])/g,
-    (found) => `${found}() of a computed name finds no module: begin the name with a literal './'`,
-  ],
-]
-const COMMENT_LINES = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm
+export const NO_WRITES = `can write only to /tmp, which does not last: ${STORE}`
+/** TypeScript's output calls an import as `(0, fs.writeFile)(...)`. */
+export const WRITE =
+  /\b(?<!Deno\.)((write|append|output|copy)(File|Json|JSON)(Sync)?|createWriteStream|open(Sync)?(?=\)?\([^\n]{1,80}, ?['"][wa]x?\+?['"]))(?=\)?\(|\))/g
+/** These options make one of the packages write that package-warnings.ts passes over. */
+const WRITING_OPTION =
+  /\b(diskStorage|uploadDir|transports\.File|pino\.destination(?=\(['"])|(multer|MulterModule)(?=[\w.)]*\(\{\s*dest))\b/g
+const PINO_TRANSPORT = /\bpino\.transport\(|\btransport: ?\{\s*targets?:/g
 /** A name with a capital is a type, unless it is called. */
 const MEMBER = /\b(Deno|Bun)\.([a-z$][\w$]*|[A-Z]\w*(?=[(.]))/g
 const FROM_BUN = /\bimport \{([^}]*)\} from ['"]bun['"]/g
@@ -50,6 +43,7 @@ function missingText(name: string): string {
  * and `Bun` that is missing.
  */
 export function findUnsupported(
+  root: string,
   sources: ReadonlyMap<string, string>,
   warnings: Set<string>,
 ): Record<string, string> {
@@ -57,11 +51,11 @@ export function findUnsupported(
   const missing: Record<string, string> = { listen: missingText('listen() for TCP') }
   const said = new Set<string>()
   for (const [path, text] of [...sources].sort()) {
-    const code = text.replace(COMMENT_LINES, (comment) => comment.replace(/.+/g, ''))
+    const code = withoutComments(text)
     const warn = (at: number, problem: string): void => {
       if (said.has(problem)) return
       said.add(problem)
-      warnings.add(`${relative('', path)}:${code.slice(0, at).split('\n').length}: ${problem}`)
+      warnings.add(`${placeOf(path, code, at)}: ${problem}`)
     }
     const check = (at: number, owner: keyof typeof PROVIDED, name: string): void => {
       if (PROVIDED[owner].some((one) => one === name)) return
@@ -75,9 +69,23 @@ export function findUnsupported(
         if (!/^[A-Z]/.test(name) || code.includes(`new ${name}(`)) check(index, 'Bun', name)
       }
     }
-    for (const [pattern, problemOf] of PROBLEMS) {
-      for (const { index, 0: found } of code.matchAll(pattern)) warn(index, problemOf(found))
+    const search = (patterns: readonly RegExp[], problemOf: (found: string) => string): void => {
+      for (const found of patterns.flatMap((one) => [...code.matchAll(one)]))
+        warn(found.index, problemOf(found[0]))
     }
+    for (const { at, warning } of gapUsesIn(code)) warn(at, warning)
+    search([WRITE, WRITING_OPTION], (found) => `${found} ${NO_WRITES}`)
+    search([PINO_TRANSPORT], () => 'a transport of pino needs a worker thread: log to stdout')
+    if (modulesLoadedBy(root, path, text).length > 0) continue
+    search(
+      [COMPUTED_LOAD],
+      (found) =>
+        `${found}() of a computed name may find no module: begin the name with a literal './'`,
+    )
+    search(
+      [AUTOLOADER],
+      (found) => `${found} finds no module: name its folder as join(__dirname, 'routes')`,
+    )
   }
   return missing
 }

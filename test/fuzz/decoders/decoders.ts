@@ -123,6 +123,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/workerd/bindings/call-messages.ts':
     'both ends are ours; unit/functions/workerd tests the round trip',
   'cli/functions/servers/deno-imports.ts': 'URLs in the project that is built',
+  'cli/functions/servers/launch.ts#unquoted': 'a script of the project that is built',
   'cli/functions/servers/manifests.ts#isFile': 'looks at the disk',
   'cli/functions/servers/sources.ts#isOwn': 'compares a path with a pattern',
   'cli/functions/servers/unsupported.ts#findUnsupported': 'searches the project that is built',

@@ -2,7 +2,7 @@
 import fs from 'node:fs'
 import paths, { basename, dirname } from 'node:path'
 import process from 'node:process'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { ProgramFacts } from '../../server-program.ts'
 
 type Call = (...args: unknown[]) => unknown
@@ -18,6 +18,16 @@ export class Scope {
   constructor(main: string, modules: Scope['modules']) {
     this.#main = main
     this.modules = modules
+    Object.assign(process.getBuiltinModule('node:module'), {
+      createRequire: (from: string | URL) => this.#requireFrom(`${from}`),
+    })
+  }
+
+  #requireFrom(from: string): unknown {
+    const base = from.startsWith('/') ? pathToFileURL(from) : from
+    const resolve = (name: string): string =>
+      name.startsWith('.') ? fileURLToPath(new URL(name, base).href) : name
+    return Object.assign((name: string) => this.require(resolve(name)), this.require, { resolve })
   }
 
   readonly require = Object.assign(

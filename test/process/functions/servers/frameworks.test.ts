@@ -18,6 +18,7 @@ const PACKAGES = [
   'express4@npm:express@4.22.3',
   'ejs@7.0.2',
   'pug@3.0.4',
+  'jade@1.11.0',
   'morgan@1.12.1',
   'koa@3.3.1',
   'fastify@5.12.10',
@@ -31,6 +32,7 @@ app.post('/echo/:id', (req, res) => res.json([req.params, req.body, req.ip]))
 app.get('/fail', () => { throw new Error('failed') })
 app.listen(process.env.PORT, '127.0.0.1')`
 const PROGRAMS = {
+  'jade.cjs': `const express = require('express4')\n${EXPRESS.replace('ejs', 'jade')}`,
   'express.cjs': `const express = require('express4')\n${EXPRESS}\nmodule.exports = app`,
   'express.mjs': `import express from 'express'
     import { createRequire } from 'node:module'
@@ -64,6 +66,7 @@ const folder = writeFiles(temporaryDirectory(), {
   ...PROGRAMS,
   'views/home.ejs': '<p><%= ip %></p>',
   'views/home.pug': 'p= ip',
+  'views/home.jade': 'p= ip',
   'public/a.txt': 'static',
   'public/large.txt': 'abc'.repeat(1e6),
 })
@@ -78,7 +81,12 @@ test.after(cleanUp)
 
 for (const file of Object.keys(PROGRAMS)) {
   ;(failure === null ? test : test.skip)(file, async () => {
-    const { url } = await deployed(app, 'app', join(folder, file))
+    const { url, stderr } = await deployed(app, 'app', join(folder, file))
+    assert.is(
+      stderr.match(/warning: (?!a server runs on one node|.*holds requests).*/g),
+      null,
+      stderr,
+    )
     const isBun = file.endsWith('.ts')
     const real = await control(folder, [...RUNTIMES[isBun ? 'bun' : 'node'], file])
     const names = isBun ? [] : ['content-type', 'content-length']

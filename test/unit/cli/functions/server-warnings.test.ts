@@ -1,0 +1,178 @@
+/** Which entry of a server's project is taken, and what `deploy` says about it. */
+import { mkdtempSync, realpathSync, rmSync, utimesSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Job } from '../../../../cli/functions/project/compile.ts'
+import { planOf } from '../../../../cli/functions/project/plan.ts'
+import { staleWarning } from '../../../../cli/functions/servers/builds.ts'
+import { metadataWarnings } from '../../../../cli/functions/servers/decorators.ts'
+import { launchWarnings } from '../../../../cli/functions/servers/launch.ts'
+import { packageWarnings } from '../../../../cli/functions/servers/package-warnings.ts'
+import { programOf } from '../../../../cli/functions/servers/program.ts'
+import { Sources } from '../../../../cli/functions/servers/sources.ts'
+import { timersWarning } from '../../../../cli/functions/servers/timers.ts'
+import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+
+const SERVER = "require('http').createServer().listen(80);"
+const DECORATED = {
+  'tsconfig.json': { extends: './config/base' },
+  'config/base.json': {
+    compilerOptions: {
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
+      outDir: '../lib',
+    },
+  },
+  'src/main.ts': `@Entity() class A {}\n${SERVER}`,
+}
+const TOOL = {
+  'node_modules/tool/package.json': { bin: 'cli.js' },
+  'node_modules/tool/cli.js': SERVER,
+}
+const parent = realpathSync(mkdtempSync(join(tmpdir(), 'servers-')))
+test.after(() => rmSync(parent, { recursive: true }))
+
+function folderWith(files: ProjectFiles, scripts: object = {}): string {
+  return writeFiles(mkdtempSync(`${parent}/`), {
+    'package.json': { scripts, dependencies: { tool: '1' } },
+    ...files,
+  })
+}
+
+function planned(path: string, mode: Job['mode'] = 'production') {
+  return planOf({ path, name: 'a', environment: null, mode, touch() {} })
+}
+
+async function compiled(files: ProjectFiles) {
+  const root = folderWith(files)
+  const { job, server } = await planned(root)
+  assert.ok(job && server)
+  return { root, program: await programOf(job, job.main.path, server) }
+}
+
+test('the entry for production comes first, unless the usual one works better', async () => {
+  const both = { start: 'node a.js', 'start:prod': 'node dist/b' }
+  const svelte = { 'package.json': { devDependencies: { '@sveltejs/adapter-node': '1' } } }
+  for (const [files, scripts, expected] of [
+    [{ 'a.js': SERVER, 'dist/b.js': SERVER }, both, /in dist\/b.js $/],
+    [{ 'a.js': SERVER }, both, /in a.js dist\/b is not built/],
+    [{ 'a.js': SERVER, 'dist/b.js': `require('cluster'); ${SERVER}` }, both, /in a.js .*processes/],
+    [{ 'a.js': SERVER, 'c.js': SERVER, Procfile: 'web: node c.js\r\n' }, both, /in c.js/],
+    [{ ...DECORATED, 'lib/main.js': SERVER }, { start: 'nest start' }, /in lib\/main.js/],
+    [{ ...DECORATED, 'lib/src/main.js': SERVER }, {}, /in lib\/src\/main.js/],
+    [DECORATED, {}, /in src\/main.ts/],
+    [{ ...svelte, 'build/index.js': SERVER }, {}, /in build\/index.js/],
+    [svelte, {}, /build\/index.js, but there is no such file/],
+    [TOOL, { start: 'A=1 npx tool db.json' }, /package tool/],
+    [TOOL, { start: 'tool dist/app.js' }, /dist\/app.js, but there is no such file/],
+    [{}, { start: 'tool' }, /none is installed/],
+    [{ ...TOOL, 'index.html': '' }, { start: 'tool' }, /static site/],
+    [{ 'index.html': '', 'b.js': `require('tool'); ${SERVER}` }, { prod: 'node b' }, /static site/],
+  ] as const) {
+    const said = await planned(folderWith(files, scripts)).then(
+      ({ recognised, warnings }) => `${recognised} ${warnings}`,
+      String,
+    )
+    assert.match(said, expected, said)
+  }
+})
+
+test('an old build is named, and gives way to source that runs as it is', async () => {
+  const root = folderWith(
+    { 'src/a.ts': SERVER, 'dist/a.js': SERVER },
+    { start: 'tsx src/a.ts', 'start:prod': 'node dist/a.js' },
+  )
+  const main = join(root, 'dist/a.js')
+  assert.is(
+    staleWarning(root, main, () => {}),
+    undefined,
+  )
+  assert.match(`${(await planned(root, 'development')).recognised}`, 'src/a.ts')
+  utimesSync(main, 1, 1)
+  assert.match(`${staleWarning(root, main, () => {})}`, 'before the last change of src/a.ts')
+  assert.equal((await planned(root)).warnings, [
+    'dist/a.js is older than its source, so src/a.ts is deployed',
+  ])
+})
+
+test('unbuilt decorators are refused only if they cannot work', () => {
+  const root = folderWith(DECORATED)
+  const check = (parameter: string): string[] =>
+    metadataWarnings(
+      root,
+      new Map([
+        ['a.ts', `import '@nestjs/common'\n@Controller() class A { constructor(${parameter}) {} }`],
+      ]),
+    )
+  assert.throws(() => check('private b: B'), /is not built/)
+  for (const parameter of ['', '@Inject(B) private b: B', 'private b: B = new B()'])
+    assert.match(`${check(parameter)}`, 'see no types')
+})
+
+test('the parts of a script that do not apply are named', async () => {
+  for (const [start, expected] of [
+    ['npm run build && NODE_ENV=production node -r dotenv/config a.js -r b', /^$/],
+    ['node migrate.js && node a.js', /also runs "node migrate.js"/],
+    ['node --import ./trace.js a.js', /preloads .\/trace.js/],
+    ['node --env-file=.env.live a.js', /reads .env.live/],
+    ['export TZ=Asia/Tokyo; A=$(cat b) npm run web', /TZ=Asia.*A=\$\(cat b\)/],
+  ] as const) {
+    const { server } = await planned(folderWith({ 'a.js': SERVER }, { start, web: 'node a.js' }))
+    assert.ok(server?.launch)
+    assert.match(`${launchWarnings(server.launch, 'a')}`, expected, start)
+  }
+  const { server } = await planned(folderWith({ 'a.js': SERVER }, { dev: 'NO_LOGIN=1 node a.js' }))
+  assert.is(server?.launch, undefined)
+})
+
+test("a package's problem is named after the package that the project imports", async () => {
+  const writes = "(0, require('fs').writeFile)('db.json')"
+  const { root, program } = await compiled({
+    'server.js': `require('db'); require('pino'); require('shell'); require('docs'); ${SERVER}`,
+    'node_modules/db/index.js': "require('writer')",
+    'node_modules/writer/index.js': writes,
+    'node_modules/pino/index.js': "require('sink')",
+    'node_modules/sink/index.js': writes,
+    'node_modules/docs/index.js': `// ${writes}`,
+    'node_modules/shell/index.js': "require('child_process').spawn('a')",
+  })
+  assert.equal(
+    packageWarnings(root, program, program.sources).map((one) => one.split(',')[0]),
+    ['the package shell may fail', 'the package db (through writer) writes files'],
+  )
+})
+
+test('a broken module that may never be loaded does not stop a deploy', async () => {
+  const { program } = await compiled({
+    'server.js': `exports.load = (name) => require(__dirname + '/jobs/' + name); ${SERVER}`,
+    'jobs/old.js': "require('gone')",
+  })
+  assert.match(`${program.warnings}`, /left out: .*jobs\/old.js.*"gone"/)
+})
+
+test('timers count if they repeat', () => {
+  for (const [code, repeats] of [
+    ['setInterval(tick, 1)', true],
+    ['function tick() { work(); setTimeout(tick, 1) }', true],
+    ['setTimeout(async function tick() { setTimeout(tick, 1) })', true],
+    ['const tick = async (): Promise<void> => {\n setTimeout(() => tick(), 1)\n}', true],
+    ['const arm = () => setTimeout(() => { work(); arm() }, 1)', true],
+    ['class A { poll() { setTimeout(this.poll.bind(this), 1) } }', true],
+    ['while (true) { await sleep(1) }', true],
+    ['// setInterval(tick, 1)', false],
+    ['function tick() {}\nsetTimeout(tick, 1)', false],
+    ['const wait = (ms) => new Promise((done) => setTimeout(done, ms))\nwait(1)', false],
+    ['function close() { setTimeout(() => server.close(), 1) }', false],
+  ] as const) {
+    const sources = new Sources()
+    sources.own.set('a.ts', code)
+    sources.ofPackages.set('/node_modules/limiter/a.js', 'setInterval(sweep, 1)')
+    assert.is(/^a.ts:1: .*--keep-running$/.test(`${timersWarning(sources)}`), repeats, code)
+    sources.ofPackages.set('/node_modules/node-cron/a.js', '')
+    assert.match(`${timersWarning(sources)}`, 'the jobs of node-cron')
+  }
+})
+
+test.run()

@@ -34,7 +34,11 @@ interface ServerCode {
 }
 
 /** Express, Fastify and view engines generate code while they run, as their own runtimes allow. */
-const FLAGS = ['allow_insecure_inefficient_logged_eval', 'request_signal_passthrough']
+const FLAGS = [
+  'allow_insecure_inefficient_logged_eval',
+  'request_signal_passthrough',
+  'fetch_redirect_error',
+]
 
 const STATE_WARNING =
   'a server runs on one node at a time, to which the others pass its requests. Its variables are lost with that node, at a deploy, and when it sleeps (by default after 5 idle minutes, unless it is kept running)'

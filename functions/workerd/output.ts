@@ -18,6 +18,8 @@ const START_ERROR_LINES_MAX = 20
 /** workerd's own reports of a file that it cannot write, or that is gone. */
 const FILE_ERROR =
   /No space left on device|Disk quota exceeded|Read-only file system|Input\/output error|No such file or directory/
+/** workerd puts this before each line that is written to `process.stdout` or `process.stderr`. */
+const STREAM_LABEL = /^std(out|err): /
 const GAP = /\/([\da-f]{64}): takeover failed: replica: the log is missing frames/
 /** A match begins only at the start of a word. Otherwise a long word would take quadratic time. */
 const LOCATION = /(?<![^\s()])(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
@@ -47,6 +49,7 @@ export class Output {
   readonly fileError = new Promise<string>((resolve) => {
     this.#failsOnFile = resolve
   })
+  #lastLogged: string | null = null
   #startErrors: string[] | null = []
 
   constructor({ sourceMap, workerd }: Source, secrets: Variables, printed: (line: string) => void) {
@@ -82,13 +85,20 @@ export class Output {
     if (query !== null) return this.queried(query)
     const progress = progressIn(`${message}`)
     if (progress !== null) return this.progressed(progress)
-    const shown = source === undefined ? `${message}` : ownMessage(`${message}`, level)
+    const shown =
+      source === undefined
+        ? `${message}`.replace(STREAM_LABEL, '')
+        : ownMessage(`${message}`, level)
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
     if (fileError !== undefined) this.#failsOnFile(fileError)
     const [, unopened] = (isOwn && GAP.exec(`${message}`)) || []
     if (unopened !== undefined) this.metGap(unopened)
     if (shown === null) return
+    // workerd repeats the exception of a WebSocket's listener, which inside/uncaught-log.ts logged.
+    const isRepeated = source !== undefined && shown === this.#lastLogged
+    this.#lastLogged = source === undefined ? shown : null
+    if (isRepeated) return
     for (const text of (isCut ? startOfCut(shown, this.#secrets) : this.redact(shown)).split(
       '\n',
     )) {
@@ -121,6 +131,9 @@ function cutEntryIn(raw: string): ReturnType<typeof decodeJsonObject> {
  * three times, and only once with its stack.
  */
 function ownMessage(message: string, level: unknown): string | null {
+  // This is how the console of a service worker arrives.
+  const [, list] = /^console\.log\(\); message\(\) = (\[.*)$/s.exec(message) ?? []
+  if (list !== undefined) return argumentsIn(list)
   const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)
   // The D1 service passes its error on to the function, which may catch it.
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
@@ -129,4 +142,11 @@ function ownMessage(message: string, level: unknown): string | null {
   if (message.includes('Application called abortAllDurableObjects')) return null
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null
   return message.replace(/\nstack: .*/g, '')
+}
+
+/** A list that was cut is not shown, because its escapes would keep a secret from being found. */
+function argumentsIn(list: string): string {
+  const values = decodeJsonObject(Buffer.from(`{"values":${list}}`))?.values
+  if (!Array.isArray(values)) return '(a line that is too long for the log)'
+  return values.map((one) => (typeof one === 'string' ? one : JSON.stringify(one))).join(' ')
 }

@@ -13,7 +13,7 @@ import { insideCode } from './services.ts'
  * keep their lines.
  */
 export function serviceWorkerOf(script: string, env: readonly Struct[]): Struct {
-  const steps: string[] = []
+  const steps = ['extension.logUncaughtErrors()']
   const bindings = env.flatMap((binding): Struct[] => {
     const { moduleName, entrypoint, innerBindings } = (binding.wrapped ?? {}) as Struct
     if (moduleName === ALLOWED_EXTENSION)

@@ -6,6 +6,7 @@ import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { hasUnstoredRetry } from './alarm-retries.ts'
 import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
+import { logUncaughtErrors } from './uncaught-log.ts'
 import { type Callbacks, withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
@@ -37,6 +38,7 @@ function countTasksOf(owner: typeof workers): void {
   }
 }
 
+logUncaughtErrors()
 countTasksOf(workers)
 
 /** The function may replace the global. */

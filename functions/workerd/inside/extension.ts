@@ -6,6 +6,7 @@ import { putInParts } from './call-size.ts'
 import { call, type Host, iterate, type Work } from './host-calls.ts'
 
 export { unavailable } from '../../bindings/unavailable.ts'
+export { logUncaughtErrors } from './uncaught-log.ts'
 
 interface Inner {
   readonly host: Host

@@ -12,7 +12,7 @@ export interface BodyFilter {
   end(): Promise<Uint8Array | undefined>
 }
 
-type Coding = 'br' | 'gzip'
+export type Coding = 'br' | 'gzip'
 
 const COMPRESSIBLE =
   /^text\/|[/+](json|xml|javascript|wasm|ttf|otf|bmp|vnd\.microsoft\.icon|vnd\.ms-fontobject)\s*(;|$)/i

@@ -63,7 +63,11 @@ export function deliveryOf(
 type Range = readonly [start: number, end: number]
 
 /** A malformed Range, or one with several ranges, gets the whole file. */
-function rangeOf({ method, headers }: IncomingMessage, etag: string, size: number): Range | null {
+export function rangeOf(
+  { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
+  etag: string,
+  size: number,
+): Range | null {
   if (method !== 'GET' || size === 0 || (headers['if-range'] ?? etag) !== etag) return null
   const [, first = '', last = ''] = /^bytes= *(\d*)-(\d*)$/i.exec(headers.range ?? '') ?? []
   if (first === '') return last === '' ? null : [Math.max(0, size - Number(last)), size]

@@ -131,7 +131,12 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/workerd/inside/server/bun.ts': 'reads for the deployed program, which gets any error',
   'functions/workerd/inside/server/scope.ts':
     'reads for the deployed program, which gets any error',
-  'functions/workerd/inside/server/node-upgrade.ts': 'reads only what the deployed program writes',
+  'functions/workerd/inside/server/bun-files.ts':
+    'reads for the deployed program, which gets any error',
+  'functions/workerd/inside/server/fetch.ts':
+    'reads for the deployed program, which gets any error',
+  'functions/workerd/inside/server/uncaught.ts#isReported': 'looks into a set',
+  'functions/workerd/inside/server/node/upgrade.ts': 'reads only what the deployed program writes',
   'functions/workerd/inside/server/sockets.ts#asksForSocket': 'compares one header',
   'functions/workerd/config/services.ts': 'makes the URL of its own file',
   'functions/workerd/inside/control.ts': 'runs inside workerd, and only the host calls it',

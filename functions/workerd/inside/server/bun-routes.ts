@@ -1,5 +1,6 @@
 /** The `routes` of `Bun.serve`. */
 import { unescape as decode } from 'node:querystring'
+import { fileRoute } from './bun-files.ts'
 
 export type RouteHandler = (request: Request, server: unknown) => unknown
 
@@ -54,12 +55,14 @@ function routeOf([path, value]: [string, unknown]): Route {
 function handlerOf(path: string, value: unknown): RouteHandler | null {
   if (!value) return null
   if (typeof value === 'function') return value as RouteHandler
-  if (value instanceof Blob) return () => new Response(value)
+  if (value instanceof Blob) return handlerOf(path, new Response(value))
   if (!(value instanceof Response)) {
     throw new TypeError(
       `the route ${path} must be a function, a Response or an existing file, but has a ${typeof value}`,
     )
   }
+  const ofFile = fileRoute(value)
+  if (ofFile !== null) return ofFile
   if (value.body !== null && !BODIES.has(value)) BODIES.set(value, value.arrayBuffer())
   return async () => new Response(await BODIES.get(value), value)
 }

@@ -1,4 +1,5 @@
 /** Bun's server-side WebSockets, with publish and subscribe. */
+import { guarded } from './uncaught.ts'
 
 export type Message = string | ArrayBuffer | Uint8Array<ArrayBuffer>
 
@@ -55,16 +56,15 @@ export class BunSocket {
     this.data = data
     topics.socketCount++
     // workerd would close the socket of a listener that throws.
-    socket.addEventListener('message', async ({ data: message }) => {
-      if (Buffer.byteLength(message) > (handlers.maxPayloadLength ?? PAYLOAD_BYTES_DEFAULT))
-        return this.close(1009, 'the message is too large')
-      const isAsWanted = typeof message === 'string' || this.binaryType === 'arraybuffer'
-      try {
-        await handlers.message?.(this, isAsWanted ? message : Buffer.from(message))
-      } catch (error) {
-        console.error(error)
-      }
-    })
+    socket.addEventListener(
+      'message',
+      guarded(({ data: message }: MessageEvent) => {
+        if (Buffer.byteLength(message) > (handlers.maxPayloadLength ?? PAYLOAD_BYTES_DEFAULT))
+          return this.close(1009, 'the message is too large')
+        const isAsWanted = typeof message === 'string' || this.binaryType === 'arraybuffer'
+        handlers.message?.(this, isAsWanted ? message : Buffer.from(message))
+      }),
+    )
     socket.addEventListener('close', ({ code, reason }) => this.#closed(code, reason))
     socket.addEventListener('error', () => this.#closed(1006, ''))
   }
@@ -135,6 +135,6 @@ export class BunSocket {
     this.#isClosed = true
     this.#topics.socketCount--
     for (const topic of this.#subscribed) this.unsubscribe(topic)
-    this.#handlers.close?.(this, code, reason)
+    guarded(() => this.#handlers.close?.(this, code, reason))()
   }
 }

@@ -1,9 +1,10 @@
 /** The part of the global `Bun` that a server needs. */
-import fs from 'node:fs'
+
 import { extname } from 'node:path'
 import process from 'node:process'
 import { inspect } from 'node:util'
 import type { ProgramFacts, Provided } from '../../server-program.ts'
+import { fileOf, noteBody, withRange } from './bun-files.ts'
 import { type RouteHandler, Routes } from './bun-routes.ts'
 import { BunSocket, type Message, type SocketHandlers, Topics } from './bun-sockets.ts'
 import { addressOf, checkedResponse, type Listeners } from './listeners.ts'
@@ -20,7 +21,20 @@ interface Options {
   readonly error?: (error: unknown) => unknown
 }
 
-export function bunOf(facts: ProgramFacts, listeners: Listeners) {
+function extendWebClasses(): void {
+  globalThis.Response = new Proxy(Response, {
+    construct(Native, [given, init], target) {
+      const body = given?.[Symbol.toStringTag] === 'AsyncGeneratorFunction' ? given() : given
+      const response = Reflect.construct(Native, [body, init], target)
+      noteBody(response, body, init)
+      return response
+    },
+  })
+  Response.prototype.constructor = Response
+  Reflect.set(Headers.prototype, 'toJSON', function (this: Headers & Iterable<[string, string]>) {
+    const cookies = this.has('set-cookie') && { 'set-cookie': this.getSetCookie() }
+    return { ...Object.fromEntries(this), ...cookies }
+  })
   // Bun also takes a relative URL, and options in place of the status.
   Response.redirect = (url, given: number | ResponseInit = 302) => {
     const init = typeof given === 'number' ? { status: given } : { status: 302, ...given }
@@ -28,6 +42,10 @@ export function bunOf(facts: ProgramFacts, listeners: Listeners) {
     response.headers.set('location', `${url}`)
     return response
   }
+}
+
+export function bunOf(facts: ProgramFacts, listeners: Listeners) {
+  extendWebClasses()
   return {
     serve: (options: unknown): object => new BunServer(options as Options, listeners),
     file: (path: string | URL, { type = facts.types[extname(`${path}`)] } = {}): object =>
@@ -39,27 +57,12 @@ export function bunOf(facts: ProgramFacts, listeners: Listeners) {
   } satisfies Provided<'Bun'>
 }
 
-/**
- * As in Bun, a missing file fails only when it is read, which `new Response` does by `toString`.
- */
-function fileOf(path: string | URL, type: string, lastModified: number): object {
-  const exists = fs.existsSync(path) && fs.statSync(path).isFile()
-  const read = () => fs.readFileSync(path)
-  const more = {
-    exists: async () => exists,
-    json: async () => JSON.parse(`${read()}`),
-    stat: async () => fs.statSync(path),
-  }
-  if (exists) return Object.assign(new File([read()], `${path}`, { type, lastModified }), more)
-  const fail = async () => read()
-  const readers = { text: fail, bytes: fail, arrayBuffer: fail, stream: read, toString: read }
-  return { ...more, ...readers, name: `${path}`, size: 0, type }
-}
-
 class BunServer {
   readonly port: number
   readonly hostname: string
   readonly url: URL
+  readonly protocol = 'http'
+  readonly id = ''
   readonly development = false
   pendingRequests = 0
   #options: Options
@@ -86,7 +89,7 @@ class BunServer {
     this.pendingRequests++
     try {
       const result = await handler.call(this, request, this)
-      return this.#upgrades.get(request) ?? checkedResponse(result)
+      return this.#upgrades.get(request) ?? withRange(request, checkedResponse(result))
     } catch (error) {
       const result = await this.#options.error?.(error)
       if (result instanceof Response) return result
@@ -106,7 +109,12 @@ class BunServer {
     const { socket, response } = acceptSocket(headers)
     this.#upgrades.set(request, response)
     const opened = new BunSocket(socket, websocket, this.#topics, addressOf(request), given.data)
-    websocket.open?.(opened)
+    try {
+      websocket.open?.(opened)
+    } catch (error) {
+      reportError(error)
+      opened.close(1011)
+    }
     return true
   }
 

@@ -6,7 +6,8 @@ type Path = string | URL
 
 const ERROR_NAMES = `NotFound PermissionDenied NotCapable AlreadyExists BadResource BrokenPipe Http
   ConnectionRefused ConnectionReset NotConnected AddrInUse InvalidData Interrupted TimedOut
-  UnexpectedEof IsADirectory NotADirectory NotSupported`.split(/\s+/)
+  UnexpectedEof IsADirectory NotADirectory NotSupported AddrNotAvailable Busy ConnectionAborted
+  FilesystemLoop NetworkUnreachable WouldBlock WriteZero`.split(/\s+/)
 const errors = Object.fromEntries(
   ERROR_NAMES.map((name) => [
     name,
@@ -50,24 +51,35 @@ const stat = async (path: Path): Promise<object> => statSync(path)
 
 async function open(path: Path, { write = false, append = false } = {}): Promise<object> {
   if (write || append) throw new Error(`${path} cannot be written: a server's files are read-only`)
-  const bytes = readFileSync(path)
+  // A folder can be opened, but not read.
+  statSync(path)
+  let content: Uint8Array<ArrayBuffer> | undefined
   let at = 0
+  const bytes = (): Uint8Array<ArrayBuffer> => {
+    content ??= readFileSync(path)
+    return content
+  }
+  const readSync = (into: Uint8Array): number | null => {
+    if (at >= bytes().length) return null
+    const piece = bytes().subarray(at, at + into.length)
+    into.set(piece)
+    at += piece.length
+    return piece.length
+  }
+  const seekSync = (offset: number | bigint, from: 0 | 1 | 2): number => {
+    at = ([0, at, bytes().length] as const)[from] + Number(offset)
+    return at
+  }
   return {
     get readable(): ReadableStream {
-      return new Blob([bytes.subarray(at)]).stream()
+      return new Blob([bytes().subarray(at)]).stream()
     },
-    async read(into: Uint8Array): Promise<number | null> {
-      if (at >= bytes.length) return null
-      const piece = bytes.subarray(at, at + into.length)
-      into.set(piece)
-      at += piece.length
-      return piece.length
-    },
-    async seek(offset: number | bigint, from: 0 | 1 | 2): Promise<number> {
-      at = ([0, at, bytes.length] as const)[from] + Number(offset)
-      return at
-    },
+    readSync,
+    seekSync,
+    read: async (into: Uint8Array) => readSync(into),
+    seek: async (offset: number | bigint, from: 0 | 1 | 2) => seekSync(offset, from),
     stat: () => stat(path),
+    statSync: () => statSync(path),
     close() {},
     [Symbol.dispose]() {},
   }

@@ -35,12 +35,14 @@ export function denoOf({ main }: ProgramFacts, listeners: Listeners) {
       toObject: (): object => ({ ...env }),
     },
     ...{ args: [], pid: 1, noColor: true, inspect, exit: process.exit },
-    ...{ build: { os: 'linux', arch: 'x86_64' }, version: { deno: '2.0.0' } },
+    build: { os: 'linux', arch: 'x86_64', vendor: 'unknown', target: 'x86_64-unknown-linux-gnu' },
+    version: { deno: '2.0.0', v8: process.versions.v8, typescript: '5.6.2' },
     mainModule: pathToFileURL(main).href,
     permissions: {
       query: async () => granted(),
       request: async () => granted(),
       querySync: granted,
+      requestSync: granted,
     },
     ...{ addSignalListener: ignore, removeSignalListener: ignore, unrefTimer: ignore },
   } satisfies Provided<'Deno'>
@@ -54,12 +56,30 @@ function serve(listeners: Listeners, args: readonly unknown[]): object {
   const addr = { transport: 'tcp', hostname, port: port || 8000 }
   const remove = listeners.add(addr.port, async (request) => {
     const remoteAddr = { transport: 'tcp', hostname: addressOf(request), port: 0 }
-    const answer: Promise<Response> = Promise.resolve()
-      .then(() => handler(request, { remoteAddr, completed }))
+    let complete = (): void => {}
+    const completed = new Promise<void>((resolve) => {
+      complete = resolve
+    })
+    // To follow a body costs a copy and its known length, so that is done only on demand.
+    let isFollowed = false
+    const info = {
+      remoteAddr,
+      get completed(): Promise<void> {
+        isFollowed = true
+        return completed
+      },
+    }
+    const response = await Promise.resolve()
+      .then(() => handler(request, info))
       .then(checkedResponse)
       .catch(async (error) => checkedResponse(await onError(error)))
-    const completed = Promise.allSettled([answer]).then(() => {})
-    const response = await answer
+      .catch(failure)
+    if (isFollowed && response.body !== null && response.url === '') {
+      const { readable, writable } = new TransformStream()
+      response.body.pipeTo(writable).then(complete, complete)
+      return new Response(readable, response)
+    }
+    complete()
     const socket = UPGRADED.get(response) ?? UPGRADED.get(request)
     socket?.dispatchEvent(new Event('open'))
     return response
@@ -83,6 +103,22 @@ function upgradeWebSocket(request: Request, { protocol = '' } = {}): Accepted {
       'an upgrade needs the header "Upgrade: websocket", but the request has none',
     )
   const accepted = acceptSocket(protocol ? { 'sec-websocket-protocol': protocol } : {})
+  guardMessages(accepted.socket)
   UPGRADED.set(request, accepted.socket).set(accepted.response, accepted.socket)
   return accepted
+}
+
+/**
+ * workerd closes a socket if a listener throws for an event of its own. So the program's listeners
+ * get a copy.
+ */
+function guardMessages(socket: WebSocket): void {
+  const copies = new WeakSet<Event>()
+  socket.addEventListener('message', (event) => {
+    if (copies.has(event)) return
+    event.stopImmediatePropagation()
+    const copy = new MessageEvent('message', { data: event.data })
+    copies.add(copy)
+    socket.dispatchEvent(copy)
+  })
 }

@@ -1,5 +1,6 @@
 /** The servers that a program has started. No port opens: its number only tells them apart. */
 import process from 'node:process'
+import { isReported } from './uncaught.ts'
 
 export type Handler = (request: Request) => Promise<Response>
 
@@ -24,8 +25,11 @@ export class Listeners {
   }
 
   get chosen(): Handler | undefined {
-    const all = [...this.#all]
-    return (all.find(([, port]) => `${port}` === process.env.PORT) ?? all[0])?.[0]
+    return this.on(Number(process.env.PORT)) ?? this.#all.keys().next().value
+  }
+
+  on(port: number): Handler | undefined {
+    return [...this.#all].find(([, own]) => own === port)?.[0]
   }
 }
 
@@ -39,6 +43,6 @@ export function checkedResponse(result: unknown): Response {
 }
 
 export function failure(error: unknown): Response {
-  console.error((error as Error | null)?.stack ?? error)
+  if (!isReported(error)) console.error((error as Error | null)?.stack ?? error)
   return new Response('Internal Server Error', { status: 500 })
 }

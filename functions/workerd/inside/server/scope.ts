@@ -4,8 +4,7 @@ import paths, { basename, dirname } from 'node:path'
 import process from 'node:process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { ProgramFacts } from '../../server-program.ts'
-
-type Call = (...args: unknown[]) => unknown
+import { Exit } from './uncaught.ts'
 
 /** The code that cli/functions/servers/sources.ts adds to the program calls this. */
 export class Scope {
@@ -63,9 +62,13 @@ for (const owner of [paths, paths.posix]) {
   owner.relative = (from, to) => relative(owner.resolve(from), owner.resolve(to))
 }
 
-let areFilesDated = false
-
 export function prepareProcess(facts: ProgramFacts, exited: (error: Error) => void): void {
+  // An earlier run has left its listeners. That for `newListener` is workerd's own.
+  for (const name of process.eventNames()) {
+    if (name !== 'newListener') process.removeAllListeners(name)
+  }
+  const startMs = performance.now()
+  process.uptime = () => (performance.now() - startMs) / 1000
   process.env.PORT ??= '8080'
   Object.assign(process.env, { NODE_ENV: facts.mode })
   process.argv[1] = facts.main
@@ -73,38 +76,12 @@ export function prepareProcess(facts: ProgramFacts, exited: (error: Error) => vo
   // The settings and secrets are in the environment already.
   process.loadEnvFile = () => {}
   process.exit = (code) => {
-    const error = new Error(`the program has exited with code ${code ?? 0}`)
+    const error = new Exit(`the program has exited with code ${code ?? 0}`)
     exited(error)
     throw error
   }
   // The bundle is in strict mode, where an assignment creates no global.
   for (const name of facts.assigned) {
     if (!(name in globalThis)) Reflect.set(globalThis, name, undefined)
-  }
-  if (!areFilesDated) dateFiles(facts.modifiedMs)
-  areFilesDated = true
-}
-
-/**
- * workerd dates every file 1970. File servers derive ETag and Last-Modified from that, so browsers
- * would keep a file that a deploy has changed.
- */
-function dateFiles(mtimeMs: number): void {
-  const dated = (stats: unknown): unknown =>
-    Object(stats).mtimeMs === 0
-      ? Object.assign(stats as object, { mtimeMs, mtime: new Date(mtimeMs) })
-      : stats
-  const wrap = (owner: object, name: string, around: (call: Call, args: unknown[]) => unknown) => {
-    const call = Reflect.get(owner, name)
-    if (call) Reflect.set(owner, name, (...args: unknown[]) => around(call, args))
-  }
-  for (const name of ['stat', 'lstat', 'fstat']) {
-    wrap(fs, `${name}Sync`, (call, args) => dated(call(...args)))
-    for (const owner of [fs.promises, process.getBuiltinModule('node:fs/promises')])
-      wrap(owner, name, async (call, args) => dated(await call(...args)))
-    wrap(fs, name, (call, args) => {
-      const done = args.pop() as Call
-      return call(...args, (error: unknown, stats: unknown) => done(error, dated(stats)))
-    })
   }
 }

@@ -6,11 +6,16 @@
 import { Socket } from 'node:net'
 import process from 'node:process'
 import { type ProgramFacts, SERVER_CLASS, START_URL } from '../../server-program.ts'
+import { provideBroadcastChannel } from './broadcast-channel.ts'
 import { bunOf } from './bun.ts'
+import { Compression } from './compression.ts'
 import { denoOf } from './deno.ts'
+import { completeFetch } from './fetch.ts'
 import { failure, Listeners } from './listeners.ts'
-import { catchListen } from './node-http.ts'
+import { catchListen } from './node/http-server.ts'
+import { completeModules } from './node/modules.ts'
 import { prepareProcess, Scope } from './scope.ts'
+import { catchUncaught } from './uncaught.ts'
 
 type Program = (scope: Scope, require: Scope['require']) => Promise<void>
 type Stub = { fetch(request: Request | string): Promise<Response> }
@@ -50,9 +55,12 @@ export function serverClass(
   workers: { readonly env: object },
   program: Program,
 ): unknown {
+  catchUncaught()
+  completeModules(facts.modifiedMs)
   return class {
     readonly #state: State
     readonly #listeners = new Listeners()
+    readonly #compression = new Compression()
     #started: Promise<void> | undefined
     #awake: NodeJS.Timeout | undefined
 
@@ -76,7 +84,10 @@ export function serverClass(
       const handler = this.#listeners.chosen
       if (handler === undefined) return this.#end(new Error('the program has closed its server'))
       if (request.url === START_URL) return new NATIVE.Response()
-      return handler(request).then(withoutEncoding, failure)
+      return this.#compression
+        .answer(request, handler)
+        .then(withSoundBody)
+        .then(withoutEncoding, failure)
     }
 
     /** The next request starts the program again. */
@@ -92,13 +103,16 @@ export function serverClass(
         const late = `the program must start a server within ${limitMs / 1000} s, but has not`
         const timer = setTimeout(() => reject(late), limitMs)
         prepareProcess(facts, (error) => fail(error))
+        Object.assign(globalThis, NATIVE)
         run(facts, module, program, this.#listeners).catch((error) => fail(error))
+        // The runtime's globals are in place now, and the program has not begun.
+        const classes = { Request, Response }
         // The program may never return, as with `await server.finished`. The timer lets the
         // statements after `listen()` run first.
         void this.#listeners.first.then(() =>
           setTimeout(() => {
             clearTimeout(timer)
-            Object.assign(globalThis, NATIVE)
+            Object.assign(globalThis, classes)
             fail = (error) => this.#end(error)
             resolve()
           }),
@@ -115,12 +129,16 @@ async function run(
   listeners: Listeners,
 ): Promise<void> {
   catchListen(listeners)
+  completeFetch(facts.runtime, listeners)
+  provideBroadcastChannel()
   const api = { Node: null, Deno: denoOf, Bun: bunOf }[facts.runtime]?.(facts, listeners)
   const scope = new Scope(facts.main, { 'cloudflare:workers': () => workers, bun: () => api })
   if (api !== undefined) {
     for (const [name, text] of Object.entries(facts.missing)) Reflect.set(api, name, refusing(text))
     Reflect.set(globalThis, facts.runtime, api)
   }
+  // Outside a microtask, the first `require` of a module of Node runs all pending microtasks.
+  await Promise.resolve()
   await program(scope, scope.require)
   const { fetch, routes } = Object(scope.exported)
   if (listeners.chosen !== undefined || !(fetch || routes)) return
@@ -146,8 +164,11 @@ function tryOffline(start: (env: object) => Promise<void>, env: object): Promise
       resolve('')
       return this
     }
-    addEventListener('unhandledrejection', ({ reason }) => {
-      if (process.listenerCount('unhandledRejection') === 0) fail(reason)
+    addEventListener('unhandledrejection', () => {
+      const isTaken = ['unhandledRejection', 'uncaughtException'].some(
+        (name) => process.listenerCount(name) > 0,
+      )
+      if (!isTaken) fail('the program must handle this rejection, but does not')
     })
     const get = (_: object, name: string): unknown => {
       const value = Reflect.get(env, name)
@@ -159,6 +180,15 @@ function tryOffline(start: (env: object) => Promise<void>, env: object): Promise
     if (reason !== '') console.error(reason)
     return new NATIVE.Response(null, { status: reason === '' ? 200 : 500 })
   })
+}
+
+/** Rejects if the body has failed already. workerd would drop the connection, and log nothing. */
+async function withSoundBody(response: Response): Promise<Response> {
+  const reader = response.body?.getReader()
+  // workerd takes a microtask to reject `closed`.
+  await Promise.race([reader?.closed, Promise.resolve().then().then()])
+  reader?.releaseLock()
+  return response
 }
 
 /** A server compresses a body itself, and workerd would compress it again. */

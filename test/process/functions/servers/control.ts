@@ -1,10 +1,18 @@
 /** Compares a deployed server with the same program on its own runtime. */
 import { on, once } from 'node:events'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import { freePort } from '../../../support/free-port.ts'
-import { eventually, http, ROOT, Running } from '../../../support/process/harness.ts'
+import {
+  eventually,
+  http,
+  ROOT,
+  Running,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
+import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 import type { AppNode } from '../workerd/app-cluster.ts'
 
 export const RUNTIMES = {
@@ -15,6 +23,12 @@ export const RUNTIMES = {
 export const QUIET = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
 
 export type Ask = string | readonly [string, RequestInit]
+
+export function folderWith(files: ProjectFiles): string {
+  const folder = writeFiles(temporaryDirectory(), files)
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  return folder
+}
 
 export async function deployed(app: AppNode, name: string, path: string) {
   const port = await freePort()

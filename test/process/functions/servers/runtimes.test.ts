@@ -3,7 +3,6 @@
 /** Servers for Node, Deno and Bun answer as on their own runtimes, and say what cannot work. */
 
 import { hash } from 'node:crypto'
-import { symlinkSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'uvu'
@@ -19,9 +18,18 @@ import {
   runtimeCommand,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
-import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+import { writeFiles } from '../../../support/project-files.ts'
 import { type AppNode, projectOf, startApps } from '../workerd/app-cluster.ts'
-import { type Ask, answers, chat, control, deployed, QUIET, RUNTIMES } from './control.ts'
+import {
+  type Ask,
+  answers,
+  chat,
+  control,
+  deployed,
+  folderWith,
+  QUIET,
+  RUNTIMES,
+} from './control.ts'
 import { BUN, DENO, NODE } from './programs.ts'
 
 const POST = { method: 'POST', body: 'grüß', headers: { 'user-agent': 'a (b, like c)' } }
@@ -30,12 +38,6 @@ test.before(async () => {
   ;[app] = (await startApps([{ ...BUILD }])) as [AppNode]
 })
 test.after(cleanUp)
-
-function folderWith(files: ProjectFiles): string {
-  const folder = writeFiles(temporaryDirectory(), files)
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
-  return folder
-}
 
 async function compare(url: string, real: string, asks: readonly Ask[]): Promise<void> {
   assert.equal(await answers(url, asks), await answers(real, asks), app.log)

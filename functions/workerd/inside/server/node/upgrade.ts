@@ -6,8 +6,8 @@ import { randomBytes } from 'node:crypto'
 import { IncomingMessage, type Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { addressOf } from './listeners.ts'
-import { acceptSocket } from './sockets.ts'
+import { addressOf } from '../listeners.ts'
+import { acceptSocket } from '../sockets.ts'
 
 const OPCODE = { text: 1, binary: 2, close: 8, ping: 9, pong: 10 }
 const FINAL = 0x80
@@ -135,6 +135,12 @@ class Connection extends Duplex {
     const head = Buffer.alloc(isShort ? 6 : 14)
     head.set([FINAL | opcode, MASKED | (isShort ? payload.length : 127)])
     if (!isShort) head.writeUIntBE(payload.length, 4, 6)
-    this.push(Buffer.concat([head, payload]))
+    try {
+      this.push(Buffer.concat([head, payload]))
+    } catch (error) {
+      // The program's parser has stopped in the middle of a frame, and would read no further one.
+      this.destroy()
+      reportError(error)
+    }
   }
 }

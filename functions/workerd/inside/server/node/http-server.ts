@@ -1,10 +1,12 @@
 /** Leads requests to the servers of `node:http`, and fills the gaps of workerd's version of it. */
 import { httpServerHandler } from 'cloudflare:node'
 import http, { type IncomingMessage, type Server } from 'node:http'
+import https from 'node:https'
 import type { AddressInfo } from 'node:net'
-import type { Listeners } from './listeners.ts'
-import { socketFieldsOf, upgrade } from './node-upgrade.ts'
-import { asksForSocket } from './sockets.ts'
+import type { Listeners } from '../listeners.ts'
+import { define } from '../patch.ts'
+import { asksForSocket } from '../sockets.ts'
+import { socketFieldsOf, upgrade } from './upgrade.ts'
 
 declare const FixedLengthStream: new (bytes: number) => TransformStream
 
@@ -12,18 +14,50 @@ const NativeServer = http.Server
 const { listen, emit, close } = NativeServer.prototype
 const servers = new Set<Server>()
 
-// Node lets a program call `http.Server(app)` without `new`.
-http.Server = new Proxy(NativeServer, { apply: (_, _this, args) => new NativeServer(...args) })
-// workerd refuses the options that concern connections, which belong to the host here.
-http.createServer = ((...args: unknown[]) => {
+for (const owner of [http, https]) {
+  const Native: typeof NativeServer = owner.Server as never
+  const createServer = (...args: unknown[]): Server => Reflect.construct(Native, accepted(args))
+  const Server = new Proxy(Native, {
+    // Node lets a program call `http.Server(app)` without `new`.
+    apply: (_, _this, args) => createServer(...args),
+    construct: (_, args, target) => Reflect.construct(Native, accepted(args), target),
+  })
+  define(owner, { createServer, Server })
+}
+define(NativeServer.prototype, { maxConnections: undefined })
+
+/** workerd refuses the options that concern connections, which belong to the host here. */
+function accepted(args: readonly unknown[]): unknown[] {
   const { IncomingMessage, ServerResponse } = Object(args[0])
-  const handler = args.find((one) => typeof one === 'function') as http.RequestListener
-  return new NativeServer({ IncomingMessage, ServerResponse }, handler)
-}) as typeof http.createServer
+  return [{ IncomingMessage, ServerResponse }, args.find((one) => typeof one === 'function')]
+}
+
+const { writeHead } = http.ServerResponse.prototype
+define(http.ServerResponse.prototype, {
+  writeHead(this: http.ServerResponse, status: number, ...rest: unknown[]): unknown {
+    if (status === 205) define(this, { _hasBody: false })
+    // workerd skips a header whose value is 0 or empty.
+    const headers = rest.find((one) => typeof one === 'object' && !Array.isArray(one))
+    for (const [name, value] of Object.entries(headers ?? {})) {
+      if (value === 0 || value === '') this.setHeader(name, value)
+    }
+    return Reflect.apply(writeHead, this, [status, ...rest])
+  },
+  // Like any proxy, the host may drop interim answers.
+  writeEarlyHints: skipInterim,
+  writeContinue: skipInterim,
+  writeProcessing: skipInterim,
+})
+
+function skipInterim(...args: unknown[]): void {
+  const done = args.at(-1)
+  if (typeof done === 'function') process.nextTick(done)
+}
 
 NativeServer.prototype.emit = function (this: Server, event: string, ...args: unknown[]): boolean {
   // workerd passes the server and the request in place of a socket.
-  const given = event === 'connection' && args[0] === this ? [complete(args[1] as Incoming)] : args
+  const given =
+    event === 'connection' && args[0] === this ? [complete(this, args[1] as Incoming)] : args
   if (event === 'request') link(args[0] as IncomingMessage, args[1] as http.ServerResponse)
   return Reflect.apply(emit, this, [event, ...given])
 }
@@ -50,24 +84,35 @@ export function catchListen(listeners: Listeners): void {
 type Incoming = IncomingMessage & { readonly cloudflare: { readonly env: Request } }
 
 /** Returns the request's socket. */
-function complete(incoming: Incoming): unknown {
+function complete(server: Server, incoming: Incoming): unknown {
   const { socket, cloudflare } = incoming
   // workerd cuts some headers at their first comma, such as User-Agent and If-Modified-Since.
   const headers = [...(cloudflare.env.headers as unknown as Iterable<[string, string]>)]
   incoming.rawHeaders = headers.flat()
   incoming.headers = Object.fromEntries(headers)
   // Its own `remoteAddress` vanishes when the body has been read.
-  for (const [name, value] of Object.entries(socketFieldsOf(cloudflare.env)))
-    Object.defineProperty(socket, name, { value, writable: true })
-  return socket
+  define(socket, socketFieldsOf(cloudflare.env))
+  for (const name of ['cork', 'uncork', 'pause', 'resume']) Reflect.set(socket, name, () => socket)
+  const address = (): unknown => server.address()
+  return define(socket, {
+    server,
+    address,
+    localAddress: '127.0.0.1',
+    writable: true,
+    destroyed: false,
+  })
 }
 
 function link(incoming: IncomingMessage, outgoing: http.ServerResponse): void {
   for (const one of [incoming, outgoing]) Object.assign(one, { setTimeout: () => one })
+  const { socket } = incoming
+  const end = (): unknown => outgoing.writableEnded || outgoing.destroy()
+  define(socket, { end, destroySoon: end })
+  define(outgoing, { socket, connection: socket })
   // Event streams wait for the request's `close` to learn that their caller has left.
   outgoing.once('close', () => {
     if (!outgoing.writableEnded) incoming.destroy()
-    incoming.socket.emit('close')
+    Object.assign(socket, { writable: false, destroyed: true }).emit('close')
   })
 }
 

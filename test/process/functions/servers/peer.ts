@@ -1,0 +1,17 @@
+/** A server on loopback that deployed programs call, by HTTP, TCP or WebSocket. */
+import { createServer } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { WebSocketServer } from 'ws'
+import { listenOnLoopback } from '../../../../base/streams.ts'
+
+export function startPeer(): Promise<number> {
+  const server = createServer(async (request, response) => {
+    const body = await text(request).catch(String)
+    response.setHeader('set-cookie', ['a=1', 'b=2']).end(`${request.method} ${request.url} ${body}`)
+  })
+  new WebSocketServer({ server, path: '/' }).on('connection', (socket) => {
+    socket.on('error', () => {}).on('message', (message) => socket.send(message))
+    socket.send('hello')
+  })
+  return listenOnLoopback(server.unref())
+}

@@ -11,8 +11,12 @@ import { NO_WRITES, WRITE } from './unsupported.ts'
  */
 const ONLY_ON_REQUEST = new Set(
   `fastify fastify-cli pino pino-pretty winston multer formidable @fastify/multipart
-  commander yargs opener jade pug uglify-js graceful-fs fs-extra mz mongodb`.split(/\s+/),
+  commander yargs opener jade pug uglify-js graceful-fs fs-extra mz mongodb axios consolidate`.split(
+    /\s+/,
+  ),
 )
+/** Packages use the other missing calls mostly behind a feature test, or in a signal handler. */
+const ESSENTIAL = /^(child_process|cluster|dgram|http2|vm|worker_threads)$/
 const USES_FILES = /['"](node:)?(fs|fs\/promises|graceful-fs|fs-extra|mz\/fs)['"]/
 
 /** Each warning names the package that the project itself imports or starts. */
@@ -43,7 +47,7 @@ function problemsIn(text: string): (readonly [kind: string, problem: string])[] 
   return [
     ...(writes ? [['write', `writes files, but a server ${NO_WRITES}`] as const] : []),
     ...gapUsesIn(code)
-      .filter(({ gap }) => gap.kind === 'missing')
+      .filter(({ gap }) => gap.kind === 'missing' && ESSENTIAL.test(gap.owner))
       .map(({ gap, warning }) => [gap.owner, `may fail, because ${warning}`] as const),
   ]
 }

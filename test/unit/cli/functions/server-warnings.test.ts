@@ -135,7 +135,7 @@ test("a package's problem is named after the package that the project imports", 
     'node_modules/writer/index.js': writes,
     'node_modules/pino/index.js': "require('sink')",
     'node_modules/sink/index.js': writes,
-    'node_modules/docs/index.js': `// ${writes}`,
+    'node_modules/docs/index.js': `// ${writes}\nprocess.on('SIGTERM', () => process.kill(process.pid))`,
     'node_modules/shell/index.js': "require('child_process').spawn('a')",
   })
   assert.equal(

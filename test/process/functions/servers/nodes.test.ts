@@ -13,9 +13,25 @@ test.after(cleanUp)
 
 test('three nodes share its variables and sockets, and two go on after a kill', async () => {
   const apps = await startApps([{}, {}, {}])
-  const code = `${BUN['web.ts'].replace('/count', '/fn/bun/count')}\nconsole.log('runs here')`
+  const routed = BUN['web.ts']
+    .replace('/count', '/fn/bun/count')
+    .replace('/api/notes', '/fn/bun/echo')
+  const code = `${routed}\nconsole.log('runs here')`
   await apps[0]?.raft('deploy', 'bun', writeFiles(temporaryDirectory(), { ...BUN, 'web.ts': code }))
   for (const [at, app] of apps.entries()) assert.is(await app.ask('count', 'bun'), at + 1)
+  for (const app of apps) {
+    for (const [size, coding] of [
+      [100, null],
+      [3000, 'gzip'],
+      [300_000, 'gzip'],
+    ] as const) {
+      const { text, headers } = await app.send('echo', 'bun', {
+        method: 'POST',
+        body: 'a'.repeat(size),
+      })
+      assert.equal([text.length, headers.get('content-encoding')], [size, coding])
+    }
+  }
   const owner = await eventually('the owner', () => apps.find(({ log }) => /runs here/.test(log)))
   const others = apps.filter((app) => app !== owner)
   const [first = '', second] = others.map(({ url }) => `${url}/fn/bun`)

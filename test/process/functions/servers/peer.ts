@@ -1,11 +1,15 @@
 /** A server on loopback that deployed programs call, by HTTP, TCP or WebSocket. */
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
+import { gzipSync } from 'node:zlib'
 import { WebSocketServer } from 'ws'
 import { listenOnLoopback } from '../../../../base/streams.ts'
 
 export function startPeer(): Promise<number> {
   const server = createServer(async (request, response) => {
+    const packed = { 'content-type': 'text/plain', 'content-encoding': 'gzip' }
+    if (request.url === '/gzip')
+      return void response.writeHead(200, packed).end(gzipSync('a'.repeat(400)))
     const body = await text(request).catch(String)
     response.setHeader('set-cookie', ['a=1', 'b=2']).end(`${request.method} ${request.url} ${body}`)
   })

@@ -48,6 +48,10 @@ export class KeyvStore {
    * own.
    */
   readonly #namespaces = new Set<string>()
+  /** The namespace of each Keyv instance but the newest, which has `#namespace`. */
+  readonly #earlier = new Set<string | undefined>()
+  #isAttached = false
+  #hasWarned = false
   readonly #db: KeyvClient
   readonly #prefix: string
   readonly #leases: TtlFallback
@@ -67,6 +71,17 @@ export class KeyvStore {
   set namespace(namespace: string | undefined) {
     this.#namespace = namespace
     if (namespace) this.#namespaces.add(namespace)
+  }
+
+  /**
+   * Each Keyv instance calls this once, before it sets its namespace. The store emits no events.
+   *
+   * @internal
+   */
+  on(): this {
+    if (this.#isAttached) this.#earlier.add(this.#namespace)
+    this.#isAttached = true
+    return this
   }
 
   /** Returns the value by a linearizable read, or undefined when the key is absent. */
@@ -99,6 +114,7 @@ export class KeyvStore {
 
   /** Deletes the keys of the namespace; without one, all keys below the prefix. */
   async clear(): Promise<void> {
+    this.#requireOneNamespace()
     const { namespace } = this
     await this.#db.deleteRange({ prefix: this.#prefixOf(namespace) })
     if (!namespace) return
@@ -117,6 +133,17 @@ export class KeyvStore {
       if (!key.startsWith(prefix + BARE)) yield [key.slice(this.#prefix.length), value]
       else if (namespace) yield [key.slice(prefix.length + BARE.length), value]
     }
+  }
+
+  /** Keyv does not tell which instance calls, and a guess would hit another one's entries. */
+  #requireOneNamespace(): void {
+    const all = new Set([...this.#earlier, this.#namespace])
+    if (all.size === 1) return
+    const text = `clear() needs a store with one namespace, but this one is shared by the namespaces ${[...all].join(', ')}: call keyvStore(db) for each Keyv`
+    // By default Keyv swallows the errors of its store.
+    if (!this.#hasWarned) console.warn(`raft-p2p: ${text}`)
+    this.#hasWarned = true
+    throw new Error(text)
   }
 
   #isBare(key: string): boolean {

@@ -104,6 +104,21 @@ own('instances that share a store keep their keys where 0.1.0 has them', async (
   )
 })
 
+own('a store that several namespaces share refuses to clear one by guess', async () => {
+  const store = keyvStore(db, { prefix: 'guess/' })
+  const keyvOf = (namespace: string): Keyv => new Keyv({ store, namespace, throwOnErrors: true })
+  const a = keyvOf('first')
+  a.namespace = 'a'
+  await a.set('x', 1)
+  await keyvOf('a').clear()
+  assert.is(await a.get('x'), undefined)
+  const b = keyvOf('b')
+  await b.set('x', 2)
+  const error = await a.clear().catch(String)
+  assert.is(await b.get('x'), 2)
+  assert.match(`${error}`, 'shared by the namespaces a, b')
+})
+
 own('clear deletes the keys of its namespace only', async () => {
   const [a, b] = ['a', 'ab'].map((namespace) => new Keyv({ store: keyvStore(db), namespace }))
   for (const keyv of [a, b]) await keyv?.set('key', 'value')

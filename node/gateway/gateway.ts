@@ -41,6 +41,7 @@ import type { TokenEpochs } from './access/client-tokens.ts'
 import { LeaseHolders } from './access/lease-holders.ts'
 import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
+import { forgetVerdicts } from './access/resumed-tls.ts'
 import { createSameUser, type IsSameUser } from './access/same-user.ts'
 import { UserAccess } from './access/user-access.ts'
 import { Connections, type Priority } from './connections.ts'
@@ -421,8 +422,11 @@ export class Gateway {
     if (typeof server.setSecureContext !== 'function') {
       throw new Error('on Bun a renewed certificate needs a restart of the node')
     }
-    for (const one of [server, this.#ipv6 as TlsServer | null])
-      one?.setSecureContext(secureContextOf(tls))
+    for (const one of [server, this.#ipv6 as TlsServer | null]) {
+      if (!one) continue
+      one.setSecureContext(secureContextOf(tls))
+      forgetVerdicts(one)
+    }
   }
 
   /**

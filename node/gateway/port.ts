@@ -3,6 +3,7 @@
  * connection decide. Under TLS the server prefers HTTP/1.1, so a client that offers both, as
  * browsers and curl do, never gets HTTP/2.
  */
+
 import {
   createServer as createHttpServer,
   type IncomingMessage,
@@ -19,6 +20,7 @@ import {
   type SecureContextOptions,
   type TlsOptions,
 } from 'node:tls'
+import { rememberVerdicts } from './access/resumed-tls.ts'
 
 const IS_BUN = 'Bun' in globalThis
 /** The start of the HTTP/2 connection preface. No request of HTTP/1.1 has this method. */
@@ -90,6 +92,7 @@ export function createPort(
   const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
   http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
   http.on('clientError', events.unparsed)
+  if (secure?.requestCert) rememberVerdicts(http)
   return { listener: http, http }
 }
 

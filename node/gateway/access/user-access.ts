@@ -33,6 +33,7 @@ import {
   tokenOf,
   USER_REVOKED,
 } from './access.ts'
+import { isAuthorized } from './resumed-tls.ts'
 
 /**
  * A password is exchanged for a login token: this prefix, the user's name in base64url, a dot and a
@@ -272,10 +273,7 @@ function isOfBrowser({ headers }: Asking): boolean {
  */
 function commonNameOf(socket: Socket): string | null {
   const secure = socket as Partial<TLSSocket>
-  if (secure.authorized !== true) return null
-  // Deno forgets in a resumed TLS session that the certificate was refused, so on Deno a resumed
-  // session is treated as having no certificate.
-  if ('Deno' in globalThis && secure.isSessionReused?.() !== false) return null
+  if (!isAuthorized(socket)) return null
   // A resumed TLS session is `authorized` even with no certificate.
   const certificate = secure.getPeerCertificate?.()
   if (certificate?.raw === undefined) return null

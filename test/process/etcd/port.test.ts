@@ -58,17 +58,15 @@ async function checkCertificates(node: NodeProcess, authorities: string): Promis
   const codes = () =>
     Promise.all([LOCAL_CERTIFICATE, {}, EXPIRED_CERTIFICATE, STRANGER].map(codeWith))
   assert.equal(await codes(), [0, 3, 3, 3])
-  for (const pair of [{}, STRANGER]) {
-    const first = connectTls({
-      host: '127.0.0.1',
-      port: Number(new URL(url).port),
-      ca: AUTHORITY,
-      ...pair,
-    })
-    await once(first.end(HEALTH).resume(), 'data')
-    assert.is(await codeWith({ session: first.getSession() }), 3)
+  const resumed: number[] = []
+  for (const pair of [LOCAL_CERTIFICATE, {}, EXPIRED_CERTIFICATE, STRANGER]) {
+    const address = { host: '127.0.0.1', port: Number(new URL(url).port) }
+    const first = connectTls({ ...address, ca: AUTHORITY, ...pair })
+    const [session] = await once(first.end(HEALTH).resume(), 'session')
+    resumed.push(await codeWith({ session }))
     first.destroy()
   }
+  assert.equal(resumed, [0, 3, 3, 3], node.options.runtime)
   writeFileSync(authorities, CERTIFICATE)
   await node.running.waitForEvent('certificate.renewed')
   assert.equal(await codes(), [3, 3, 3, 0])

@@ -1,4 +1,4 @@
-/** Links that expire: one to pass on, and a brief one by which the browser downloads a file. */
+/** Links that expire: one to pass on, and one by which the browser downloads a file. */
 import { useEffect, useState } from 'preact/hooks'
 import { addressOf } from './credentials.ts'
 import { Command, Dialog, Problem } from './elements.tsx'
@@ -12,7 +12,8 @@ const DURATIONS = {
   '1 day': 24 * HOUR_MS,
   '7 days': 168 * HOUR_MS,
 }
-const DOWNLOAD_MS = 60_000
+/** The browser resumes an interrupted download with the same link. */
+const DOWNLOAD_MS = 24 * HOUR_MS
 
 type Path = { readonly bucket: string; readonly key: string }
 

@@ -2,7 +2,9 @@
 // long
 /** Files and apps in the dashboard, in Chromium, on a node without `--s3`. */
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Page } from 'playwright-core'
 import * as assert from 'uvu/assert'
@@ -58,6 +60,45 @@ test.before(async () => {
 })
 test.after.each(() => page.close())
 test.after(cleanUp)
+
+test('a download resumes where it was cut, unless the file has changed', async () => {
+  const token = await openBucket('resume')
+  const bytes = randomBytes(7e6)
+  await app.raft('files', 'put', fileOf('a', bytes), 'resume/a')
+  // No connection lasts for the whole file, so starting over cannot succeed.
+  const line = createServer((near) => {
+    const far = connect(Number(new URL(url).port), '127.0.0.1')
+    near.pipe(far).pipe(near)
+    far.on('data', () => far.bytesRead > 3e6 && far.destroy())
+    far.on('error', () => {}).on('close', () => near.end())
+    near.on('error', () => {}).on('close', () => far.destroy())
+  })
+  await once(line.listen(0, '127.0.0.1').unref(), 'listening')
+  await page.goto(`http://127.0.0.1:${(line.address() as AddressInfo).port}/#token=${token}`)
+  await page.getByRole('link', { name: 'Buckets' }).click()
+  await button('resume').click()
+  const started = page.waitForEvent('download')
+  assert.ok((await downloaded(page, 'a'))[1].equals(bytes))
+  line.close()
+  const { search, searchParams } = new URL((await started).url())
+  assert.ok(Number.parseInt(`${searchParams.get('ticket')}`, 10) > Date.now() + 3_600_000)
+
+  const link = `${url}/v1/files${search}`
+  const etag = `${(await fetch(link, { method: 'HEAD' })).headers.get('etag')}`
+  await app.raft('files', 'put', fileOf('a', '0123456789'), 'resume/a')
+  for (const [headers, expected] of [
+    [{ range: 'bytes=2-', 'if-range': etag }, '200 null 0123456789'],
+    [{ range: 'bytes=2-4' }, '206 bytes 2-4/10 234'],
+    [{ range: 'bytes=-2' }, '206 bytes 8-9/10 89'],
+    [{ range: 'bytes=10-' }, '416 bytes */10 '],
+  ] as const) {
+    const answer = await fetch(link, { headers })
+    assert.is(
+      `${answer.status} ${answer.headers.get('content-range')} ${await answer.text()}`,
+      expected,
+    )
+  }
+})
 
 test('a dropped folder with odd names comes back, and is deleted after a question', async () => {
   await openBucket('odd')

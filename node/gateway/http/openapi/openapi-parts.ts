@@ -18,6 +18,8 @@ export interface Operation {
   readonly headers?: readonly HeaderName[]
   /** What 304 means, if the request may have that answer. */
   readonly unchanged?: string
+  /** Whether it follows the headers `Range` and `If-Range`. */
+  readonly hasRanges?: true
   readonly errors?: readonly ErrorCode[]
 }
 

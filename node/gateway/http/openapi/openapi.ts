@@ -608,6 +608,10 @@ function operationJson({ method, path, role }: RouteRow, operation: Operation): 
         ...(headers.length > 0 && { headers: headersJson(headers) }),
         content: answer,
       },
+      ...(operation.hasRanges && {
+        206: { description: 'the part that `Range` asks for', content: answer },
+        416: { description: '`Range` begins after the end' },
+      }),
       ...(unchanged !== undefined && {
         304: { description: unchanged, headers: headersJson(['ETag']) },
       }),

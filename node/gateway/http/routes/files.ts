@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { type Range, rangeOf } from '../../../../base/byte-range.ts'
 import { revokedLinkOf } from '../../../../protocol/notes.ts'
 import {
   decodeMessage,
@@ -45,6 +46,7 @@ export const FILE_OPERATION: Operation = {
     inQuery('ticket', TEXT, `in place of a token: from POST ${LINK_PATH}`),
   ],
   answer: { 'application/octet-stream': {} },
+  hasRanges: true,
   errors: ['not-found'],
 }
 
@@ -81,25 +83,42 @@ export async function sendLink(parts: FileParts, exchange: Exchange): Promise<vo
 export async function sendFile(parts: FileParts, exchange: Exchange): Promise<void> {
   const { ask, close } = sessionOf(parts, exchange)
   try {
-    const opened = await ask('open', { ...objectInQuery(exchange), ...FALLBACK })
-    const { key, size, stale } = opened.head as FileRequests['open'][1]
+    const { key, size, stale, etag, range } = await openRange(ask, exchange)
     // Unless that read was stale, this node now knows of every earlier revocation.
     refuseRevoked(parts, exchange)
+    const [start, end] = range ?? [0, size]
+    if (range !== null && start >= size) {
+      close()
+      return exchange.reply({
+        status: 416,
+        headers: { 'content-range': `bytes */${size}` },
+        body: '',
+      })
+    }
     // The first piece precedes the headers, so that an object without a reachable copy gets an
     // error.
     const ahead = [await ask('read')]
     let isInterrupted = false
+    let leftBytes = end - start
     exchange.stream({
+      status: range === null ? 200 : 206,
       headers: {
         'content-type': 'application/octet-stream',
         'content-disposition': `attachment; filename*=UTF-8''${encodedNameOf(key)}`,
         'content-security-policy': "sandbox; default-src 'none'",
+        etag,
+        'accept-ranges': 'bytes',
+        ...(range && { 'content-range': `bytes ${start}-${end - 1}/${size}` }),
         ...staleHeadersOf(stale),
       },
-      sizeBytes: size,
+      sizeBytes: end - start,
       next: (give) =>
         void Promise.resolve(ahead.pop() ?? ask('read')).then(
-          ({ body }) => give(isInterrupted ? null : body),
+          ({ body }) => {
+            const piece = body.subarray(0, leftBytes)
+            leftBytes -= piece.length
+            give(isInterrupted ? null : piece)
+          },
           () => give(null),
         ),
       interrupt() {
@@ -110,6 +129,22 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
   } catch (error) {
     close()
     throw error
+  }
+}
+
+/** The range depends on the object's size and tag, which may change between two openings. */
+async function openRange(
+  ask: ReturnType<typeof sessionOf>['ask'],
+  exchange: Exchange,
+): Promise<FileRequests['open'][1] & { readonly range: Range | null }> {
+  for (let start = 0; ; ) {
+    const { head } = await ask('open', { ...objectInQuery(exchange), ...FALLBACK, start })
+    const file = head as FileRequests['open'][1]
+    const etag = `"${file.etag}"`
+    const range = rangeOf(exchange.request, etag, file.size)
+    const wanted = Math.min(range?.[0] ?? 0, file.size)
+    if (wanted === start) return { ...file, etag, range }
+    start = wanted
   }
 }
 

@@ -32,6 +32,8 @@ export interface Reply {
 }
 
 export interface StreamSource {
+  /** The default is 200. */
+  readonly status?: number
   readonly headers: OutgoingHttpHeaders
   /** The length of the body. When it is null, an empty part ends the stream. */
   readonly sizeBytes: number | null
@@ -150,7 +152,7 @@ export class Wire {
   stream(call: Call, source: StreamSource, headers: OutgoingHttpHeaders): void {
     const response = this.#response
     const { sizeBytes } = source
-    response.writeHead(200, headers)
+    response.writeHead(source.status ?? 200, headers)
     let left = this.request.method === 'HEAD' ? 0 : (sizeBytes ?? Number.POSITIVE_INFINITY)
     const step = (): void => {
       if (response.destroyed) return

@@ -12,7 +12,7 @@ import {
   step,
 } from './finding.ts'
 import { flappingAdvice } from './flapping.ts'
-import { DISK_ALARMS, hasAlarm } from './hosts.ts'
+import { DISK_ALARMS } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
 import { CAUSES, isUnlinked, leaderElsewhere, missingLink } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
@@ -144,20 +144,13 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
       ],
     }),
-    'function-down': (status, { detail }) => ({
-      // The lines of `functions logs` travel as keys, so that command fails in a full state.
-      steps: hasAlarm(status, 'quota')
-        ? [
-            step(
-              'Make room in the state first: apps and their logs need some. See the finding quota',
-            ),
-          ]
-        : [
-            step('Remove the cause. The function then recovers, and this finding ends by itself'),
-            ...functionsIn(detail).map((name) =>
-              step(`See the errors of ${name}`, `raft-p2p functions logs ${name}`),
-            ),
-          ],
+    'function-down': (_, { detail }) => ({
+      steps: [
+        step('Remove the cause. The function then recovers, and this finding ends by itself'),
+        ...functionsIn(detail).map((name) =>
+          step(`See the errors of ${name}`, `raft-p2p functions logs ${name}`),
+        ),
+      ],
     }),
     'alerts-failing': () => ({
       steps: [

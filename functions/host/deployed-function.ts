@@ -20,6 +20,7 @@ import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isServer, isStateful } from '../store/workerd-bindings.ts'
 import { LEASE_ENDED, type WorkerdEngine } from '../workerd/engine.ts'
+import { DiskFull } from '../workerd/folder/folders.ts'
 import { Routes } from '../workerd/placement/routes.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
 import { type Access, tokenOfFunction } from './access.ts'
@@ -139,6 +140,8 @@ export class DeployedFunction {
    */
   #following: Promise<void> = Promise.resolve()
   #isOver = false
+  /** Whether a full disk has made the last start fail. */
+  #isDiskFull = false
   /** It is set while a stateful function sleeps, and aborts when a process starts. */
   #sleep: AbortController | null = null
 
@@ -221,9 +224,10 @@ export class DeployedFunction {
         this.#starting ??= this.#awaited(this.#restart(this.#served))
       }
       if (this.#starting === null || starts === 2) {
-        throw new Error(
-          `the function ${this.record.name} does not run: its process could not be started, or has ended again. See why in the node's log`,
-        )
+        const why = this.#isDiskFull
+          ? 'the disk of this node is full'
+          : "its process could not be started, or has ended again. See why in the node's log"
+        throw new Error(`the function ${this.record.name} does not run: ${why}`)
       }
       await this.#starting
     }
@@ -372,11 +376,13 @@ export class DeployedFunction {
       await process.ready
       if (version === this.#newest) void this.#noteStarted(version)
       version.hasRun = true
+      this.#isDiskFull = false
       if (token === this.#token) return process
       process.kill()
       return this.#start(version)
     } catch (error) {
       const { message } = error as Error
+      this.#isDiskFull = error instanceof DiskFull
       if (this.#isOver) return null
       // A stateful version usually fails for an outage, and must be back soon after it.
       if (!isStateful(version.record.bindings.workerd)) version.delay?.ended(performance.now())

@@ -22,11 +22,18 @@ const SWEEP_MS = 10_000
 /** A check pauses at least this many times as long as it has run. */
 const PAUSE_FACTOR = 20
 
+/** The message names a path, so it is not for visitors. */
+export class DiskFull extends Error {
+  constructor(parent: string) {
+    super(`its working files need room in ${parent}, but that disk is full`)
+  }
+}
+
 export class Folders {
   readonly #spare: string
   #cleaned: Promise<void> | null = null
   /** Why each function must stay down. */
-  readonly #problems = new Map<string, string>()
+  readonly #problems = new Map<string, Error>()
 
   /** `spare` is used by a host that may not write to its node's data directory. */
   constructor(spare: string) {
@@ -48,8 +55,8 @@ export class Folders {
       (await roomBytesAt(folder)) >= START_BYTES_MIN + sizeBytes
     const isUsable = (await this.#prepare(parent)) && (await hasRoom(parent))
     if (isStateful(bindings.workerd)) {
-      const problem = isUsable ? this.#problems.get(name) : fullText(parent)
-      if (problem !== undefined) throw new Error(problem)
+      const problem = isUsable ? this.#problems.get(name) : new DiskFull(parent)
+      if (problem !== undefined) throw problem
     } else if (!isUsable) {
       for (const spare of spareFolders())
         if (isWritable(spare) && (await hasRoom(spare))) return spare
@@ -84,24 +91,21 @@ export class Folders {
       else output.printed(`a deleted working file would go unnoticed: ${message}`)
     }
     if (!isStateful(bindings.workerd)) return
-    const stayDown = (problem: string): void => {
+    const stayDown = (problem: Error): void => {
       this.#problems.set(name, problem)
       setTimeout(() => this.#problems.delete(name), STAY_DOWN_MS).unref()
-      child.fail(problem)
+      child.fail(problem.message)
     }
     const checkRoom = async (): Promise<void> => {
-      if ((await roomBytesAt(path)) < ROOM_BYTES_MIN) stayDown(fullText(dirname(path)))
+      if ((await roomBytesAt(path)) < ROOM_BYTES_MIN) stayDown(new DiskFull(dirname(path)))
     }
     void repeat(checkRoom, ROOM_CHECK_MS, end.signal)
     void output.fileError.then((error) => {
       if (error.startsWith('No such file')) child.fail(`a working file in ${path} has vanished`)
-      else stayDown(`it cannot use its working files in ${dirname(path)}: ${error}`)
+      else if (error.startsWith('No space')) stayDown(new DiskFull(dirname(path)))
+      else stayDown(new Error(`it cannot use its working files in ${dirname(path)}: ${error}`))
     })
   }
-}
-
-function fullText(parent: string): string {
-  return `its working files need room in ${parent}, but that disk is full`
 }
 
 /** Returns the folder that the node has offered, unless this process may not create it. */

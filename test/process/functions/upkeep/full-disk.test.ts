@@ -44,6 +44,10 @@ withDisk('another node takes the objects over, and status says why', async () =>
       text,
     ),
   )
+  assert.is(
+    (await n1.send('object-read/a')).text,
+    'the function stateful does not run: the disk of this node is full\n',
+  )
   disk?.free()
   assert.is(await n1.until('object-read/a'), 'after')
   await untilStatus((text) => !text.includes('does not run'))

@@ -17,6 +17,7 @@ import type { Duplex } from 'node:stream'
 import { refusalOfUnparsed, UPGRADE_SETTINGS } from '../node/gateway/http/wire/incoming.ts'
 import { splitAuthority } from '../node/gateway/http/wire/request-target.ts'
 import type { Admission } from './admission.ts'
+import { endAfterUpload, writeHeadsAsBytes } from './bun-http.ts'
 import { without } from './caller.ts'
 
 export interface HttpServerParts {
@@ -53,6 +54,7 @@ export const HEAD_BYTES_MAX = 128 * 1024
 /** Longer than the 60 s of nginx and of common load balancers, so that they close first. */
 const KEEP_ALIVE_MS = 65_000
 const HEAD_MS_MAX = 70_000
+const IS_BUN = 'Bun' in globalThis
 const LINGER_MS_MAX = 30_000
 /** TCP keep-alive lets an idle stream stay open for as long as its caller answers the probes. */
 export const SOCKET_SETTINGS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 }
@@ -112,6 +114,7 @@ export class HttpServer {
   /** Serves a connection that was accepted elsewhere. */
   adopt(socket: Socket): void {
     socket.allowHalfOpen = true
+    if (IS_BUN) writeHeadsAsBytes(socket)
     const connection = this.#connectionOf(socket)
     connection.isAdopted = true
     this.server.emit('connection', socket)
@@ -131,6 +134,8 @@ export class HttpServer {
   #request(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const { socket } = incoming
     const connection = this.#begin(incoming)
+    if (IS_BUN && !connection.isAdopted && !this.#parts.keepsCallers)
+      endAfterUpload(incoming, outgoing, LINGER_MS_MAX)
     const end = (): void => {
       this.#wasUsed = true
       if (--connection.open === 0) this.#parts.admission?.rest(socket)

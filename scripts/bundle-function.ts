@@ -62,6 +62,7 @@ await build({
     'd1',
     'extension',
     'queues',
+    'r2',
     'server/server',
     'workflows',
   ].map((name) => `${INSIDE}/${name}.ts`),
@@ -76,6 +77,7 @@ await build({
     'workerd:unsafe',
     'workerd-d1',
     'workerd-queues',
+    'workerd-r2',
     'workerd-workflows',
   ],
 })

@@ -5,6 +5,7 @@
 import { Agent, type IncomingMessage, request, type ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { writeUnbuffered } from '../bun-http.ts'
 import { PEER_HEADER, without } from '../caller.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import type { Gate } from './gate.ts'
@@ -153,7 +154,7 @@ export function headOf({ method, url }: IncomingMessage, headers: readonly strin
  */
 function connectForUpload(path: string): Socket {
   const socket = connect(path)
-  const { _write: write } = socket
+  const write = 'Bun' in globalThis ? writeUnbuffered : socket._write
   socket._write = (bytes, encoding, done) => write.call(socket, bytes, encoding, () => done())
   return Object.assign(socket, { _writev: null })
 }

@@ -8,8 +8,6 @@ export interface WorkReport {
   readonly newestAgeMs: number
   /** How often a server's program has ended in this process. */
   readonly serverEnds: number
-  /** Whether an alarm waits for a retry whose number is only in memory. */
-  readonly isRetrying: boolean
 }
 
 /** As on Cloudflare, a task has this long after its response. */
@@ -60,10 +58,6 @@ export class OpenWork {
     if (this.#reports < 2) return true
     if (tasks === undefined) return this.wasUsed && this.#unusedMs <= WAIT_UNTIL_MS
     return tasks > 0 && Math.min(newestAgeMs, this.#unusedMs) <= WAIT_UNTIL_MS
-  }
-
-  get isRetrying(): boolean {
-    return this.#report.isRetrying === true
   }
 
   get serverEnds(): number {

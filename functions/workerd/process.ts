@@ -138,8 +138,7 @@ export class WorkerdProcess implements Running {
         this.rest = membership?.restWith({
           isBusy: async () =>
             (await engine.mustStayAwake(record.name, this.#child, this.#sleepAfterMs)) ||
-            this.#open.hasTasks ||
-            this.#open.isRetrying,
+            this.#open.hasTasks,
           stop: () => {
             asleep()
             this.kill()

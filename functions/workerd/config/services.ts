@@ -2,7 +2,9 @@
  * The services that workerd bundles: D1, R2, Queues, Workflows and rate limits. Each `uniqueKey`
  * and `path` names stored data, and must never change.
  */
+
 import { readFileSync } from 'node:fs'
+import { R2_PREFIX } from '../../../protocol/objects.ts'
 import type { WorkerdBinding, WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { WORKERD_DATE } from '../binary.ts'
 import type { Struct } from './capnp.ts'
@@ -10,6 +12,7 @@ import { REPORT_ENTRYPOINT } from './main-module.ts'
 
 export const APP = 'app'
 export const ON_DISK = { durableObjectStorage: { localDisk: 'do-storage' } }
+const S3_KEY_BYTES_MAX = 1024
 /** With this flag a service binding can call `scheduled` and `queue`. */
 const CALLS_HANDLERS = { compatibilityFlags: ['service_binding_extra_handlers'] }
 
@@ -23,6 +26,7 @@ export function insideCode(
     | 'extension'
     | 'extension-script'
     | 'queues'
+    | 'r2'
     | 'server/server'
     | 'workflows',
 ): string {
@@ -66,7 +70,14 @@ export function servicesFor(bindings: WorkerdBindings, hasReport: boolean): Stru
         ...storedIn('D1Database', 'd1'),
         bindings: [databases],
       }),
-    has('r2') && worker('r2', { bindings: [{ name: 'BLOBS', service: 'r2-objects' }] }),
+    has('r2') &&
+      worker('r2', {
+        modules: [{ name: 'main.js', esModule: insideCode('r2') }, bundled('r2')],
+        bindings: [
+          { name: 'BLOBS', service: 'r2-objects' },
+          { name: 'PATH_BYTES_MAX', json: `${S3_KEY_BYTES_MAX - R2_PREFIX.length}` },
+        ],
+      }),
     has('r2') && { name: 'r2-objects', bucket: { path: 'r2', localDisk: 'do-storage' } },
     has('rate-limit') && worker('ratelimit', {}),
     bindings.consumers.length > 0 && queues(bindings),

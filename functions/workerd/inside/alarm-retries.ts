@@ -10,9 +10,17 @@ interface AlarmInfo {
   readonly scheduledTime: number
 }
 
+interface Keys {
+  list(options?: { readonly limit?: number }): Promise<Map<string, unknown>>
+  transaction?(work: (keys: Keys) => unknown, ...rest: unknown[]): unknown
+}
+
 interface State {
   readonly id: object
-  readonly storage: {
+  readonly storage: Keys & {
+    get(key: string): Promise<Attempt | undefined>
+    put(key: string, value: Attempt): Promise<void>
+    delete(key: string): Promise<boolean>
     getAlarm(): Promise<number | null>
     setAlarm(atMs: number): Promise<void>
     readonly sql: { exec(query: string, ...values: number[]): Iterable<object> }
@@ -36,26 +44,20 @@ const FIRST_DELAY_MS = 2000
 const JITTER = 0.25
 /** It exists only from a failure until the alarm ends. A key would show in the object's `list`. */
 const TABLE = '__raft_p2p_alarm_retry'
-/** A retry that is this late was cancelled, or has run on another instance. */
-const LATE_MS_MAX = 30_000
+/** A class without SQL has no tables, so it gets this key, which `hideKey` keeps out of lists. */
+const KEY = TABLE
 
-/** The next attempts of the objects without SQL, by their ids. */
-const unstored = new Map<string, Attempt>()
 /**
  * The `atMs` of the attempts that have begun and not ended. This outlasts a reset of the object.
  */
 const begun = new Map<string, number>()
-
-export function hasUnstoredRetry(): boolean {
-  for (const [id, { atMs }] of unstored) if (Date.now() - atMs > LATE_MS_MAX) unstored.delete(id)
-  return unstored.size > 0
-}
 
 /** The handler may be a field, or come from a library's proxy, so each instance is changed. */
 export function withAlarmRetries(given: ObjectClass, hasSql: boolean): ObjectClass {
   if (typeof given !== 'function') return given
   return new Proxy(given, {
     construct(_, [state, env]) {
+      if (!hasSql && state?.storage) hideKey(state.storage)
       const object = new given(state, env)
       const { alarm } = object
       if (typeof alarm !== 'function') return object
@@ -72,6 +74,20 @@ export function withAlarmRetries(given: ObjectClass, hasSql: boolean): ObjectCla
   })
 }
 
+function hideKey(keys: Keys): Keys {
+  const list = keys.list.bind(keys)
+  keys.list = async (options) => {
+    const found = await list(options)
+    if (!found.delete(KEY) || options?.limit === undefined) return found
+    const longer = await list({ ...options, limit: found.size + 2 })
+    return new Map([...longer].filter(([key]) => key !== KEY).slice(0, options.limit))
+  }
+  const transaction = keys.transaction?.bind(keys)
+  if (transaction)
+    keys.transaction = (work, ...rest) => transaction((one) => work(hideKey(one)), ...rest)
+  return keys
+}
+
 class Retries {
   readonly #id: string
   readonly #storage: State['storage']
@@ -84,8 +100,11 @@ class Retries {
   }
 
   async run(handler: Handler, { scheduledTime: atMs }: AlarmInfo): Promise<void> {
-    const stored = this.#load()
-    const attempt = stored?.atMs === atMs ? stored : { atMs, retryCount: 0, scheduledTime: atMs }
+    const stored = this.#hasSql ? this.#loadRow() : await this.#storage.get(KEY)
+    // After a takeover, workerd gives an overdue alarm the time of an earlier one.
+    const isStored =
+      stored !== undefined && atMs <= stored.atMs && stored.atMs <= Math.max(atMs, Date.now())
+    const attempt = isStored ? stored : { atMs, retryCount: 0, scheduledTime: atMs }
     const { retryCount, scheduledTime } = attempt
     try {
       if (begun.get(this.#id) === atMs) throw new Error('the object was reset during its alarm')
@@ -111,8 +130,7 @@ class Retries {
     return `which runs again in ${Math.round(delayMs / 1000)} s`
   }
 
-  #load(): Attempt | undefined {
-    if (!this.#hasSql) return unstored.get(this.#id)
+  #loadRow(): Attempt | undefined {
     const { sql } = this.#storage
     const tables = [...sql.exec(`SELECT 1 FROM sqlite_master WHERE name = '${TABLE}'`)]
     return tables.length === 0 ? undefined : ([...sql.exec(`SELECT * FROM ${TABLE}`)][0] as Attempt)
@@ -120,7 +138,7 @@ class Retries {
 
   #store(next: Attempt | null): void {
     if (!this.#hasSql)
-      return void (next === null ? unstored.delete(this.#id) : unstored.set(this.#id, next))
+      return void (next === null ? this.#storage.delete(KEY) : this.#storage.put(KEY, next))
     const { sql } = this.#storage
     if (next === null) return void sql.exec(`DROP TABLE IF EXISTS ${TABLE}`)
     sql.exec(

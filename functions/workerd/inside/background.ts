@@ -4,7 +4,6 @@
  */
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
-import { hasUnstoredRetry } from './alarm-retries.ts'
 import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
 import { logUncaughtErrors } from './uncaught-log.ts'
 import { type Callbacks, withSteps } from './workflow/code.ts'
@@ -60,7 +59,6 @@ export const report = {
       tasks: tasks.size,
       serverEnds: serverEnds(),
       newestAgeMs: nowMs - lastStartMs,
-      isRetrying: hasUnstoredRetry(),
     } satisfies WorkReport)
   },
 }

@@ -30,12 +30,7 @@ import { assetsFolder, miniflareAnswers, STORE } from './store-cases.ts'
 const EXCEPTIONS = {
   node: [],
   deno: ['a request is passed on', 'a copy is passed on', 'proxy'],
-  bun: [
-    'FormData there and back',
-    'forms',
-    'a status text beyond Latin-1',
-    'headers beyond Latin-1',
-  ],
+  bun: ['FormData there and back', 'forms', 'a status text beyond Latin-1'],
 } satisfies Record<string, string[]>
 /**
  * These cases call an origin server on loopback, which a function on the workerd engine must not

@@ -3,7 +3,8 @@
  * on the finished answer, so a function always reads whole, plain files from its assets binding,
  * and what it passes on is treated like any asset.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { ServerResponse } from 'node:http'
+import { type Range, rangeOf } from '../../base/byte-range.ts'
 import { type BodyFilter, codingFor, compressing, isCompressible } from './asset-compression.ts'
 
 export interface Delivery {
@@ -58,21 +59,6 @@ export function deliveryOf(
   // The weak tag keeps a caller from resuming compressed bytes with a range of the plain ones.
   const coded = { etag: `W/${etag}`, 'content-encoding': coding, 'content-length': null }
   return { status, headers: { ...headers, ...coded }, filter }
-}
-
-type Range = readonly [start: number, end: number]
-
-/** A malformed Range, or one with several ranges, gets the whole file. */
-export function rangeOf(
-  { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
-  etag: string,
-  size: number,
-): Range | null {
-  if (method !== 'GET' || size === 0 || (headers['if-range'] ?? etag) !== etag) return null
-  const [, first = '', last = ''] = /^bytes= *(\d*)-(\d*)$/i.exec(headers.range ?? '') ?? []
-  if (first === '') return last === '' ? null : [Math.max(0, size - Number(last)), size]
-  if (last === '') return [Number(first), size]
-  return Number(first) > Number(last) ? null : [Number(first), Math.min(size, Number(last) + 1)]
 }
 
 function partOf([start, end]: Range, size: number, headers: Delivery['headers']): Delivery {

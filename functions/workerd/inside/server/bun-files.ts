@@ -1,6 +1,6 @@
 /** `Bun.file`, and the ranges with which Bun sends one. */
 import fs from 'node:fs'
-import { rangeOf } from '../../../bindings/asset-delivery.ts'
+import { rangeOf } from '../../../../base/byte-range.ts'
 
 interface Part {
   readonly blob: Blob

@@ -116,6 +116,7 @@ imports('every package that the product imports is a dependency', () => {
     'workerd:unsafe': true,
     'workerd-d1': true,
     'workerd-queues': true,
+    'workerd-r2': true,
     'workerd-workflows': true,
   }
   // The build puts it into the program of a function, and emits that folder in no other form.

@@ -41,6 +41,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
   'functions/bindings/kv-namespace.ts': [1, 'a KV expiration is a time since 1970'],
   'functions/workerd/cluster/handshake.ts': [1, 'workerd compares it with its own wall clock'],
+  'functions/workerd/process.ts': [1, 'workerd compares it with its own wall clock'],
   'functions/workerd/server-gaps.ts': [1, 'it only names `timeOrigin`'],
   'functions/workerd/inside/server/bun.ts': [1, '`Bun.sleep` takes a date'],
   'functions/workerd/cluster/membership.ts': [1, 'workerd compares it with its own wall clock'],

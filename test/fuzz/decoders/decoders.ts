@@ -46,6 +46,8 @@ export const DECODERS: readonly AnyRow[] = [
 export const EXEMPT: Readonly<Record<string, string>> = {
   'directory/invitation-file.ts': 'takes only hex digits, by a pattern, from a file of its own',
   'functions/store/workerd-bindings.ts#isStateful': 'looks at a signed record',
+  'functions/store/workerd-bindings.ts#isServer': 'looks at a signed record',
+  'node/gateway/access/resumed-tls.ts#isAuthorized': 'looks up what TLS has decided',
   'functions/workerd/account.ts#isFunctionUser': 'looks at a user that a node has listed',
   'functions/workerd/files.ts#findFile': 'returns the bytes of an object unread',
   'objects/catalog/public.ts#isPublicObject': 'looks at the catalog',

@@ -1,4 +1,7 @@
-/** `util.parseArgs`, which workerd lacks. */
+/**
+ * `util.parseArgs`, which workerd and unenv lack. The polyfill @pkgjs/parseargs has no
+ * `allowNegative`, and so refuses a `--no-color` that Node accepts.
+ */
 import process from 'node:process'
 import util, { type ParseArgsConfig } from 'node:util'
 

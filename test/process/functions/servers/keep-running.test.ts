@@ -1,7 +1,7 @@
 // timeout: 400 s
 // long
 /** A server that is kept running needs no visit, and its timers run once in the cluster. */
-import { cpSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
@@ -12,6 +12,7 @@ import {
   eventually,
   ROOT,
   Running,
+  raft,
   runtimeCommand,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
@@ -107,6 +108,24 @@ test('--functions-idle 0 starts a server that 0.5.0 has deployed', async () => {
   await nextRun([app], new Set())
   assert.not.match(app.log, 'visited')
   assert.is(await app.ask('', 'timers'), 1)
+})
+
+test('a drill starts a server only for a request', async () => {
+  const [app] = (await startApps([{}])) as [AppNode]
+  await app.raft('deploy', 'timers', serverOf(TIMERS), '--keep-running')
+  const target = [temporaryDirectory(), '--key-file', join(temporaryDirectory(), 'key')]
+  for (const action of ['init', 'run']) await app.raft('backup', action, ...target)
+  await app.killAll()
+  const data = temporaryDirectory()
+  const restored = await raft(['backup', 'restore', ...target, '--data', data, '--drill', '--json'])
+  assert.is(restored.code, 0, restored.stdout + restored.stderr)
+  const topic = readFileSync(JSON.parse(restored.stdout).invitationFile, 'utf8').trim()
+  const [drill] = (await startApps([{ topic, data }])) as [AppNode]
+  // A new version gets a process, whose host would start the server within a second.
+  await drill.raft('functions', 'set', 'timers', 'A', '1')
+  await sleep(4000)
+  assert.not.match(drill.log, 'tick')
+  assert.is(await drill.ask('', 'timers'), 1)
 })
 
 test('dev starts the timers', async () => {

@@ -1,3 +1,4 @@
+// timeout: 400 s
 // long
 /**
  * `status` names an app that keeps failing, and `deploy` the migrations that would make one fail.

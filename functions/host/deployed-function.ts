@@ -408,7 +408,7 @@ export class DeployedFunction {
     const { failures, delay } = version
     const process: Running = this.#processOf(version, unpackSource(packed), {
       printed: (line) => {
-        failures.printed(line)
+        failures.printed(line, version.record.bindings.workerd)
         log(name, line)
       },
       idle: (idleMs, wasUsed) => this.#stopIfIdle(process, idleMs, wasUsed),

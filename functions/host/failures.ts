@@ -1,6 +1,7 @@
 /**
  * Judges whether one version of a function keeps failing on this host, and knows its last error.
  */
+import { isServer, type WorkerdBindings } from '../store/workerd-bindings.ts'
 
 /** Failures count for this long. */
 const WINDOW_MS = 5 * 60_000
@@ -51,11 +52,12 @@ export class Failures {
   }
 
   /** Like all texts that this class gets, the line must have its secrets redacted. */
-  printed(line: string): void {
+  printed(line: string, bindings?: WorkerdBindings): void {
     const start = line.slice(0, ERROR_CHARS_MAX)
     if (!ERROR_LINE.test(start) || ECHO.test(start)) return
     this.#note(start)
-    if (start.startsWith('Uncaught')) this.#uncaught = 1
+    if (start.startsWith(mayCatch(bindings) ? 'Uncaught in alarm()' : 'Uncaught'))
+      this.#uncaught = 1
   }
 
   /** Counts an end of the process. A server that ends inside it has printed its reason. */
@@ -118,6 +120,16 @@ export class Failures {
     if (sumOf('thrown') >= errorsMin) return 'its requests get status 500'
     return sumOf('uncaught') >= errorsMin ? 'it throws uncaught errors' : null
   }
+}
+
+/**
+ * workerd also prints an error as uncaught that leaves an RPC method or a Workflow's step, although
+ * the caller may catch it. So these lines count only for a server or a plain queue consumer.
+ */
+function mayCatch(bindings: WorkerdBindings | undefined): boolean {
+  if (bindings === undefined || isServer(bindings)) return false
+  const { consumers, classes, workflows } = bindings
+  return consumers.length === 0 || classes.length + workflows.length > 0
 }
 
 /** Returns an error as one short line, without its stack. */

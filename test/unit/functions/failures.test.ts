@@ -35,6 +35,23 @@ test('each kind of failure counts only when it repeats, and ends after five quie
   }
 })
 
+test('an error that an RPC caller or a Workflow may have caught does not count', () => {
+  const plain = { env: {}, classes: [], migrationTag: null, consumers: [], workflows: [] }
+  const consumer = { ...plain, consumers: [{ queue: 'a' }] }
+  for (const [bindings, line, counts] of [
+    [plain, 'Uncaught Error: bad', false],
+    [{ ...consumer, workflows: [{ name: 'a', className: 'A' }] }, 'Uncaught Error: bad', false],
+    [consumer, 'Uncaught Error: bad', true],
+    [plain, 'Uncaught in alarm(), which runs again in 2 s: Error: bad', true],
+  ] as const) {
+    const failures = new Failures(NONE, () => 0)
+    for (let at = 0; at < 9; at++) {
+      failures.printed(line, bindings)
+      assert.is(failures.judge(NONE) !== null, counts && at >= 4)
+    }
+  }
+})
+
 test('the backoff doubles up to 30 s, and begins anew after a stable run', () => {
   const delay = new RestartDelay()
   const waitAfter = (nowMs: number): number => {

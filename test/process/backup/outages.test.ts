@@ -91,15 +91,17 @@ for (const folder of ['chunks/', 'backups/'])
       for (const key of 'ab') await admin.put(key, Buffer.alloc(6e5))
     })
     await site.run('config set max-state=1MiB')
-    // Leases take the whole reserve.
-    await asAdmin(site.cluster.n(1), async (admin) => {
-      const grant = () => admin.grantLease(600_000).catch(({ code }) => code)
-      while (!(await Promise.all(Array.from({ length: 100 }, grant))).includes('quota'));
-    })
     const isFull = (wanted: boolean) =>
       site.cluster.until((_, { alarms }) => alarms.some(({ kind }) => kind === 'quota') === wanted)
     await isFull(true)
-    const { running, resume } = await pausedAt(site, folder)
+    // Leases take the whole reserve, and then also the room that the node's upkeep frees.
+    const { running, resume } = await asAdmin(site.cluster.n(1), async (admin) => {
+      const grant = () => admin.grantLease(600_000).catch(({ code }) => code)
+      const grantMany = () => Promise.all(Array.from({ length: 100 }, grant))
+      while (!(await grantMany()).includes('quota'));
+      const topUp = setInterval(grantMany, 50)
+      return pausedAt(site, folder).finally(() => clearInterval(topUp))
+    })
     await site.run('config set max-state=64MiB')
     await isFull(false)
     await site.run('backup prune T')

@@ -11,7 +11,11 @@ export interface Condition {
   /** What a service that fails must say. Without it, none may fail. */
   readonly cause?: RegExp
   readonly begin: (fleet: Fleet) => Promise<() => unknown>
+  /** Uses up what room is left. It runs again after the restart, which may have freed some. */
+  readonly exhaust?: (fleet: Fleet) => Promise<void>
 }
+
+let fillerCount = 0
 
 /** Another program takes each block of these disks, also those that become free. */
 function keepFull(disks: readonly string[]): () => void {
@@ -57,38 +61,48 @@ async function silenceNames({ members }: Fleet, count: 0 | 1 | 2): Promise<void>
 export const CONDITIONS = {
   'a full state': {
     cause: /max-state/,
-    async begin({ db }) {
-      let count = 0
+    begin:
+      async ({ db }) =>
+      () =>
+        db.deleteRange({ prefix: 'filler/' }),
+    async exhaust({ db }) {
       for (const bytes of [100_000, 5000, 200, 0]) {
         const isRefused = (): Promise<boolean> =>
-          db.put(`filler/${count++}`, 'f'.repeat(bytes)).then(
+          db.put(`filler/${fillerCount++}`, 'f'.repeat(bytes)).then(
             () => false,
-            (error) => error.code === 'quota' || Promise.reject(error),
+            (error) => error.code === 'quota',
           )
-        while (!(await isRefused()));
+        await eventually('a full state', isRefused)
       }
-      return () => db.deleteRange({ prefix: 'filler/' })
     },
   },
   'a full data disk': {
     cause: /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is,
     async begin({ db, members }) {
       const end = keepFull(members.map(({ dataDisk }) => dataDisk))
-      // The log first uses the room that its files have.
-      await eventually('that most logs stop', () =>
-        db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
-          () => false,
-          async () => {
-            const { reports = [] } = await db.status()
-            return 2 * reports.filter(({ isLogFull }) => isLogFull).length > members.length
-          },
-        ),
-      )
-      await unseatLeader(members)
       return async () => {
         end()
         await eventually('a delete', () => db.delete('filler').catch(() => null))
       }
+    },
+    // The log first uses the room that its files have.
+    async exhaust({ db, members }) {
+      await eventually('that most logs stop', () =>
+        db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
+          () => false,
+          async () => {
+            const all = await Promise.all(members.map(({ app }) => app.node.status()))
+            // A member that has started on a full disk links to no other.
+            const stopped = all.filter(
+              ({ memberId, reports = [], leaderId }) =>
+                (members.length > 1 && leaderId === null) ||
+                reports.some((one) => one.memberId === memberId && one.isLogFull),
+            )
+            return 2 * stopped.length > members.length
+          },
+        ),
+      )
+      await unseatLeader(members)
     },
   },
   'a full disk for files': {

@@ -79,15 +79,17 @@ export function testRows(count: 1 | 3, names: readonly Name[]): void {
   rows.before(() => (isPossible ? fleet.start(count) : undefined))
   rows.after(() => fleet.close().finally(removeAll))
   for (const name of names) {
-    const { begin, cause }: Condition = CONDITIONS[name]
+    const { begin, exhaust, cause }: Condition = CONDITIONS[name]
     ;(isPossible ? rows : rows.skip)(name, async () => {
       const stock = new Stock(fleet)
       await stock.fill()
       const end = await begin(fleet)
       let cells: string[]
       try {
+        await exhaust?.(fleet)
         const during = await tryAll(stock, 'during', cause)
         await fleet.restartFirst()
+        await exhaust?.(fleet)
         cells = cellsOf(during, await tryAll(stock, 'restarted', cause))
       } finally {
         await end()

@@ -545,7 +545,12 @@ export async function cleanUp(): Promise<void> {
   for (const running of left) running.signal('SIGKILL')
   await Promise.all(left.map((running) => running.exited))
   const hosts = orphanedHosts.splice(0)
-  await eventually('the hosts of killed nodes to end', () => !hosts.some(isHost), 5000)
+  const states = () => hosts.map((pid) => procFile(`${pid}/stat`) + procFile(`${pid}/stack`))
+  await eventually(
+    () => `the hosts of killed nodes to end: ${states()}`,
+    () => !hosts.some(isHost),
+    5000,
+  )
   for (const directory of directories.splice(0)) {
     rmSync(directory, { recursive: true, force: true })
   }

@@ -12,7 +12,7 @@ import type {
 import { catalogBytesMax, crampedOf, isQuorumCramped } from './admission.ts'
 import type { Catalog, HolderSet } from './catalog/catalog.ts'
 import { KEYS } from './catalog/records.ts'
-import { type Layout, layoutOf, reachableIds } from './chunks/placement.ts'
+import { type Layout, layoutOf, reachableIds, takesChunks } from './chunks/placement.ts'
 import type { Host } from './host.ts'
 
 /** What the node knows besides its catalog. */
@@ -43,7 +43,8 @@ export function healthOf(
 
 function bucketsWithoutZone(layout: Layout, catalog: Catalog): string[] {
   const hasZones = layout.members.some(({ zone }) => zone !== undefined)
-  if (!hasZones || layout.zonesOf(reachableIds(layout.members)).size >= 2) return []
+  const usable = reachableIds(layout.members.filter(takesChunks))
+  if (!hasZones || layout.zonesOf(usable).size >= 2) return []
   return catalog.buckets().flatMap(({ name, zonesMin }) => (zonesMin === 2 ? name : []))
 }
 

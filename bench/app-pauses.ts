@@ -1,6 +1,7 @@
 /**
- * How long a stateful app on three nodes takes no writes. `npx tsx bench/app-pauses.ts CASE [COUNT]`
- * after `npm run build`. It needs root and nftables. Nothing leaves this machine.
+ * How long a stateful app on three nodes takes no writes.
+ * `npx tsx bench/app-pauses.ts CASE [COUNT]` after `npm run build`. It needs root and nftables.
+ * Nothing leaves this machine.
  *
  *   faults   COUNT kills and partitions (18), of each node in turn. Keys are written beside the app
  *   deploy   a new version after COUNT objects were used (12,000)

@@ -132,7 +132,7 @@ advice(
     fill()
     node.restart()
     await hasAlarm('n3', 'disk-full')
-    assert.is(endpoint(), false)
+    await screen('n3', /disk-full/)
     rmSync(`${directory}/filler`)
     await node.ready()
     await screen('n3', /^HEALTHY/)

@@ -10,6 +10,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/node.ts'
@@ -17,6 +18,7 @@ import { DiskCluster, removeAll } from '../../support/process/disk-cluster.ts'
 import {
   agreed,
   DEADLINE_MS,
+  eventually,
   type NodeOptions,
   type NodeProcess,
   temporaryDirectory,
@@ -56,6 +58,12 @@ async function addStandBy(): Promise<void> {
   await saveSnapshot(cluster.n(1))
   await cluster.add(limited())
   await installed(cluster.n(2))
+  // Until its next tick after the stand-by has caught up, the leader keeps its log for it.
+  await eventually('that it catches up', async () => {
+    const { members, commitIndex } = await cluster.n(1).status()
+    return members.every(({ matchIndex }) => matchIndex === commitIndex)
+  })
+  await sleep(2000)
 }
 
 async function phase(name: string, work: () => Promise<unknown>): Promise<void> {

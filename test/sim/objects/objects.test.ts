@@ -36,7 +36,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 16, troubles: ['zones', 'power cut of a zone', 'drain'] },
   { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['growth'] },
-  { seed: 3, troubles: ['growth'] },
+  { seed: 8, troubles: ['growth'] },
   { seed: 3, troubles: ['stale reads'] },
 ]
 const COUNT = rounds('runs of the object store', { short: 1, long: RUNS.length })

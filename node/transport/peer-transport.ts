@@ -4,6 +4,7 @@
  * tests) provides channels and a clock.
  */
 
+import { Uplink } from '../../base/pure/base-delay.ts'
 import type { WorkingAddresses } from '../../discovery/addresses.ts'
 import { isOnlyHere, namesHere, namesPrivate } from '../../discovery/hint-rules.ts'
 import type { Carrier } from '../../protocol/carriers.ts'
@@ -122,6 +123,7 @@ export class PeerTransport implements Transport {
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
       isMember: (nodeKey) => this.#members.has(nodeKey),
       exchanges: new HandshakeLimit(clock),
+      uplink: new Uplink(),
       handshakeMs: limits.handshakeMs,
       queueBytesMax: limits.queueBytesMax,
       batchBytesMax: limits.batchBytesMax,

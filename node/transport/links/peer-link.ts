@@ -4,6 +4,7 @@
  * frame, or send more than its key and its part of the proof.
  */
 
+import type { Uplink } from '../../../base/pure/base-delay.ts'
 import type { Carrier } from '../../../protocol/carriers.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import {
@@ -43,6 +44,7 @@ export interface LinkOptions {
   readonly isMember: (nodeKey: string) => boolean
   /** The rate limit of topic proofs, shared by all links. */
   readonly exchanges: HandshakeLimit
+  readonly uplink: Uplink
   readonly acceptClient: AcceptClient
   /** If set, this node sends no hello, and hangs up on anybody who is not a client. */
   readonly isForClients?: boolean

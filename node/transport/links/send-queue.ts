@@ -5,6 +5,7 @@
  * and a large frame leaves in parts if the peer can read them. It must never reorder the frames of
  * one lane, except that streams take turns (stream-turns.ts).
  */
+import type { Uplink } from '../../../base/pure/base-delay.ts'
 import { TURN_BYTES } from '../../../base/turn-budget.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import type { StreamFrame } from '../../frames.ts'
@@ -38,6 +39,7 @@ export interface SendQueueOptions {
   readonly clock: Clock
   readonly clusterId: () => string | null
   readonly batchBytesMax: number
+  readonly uplink?: Uplink
 }
 
 export class SendQueue {
@@ -49,7 +51,7 @@ export class SendQueue {
   maySplit = false
   readonly #channel: Channel
   readonly #options: SendQueueOptions
-  readonly #window = new SendWindow()
+  readonly #window: SendWindow
   readonly #echo = new HeartbeatEcho()
   readonly #urgent: WireFrame[] = []
   /** The frames of relayed links. They carry heartbeats too, and have their own flow control. */
@@ -70,6 +72,7 @@ export class SendQueue {
   constructor(channel: Channel, options: SendQueueOptions) {
     this.#channel = channel
     this.#options = options
+    this.#window = new SendWindow(options.uplink)
   }
 
   /** The bytes that are queued here or in the channel. */

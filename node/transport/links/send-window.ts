@@ -7,6 +7,7 @@
  * after each. Streams have a smaller window within this one (stream-window.ts), so the rest is free
  * for Appends.
  */
+import { Uplink } from '../../../base/pure/base-delay.ts'
 import type { Room } from './stream-turns.ts'
 import { PIECE_BYTES_MIN, StreamWindow } from './stream-window.ts'
 
@@ -44,7 +45,8 @@ interface Mark {
 }
 
 export class SendWindow {
-  readonly #streams = new StreamWindow()
+  readonly #uplink: Uplink
+  readonly #streams: StreamWindow
   #sizeBytes = FIRST_BYTES
   /** The bytes of streams that were written after the last ping, and all that are in flight. */
   #streamBytes = 0
@@ -61,6 +63,11 @@ export class SendWindow {
   #busyMs = Number.NEGATIVE_INFINITY
   /** The estimated round-trip time without queueing delay (LEDBAT's base delay). */
   #baseMs = Number.POSITIVE_INFINITY
+
+  constructor(uplink = new Uplink()) {
+    this.#uplink = uplink
+    this.#streams = new StreamWindow(uplink)
+  }
 
   /** How much should be written in one go. A ping is due after this many bytes. */
   get pieceBytes(): number {
@@ -147,6 +154,7 @@ export class SendWindow {
       this.#streamInFlightBytes -= streamBytes
     const bytes = mark.position - this.#acknowledged
     this.#acknowledged = mark.position
+    this.#uplink.bytes += bytes
     const rttMs = Math.max(1, nowMs - mark.sentMs)
     this.#streams.sample(mark.streamInFlightBytes, rttMs, nowMs)
     // Update the base delay. A delay with little in flight is not caused by this link's own data:

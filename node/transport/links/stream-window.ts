@@ -3,7 +3,7 @@
  * queue in the home's router, and yield to other traffic. It takes the base delay and the fixed
  * target from LEDBAT (RFC 6817). It runs above TCP, and sees round trips instead of one-way delays.
  */
-import { BaseDelay, drainingMs } from '../../../base/pure/base-delay.ts'
+import { BaseDelay, drainingMs, type Uplink } from '../../../base/pure/base-delay.ts'
 
 const FIRST_BYTES = 32 * 1024
 const BYTES_MIN = 16 * 1024
@@ -22,7 +22,11 @@ export class StreamWindow {
   #sizeBytes = FIRST_BYTES
   readonly #estimates: number[] = []
   readonly #roundTripsMs: number[] = []
-  readonly base = new BaseDelay()
+  readonly base: BaseDelay
+
+  constructor(uplink: Uplink) {
+    this.base = new BaseDelay(uplink)
+  }
 
   sizeBytes(nowMs: number): number {
     return drainingMs(nowMs) > 0 ? DRAIN_BYTES : this.#sizeBytes

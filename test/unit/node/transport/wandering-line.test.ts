@@ -1,6 +1,7 @@
 /** Backups and streams against a model of a line of 20 Mbit/s whose round trip wanders. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Uplink } from '../../../../base/pure/base-delay.ts'
 import { LineRate, PROBE_MS } from '../../../../node/backup/line-pace.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { SendWindow } from '../../../../node/transport/links/send-window.ts'
@@ -18,6 +19,7 @@ const WANDERING: Record<string, Delay> = {
   'under load': (nowMs, dice) => (nowMs < 1500 ? 65 : dice.between(95, 110)),
   'and a pause at the start': (nowMs, dice) =>
     nowMs < 1500 ? 60 : nowMs < 1750 ? 200 : dice.between(80, 105),
+  'a little above the target': (nowMs, dice) => (nowMs < 1200 ? 42 : dice.between(85, 100)),
   'each second': (nowMs) => 30 + ((Math.floor(nowMs / 1000) ** 2 * 37) % 81),
   'in waves of 3 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 3000),
   'in waves of 20 s': (nowMs) => 70 - 40 * Math.cos((2 * Math.PI * nowMs) / 20_000),
@@ -52,10 +54,11 @@ function backup(delay: Delay): Router {
 }
 
 /** A further link begins every 5 s. A lost packet holds up all behind it for a round trip. */
-function streams(delay: Delay, { links = 1, lossPpm = 0 } = {}): Router {
+function streams(delay: Delay, { links = 1, lossPpm = 0, mbit = 20 } = {}): Router {
   const [router, dice] = [new Router(), new Dice(1)]
+  const uplink = new Uplink()
   const all = Array.from({ length: links }, () => ({
-    window: new SendWindow(),
+    window: new SendWindow(uplink),
     due: [] as number[],
     next: 0,
   }))
@@ -70,7 +73,7 @@ function streams(delay: Delay, { links = 1, lossPpm = 0 } = {}): Router {
       while ((due[link.next] ?? Number.NaN) <= nowMs) window.answered(link.next++, nowMs)
       while (!window.isFull && window.streamRoom(nowMs) === 'all') {
         const bytes = window.streamPieceBytes(nowMs)
-        router.take(bytes)
+        router.take((bytes * 20) / mbit)
         window.wrote(bytes, true)
         window.pinged(due.length, nowMs)
         const trips = dice.chance(Math.ceil(bytes / 1448) * lossPpm) ? 2 : 1
@@ -100,5 +103,20 @@ for (const [name, send] of Object.entries(SENDERS)) {
     assert.ok(yielded.share < 0.3, `behind the queue of another program: ${yielded.share}`)
   })
 }
+
+test('streams that share a thin line take their own queue for no wandering', () => {
+  for (const [links, mbit] of [
+    [1, 2],
+    [1, 3],
+    [2, 4],
+    [2, 5],
+    [2, 6],
+    [3, 8],
+    [4, 10],
+  ] as const) {
+    const { meanMs } = streams(STEADY, { links, mbit })
+    assert.ok(meanMs < 50, `${links} links on ${mbit} Mbit/s: ${meanMs} ms`)
+  }
+})
 
 test.run()

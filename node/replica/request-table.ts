@@ -175,15 +175,20 @@ export class RequestTable {
     for (const pending of this.#queue) pending.notBefore = 0
   }
 
-  /** Takes what is due; the rest stays queued. */
+  /** Takes what is due; the rest stays queued. A write stays behind those of its session. */
   takeDue(tick: number): Pending[] {
     if (this.#queue.length === 0) return []
     const due: Pending[] = []
     const later: Pending[] = []
+    let waiting: Set<number> | undefined
     for (const pending of this.#queue) {
       if (!pending.isOpen) continue
-      if (pending.notBefore > tick) later.push(pending)
-      else due.push(pending)
+      const session = pending.command?.session ?? 0
+      if (pending.notBefore <= tick && !waiting?.has(session)) due.push(pending)
+      else {
+        later.push(pending)
+        if (session !== 0) waiting = (waiting ?? new Set()).add(session)
+      }
     }
     this.#queue = later
     return due

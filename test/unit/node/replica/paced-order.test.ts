@@ -30,4 +30,34 @@ for (const role of ['follower', 'leader'])
     assert.is(valueIn(cluster.answerOf(node, 13)), '2')
   })
 
+test('a session keeps its order if the old leader refuses before the new one is heard', () => {
+  let roomBytes = 1e9
+  const { cluster, leader, follower, other, session } = start({
+    options: { roomTo: () => roomBytes },
+  })
+  const write = (sequence: number, key: string): void => {
+    const head = { session, sequence, firstOutstanding: 1, timeoutMs: 60_000 }
+    follower.replica.request(10 + sequence, put(head, key, `${sequence}`))
+    cluster.drain(follower)
+  }
+  cluster.hold = ({ from, to }) => from === other.peer && to === follower.peer
+  leader.replica.raft.transferLeadership(other.peer)
+  write(1, 'held')
+  write(2, 'later')
+  roomBytes = 0
+  write(3, 'held')
+  cluster.settle()
+  write(4, 'later')
+  cluster.hold = null
+  cluster.release()
+  cluster.settle()
+  roomBytes = 1e9
+  for (const id of [11, 12, 13, 14]) assert.ok(cluster.answerOf(follower, id).ok)
+  const values = ['held', 'later'].map((key, at) => {
+    follower.replica.request(20 + at, get(key))
+    return valueIn(cluster.answerOf(follower, 20 + at))
+  })
+  assert.equal(values, ['3', '4'])
+})
+
 test.run()

@@ -1,6 +1,7 @@
 /** `backup run`. */
 
 import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { currentStatus, FIRST_CONTACT_MS, persistently } from '../../node/backup/cluster-calls.ts'
 import { BackupRun, type RunOptions, requireWhole } from '../../node/backup/run.ts'
@@ -19,7 +20,11 @@ export const run: Run = (invocation) =>
 async function runWith(invocation: Invocation, client: Client): Promise<number> {
   const given = givenSettings(invocation)
   // A run that has begun outlasts a reboot. Before that, only an election is worth the wait.
-  await currentStatus(client, { givesUp: (_, failingMs) => failingMs > FIRST_CONTACT_MS })
+  const endMs = performance.now() + FIRST_CONTACT_MS
+  const briefly = { givesUp: (): boolean => performance.now() > endMs }
+  // With full disks a node may win elections and still commit nothing, which only a read shows.
+  if ((await currentStatus(client, briefly)).machine === null)
+    await persistently(() => askFiles(client, 'points', {}), briefly)
   const repository = await openRepository(invocation, invocation.args[0], client)
   // Settings that cannot be read must not prevent a backup.
   const { bytesPerSecond } = { ...(await settingsOn(repository).catch(() => null)), ...given }

@@ -74,8 +74,8 @@ export class WorkerdEngine {
       (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load))
     // A drill has the real secrets of outside services, and an object that a request wakes may run
     // its alarm. So nothing that a function does there may leave the cluster.
-    const isDrill = (await link.admin().status()).isDrill === true
-    const plan = planOf(record, source, assetSettings ?? '', isDrill)
+    const { isDrill = false, featureLevel } = await link.admin().status()
+    const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill, featureLevel })
     const membership = isStateful(bindings.workerd)
       ? await this.#membershipOf(record, child, output)
       : null

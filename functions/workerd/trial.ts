@@ -47,7 +47,7 @@ export async function handlersOnWorkerd(
   const child = new WorkerdChild()
   try {
     inTemporaryFolder((parent) => child.makeFolder(parent))
-    const plan = planOf(version, { modules: probed, exports }, '{}', isServer)
+    const plan = planOf(version, { modules: probed, exports }, '{}', { isOffline: isServer })
     await child.start({ binary, plan, output })
     if (isServer) await startServer(child)
   } finally {

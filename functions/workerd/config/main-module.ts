@@ -7,6 +7,8 @@ import { SERVER_CLASS } from '../server-program.ts'
 
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
+/** An earlier host would show the key of an alarm's retries in the object's lists. */
+const RETRY_KEY_LEVEL = 6
 
 /**
  * Returns the function's compatibility flags, with the one that this module needs for Workflows.
@@ -23,6 +25,7 @@ export function flagsOf(
 export function mainModuleOf(
   { modules: [main], exports }: WorkerdSource,
   { classes, workflows }: WorkerdBindings,
+  featureLevel: number,
 ): WorkerdModule | null {
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
@@ -38,10 +41,12 @@ export function mainModuleOf(
   const wrappers = new Map<string, (given: string) => string>()
   for (const { className } of workflows)
     wrappers.set(className, (given) => `asWorkflow(${given}, new AsyncLocalStorage())`)
+  const withoutSql = featureLevel >= RETRY_KEY_LEVEL ? 'key' : 'memory'
   for (const { className, hasSql } of classes)
     wrappers.set(
       className,
-      (given) => `withAnnouncedDeletes(withAlarmRetries(${given}, ${hasSql}))`,
+      (given) =>
+        `withAnnouncedDeletes(withAlarmRetries(${given}, '${hasSql ? 'table' : withoutSql}'))`,
     )
   wrappers.set(SERVER_CLASS, (given) => `asServer(${given})`)
   for (const [at, [className, wrap]] of [...wrappers].entries()) {

@@ -47,21 +47,27 @@ const TABLE = '__raft_p2p_alarm_retry'
 /** A class without SQL has no tables, so it gets this key, which `hideKey` keeps out of lists. */
 const KEY = TABLE
 
+/** Where an object's next attempt is kept. */
+type RetryStore = 'table' | 'key' | 'memory'
+
+/** The next attempts that are kept in memory, by the ids of their objects. */
+const unstored = new Map<string, Attempt>()
+
 /**
  * The `atMs` of the attempts that have begun and not ended. This outlasts a reset of the object.
  */
 const begun = new Map<string, number>()
 
 /** The handler may be a field, or come from a library's proxy, so each instance is changed. */
-export function withAlarmRetries(given: ObjectClass, hasSql: boolean): ObjectClass {
+export function withAlarmRetries(given: ObjectClass, store: RetryStore): ObjectClass {
   if (typeof given !== 'function') return given
   return new Proxy(given, {
     construct(_, [state, env]) {
-      if (!hasSql && state?.storage) hideKey(state.storage)
+      if (store !== 'table' && state?.storage) hideKey(state.storage)
       const object = new given(state, env)
       const { alarm } = object
       if (typeof alarm !== 'function') return object
-      const retries = new Retries(state, hasSql)
+      const retries = new Retries(state, store)
       function value(this: unknown, ...args: unknown[]): unknown {
         // The object may also call its handler itself.
         return args[0]?.constructor?.name === 'AlarmInvocationInfo'
@@ -91,16 +97,19 @@ function hideKey(keys: Keys): Keys {
 class Retries {
   readonly #id: string
   readonly #storage: State['storage']
-  readonly #hasSql: boolean
+  readonly #place: RetryStore
 
-  constructor({ id, storage }: State, hasSql: boolean) {
+  constructor({ id, storage }: State, store: RetryStore) {
     this.#id = `${id}`
     this.#storage = storage
-    this.#hasSql = hasSql
+    this.#place = store
   }
 
   async run(handler: Handler, { scheduledTime: atMs }: AlarmInfo): Promise<void> {
-    const stored = this.#hasSql ? this.#loadRow() : await this.#storage.get(KEY)
+    const stored =
+      this.#place === 'table'
+        ? this.#loadRow()
+        : (unstored.get(this.#id) ?? (await this.#storage.get(KEY)))
     // After a takeover, workerd gives an overdue alarm the time of an earlier one.
     const isStored =
       stored !== undefined && atMs <= stored.atMs && stored.atMs <= Math.max(atMs, Date.now())
@@ -137,7 +146,9 @@ class Retries {
   }
 
   #store(next: Attempt | null): void {
-    if (!this.#hasSql)
+    unstored.delete(this.#id)
+    if (this.#place === 'memory' && next !== null) return void unstored.set(this.#id, next)
+    if (this.#place !== 'table')
       return void (next === null ? this.#storage.delete(KEY) : this.#storage.put(KEY, next))
     const { sql } = this.#storage
     if (next === null) return void sql.exec(`DROP TABLE IF EXISTS ${TABLE}`)

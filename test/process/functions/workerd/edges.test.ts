@@ -8,6 +8,7 @@ import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
+import { haveRelease, releaseCli } from '../../../support/release.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const STATEFUL = `import { DurableObject } from 'cloudflare:workers'
@@ -38,6 +39,11 @@ export default { async fetch(request, { OLD, R2 }) {
 const PLAIN = `export default { fetch: ({ url, headers, body }) =>
   url.endsWith('echo') ? new Response(body).arrayBuffer().then((bytes) => new Response(bytes)) :
   new Response(url.endsWith('stream') ? new Response('schön').body.pipeThrough(new TransformStream()) : 'schön', { headers: { name: headers.get('name') ?? '' } }) }`
+const BINDINGS = {
+  r2_buckets: [{ binding: 'R2', bucket_name: 'photos' }],
+  durable_objects: { bindings: [{ name: 'OLD', class_name: 'Old' }] },
+  migrations: [{ tag: 'a', new_classes: ['Old'] }],
+}
 const ENGINES = ['built-in', 'workerd']
 const targets: [port: number, path: string][] = []
 let app: AppNode
@@ -46,14 +52,7 @@ test.before(async () => {
   ;[app] = (await startApps([{ ...BUILD, runtime: 'bun', args: ['--functions-unconfined'] }])) as [
     AppNode,
   ]
-  await app.raft(
-    'deploy',
-    projectOf('stateful', STATEFUL, {
-      r2_buckets: [{ binding: 'R2', bucket_name: 'photos' }],
-      durable_objects: { bindings: [{ name: 'OLD', class_name: 'Old' }] },
-      migrations: [{ tag: 'a', new_classes: ['Old'] }],
-    }),
-  )
+  await app.raft('deploy', projectOf('stateful', STATEFUL, BINDINGS))
   for (const engine of ENGINES) {
     const own = await freePort()
     await app.raft('deploy', projectOf(engine, PLAIN), '--engine', engine, '--port', `${own}`)
@@ -105,6 +104,20 @@ test('without SQL, the retries of an alarm outlast a deploy, and show in no list
   await app.raft('functions', 'set', 'stateful', 'ROUND', 'second')
   const [line] = await eventually('the next retry', () => /alarm second .*/.exec(app.log))
   assert.match(line, /^alarm second [2-6] A,a A,a a A,a$/, app.log)
+})
+
+test('a host of 0.5.0 that takes such an object over finds only its own keys', async () => {
+  if (!haveRelease('0.5.0')) return
+  const old = { cli: releaseCli('0.5.0') }
+  const [newer, ...older] = (await startApps([{}, old, old])) as [AppNode, ...AppNode[]]
+  await newer.raft('deploy', projectOf('stateful', STATEFUL, BINDINGS))
+  await newer.until('')
+  await eventually('a retry', () => newer.log.includes('alarm first 1'))
+  await newer.killAll()
+  const [line] = await eventually('the next retry', () =>
+    /alarm first .*/.exec(older.map(({ log }) => log).join('\n')),
+  )
+  assert.match(line, /^alarm first \d A,a A,a a A,a$/)
 })
 
 test.run()

@@ -83,8 +83,16 @@ export function buildCommandIn(root: string): string {
   return `(cd ${pastable(root)} && ${'build' in Object(scripts) ? 'npm run build' : 'npx tsc'})`
 }
 
-/** Returns a warning if `main` is the output of a build, and a source has changed since. */
-export function staleWarning(root: string, main: string, touch: Touch): string | undefined {
+/**
+ * Returns a warning if `main` is the output of a build, and a source has changed since. With
+ * `isWary` every other module of the project counts as a source.
+ */
+export function staleWarning(
+  root: string,
+  main: string,
+  touch: Touch,
+  isWary = false,
+): string | undefined {
   const outputs = [
     compilerOptionsIn(root).outDir ?? [],
     USUAL_FOLDERS.map((one) => join(root, one)),
@@ -97,8 +105,8 @@ export function staleWarning(root: string, main: string, touch: Touch): string |
     .filter((path) => /\.([cm]?js|tsbuildinfo)$/.test(path))
     .reduce((newest, path) => Math.max(newest, statSync(path).mtimeMs), 0)
   const hasFolder = isFolder(join(root, 'src'))
-  const sources = filesBelow(hasFolder ? join(root, 'src') : root).filter(
-    (path) => TYPED.test(path) || (hasFolder && /\.[cm]?jsx?$/.test(path)),
+  const sources = filesBelow(hasFolder && !isWary ? join(root, 'src') : root).filter(
+    (path) => TYPED.test(path) || ((hasFolder || isWary) && /\.[cm]?jsx?$/.test(path)),
   )
   for (const path of sources) touch(path)
   const newer = sources.find((path) => statSync(path).mtimeMs > builtMs + SLACK_MS)

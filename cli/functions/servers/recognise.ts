@@ -168,7 +168,7 @@ function flawOf(outline: Outline, { root, main, touch }: Place): string | null {
     (one) => !isBuiltin(one) && declared.includes(one) && !packageAt(root, one),
   )
   if (lacking !== undefined) return `needs ${lacking}, which is not installed`
-  return staleWarning(root, main, touch) === undefined ? null : 'is older than its source'
+  return staleWarning(root, main, touch, true) === undefined ? null : 'is older than its source'
 }
 
 function isMainModule(outline: Outline, runtime: Runtime, isScripted: boolean): boolean {
@@ -195,12 +195,15 @@ export async function serverInModule(
   const root = rootOf(main)
   const outline = await outlineOf(main, root, touch)
   if (!isServer(outline)) return null
-  const start = startsIn(root, touch, mode).find((one) => one.path === main)
+  const starts = startsIn(root, touch, mode).filter((one) => one.path === main)
+  const [start] = starts
+  // A read token can read the deployed files, so the whole folder goes only where that is clear.
+  const isUsual = starts.find((one) => !one.isForProduction)?.isNamed === true
   const isAround = upwardsFrom(resolve()).includes(root) && upwardsFrom(main).includes(resolve())
   const server = {
     runtime: runtimeOf(outline, start?.runtime ?? runtimeIn(root, touch)),
-    cwd: isAround && !start?.runtime ? resolve() : root,
-    ownsFolder: Boolean(start?.runtime) || main === frameworkOutputIn(root),
+    cwd: isAround && !isUsual ? resolve() : root,
+    ownsFolder: isUsual || main === frameworkOutputIn(root),
     launch: start?.launch,
     isAlsoModule:
       outline.exports.includes('default') && isWorker(outline) && !SERVES.test(outline.code),
@@ -301,10 +304,25 @@ function imports(outline: Outline, pattern: RegExp): boolean {
   return packagesOf(outline).some((one) => pattern.test(one))
 }
 
+/**
+ * Returns the build that runs in place of source with decorators. tsx emits no metadata either, and
+ * only Nest depends on it so much that an old build is better than the source.
+ */
+function buildFor(
+  outline: Outline,
+  { launch }: Server,
+  { root, main, touch }: Place,
+): string | undefined {
+  if (!needsMetadata(root, main, outline) || launch?.before.includes('tsx')) return undefined
+  const built = builtFrom(root, main, touch)
+  const isOld = built !== undefined && staleWarning(root, built, touch) !== undefined
+  return isOld && !outline.imports.includes('@nestjs/core') ? undefined : built
+}
+
 function described(outline: Outline, server: Server, { root, main, touch }: Place): Recognised {
   const framework = packagesOf(outline).find((one) => Object.hasOwn(FRAMEWORKS, one))
   const kind = FRAMEWORKS[framework ?? ''] ?? `a ${server.runtime} server`
-  const built = needsMetadata(root, main, outline) ? builtFrom(root, main, touch) : undefined
+  const built = buildFor(outline, server, { root, main, touch })
   return {
     server: { ...server, built },
     recognised: `${kind} in ${relative(server.cwd, built ?? main)}`,

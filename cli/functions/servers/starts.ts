@@ -19,6 +19,8 @@ export interface Start {
   readonly launch?: Launch
   /** Whether its script is for production, and stands beside the usual `start`. */
   readonly isForProduction?: boolean
+  /** Whether its script gives the file itself to a runtime. */
+  readonly isNamed?: boolean
 }
 
 type Scripts = Readonly<Record<string, unknown>>
@@ -51,20 +53,23 @@ export function startsIn(root: string, touch: Touch, mode: Job['mode']): Start[]
       .filter(TEXT.has)
       .flatMap((name) => moduleAt(resolve(root, name)) ?? [])
       .map((path) => ({ path, runtime: null }))
-  const scripted = (name: string): Start[] => startsOfScript(root, all, name)
+  const scripted = (name: string): Start[] => startsOfScript(root, all, name, mode)
   const production = PRODUCTION.flatMap(scripted).map((one) => ({ ...one, isForProduction: true }))
-  // The variables for one mode, such as a database's address, must not reach the other.
-  const bare = ({ launch: _, ...start }: Start): Start => start
   touch(root)
   return [
     ...(mode === 'production' ? production : []),
     ...scripted('start'),
     ...named([main, module, exports]),
     ...scripted('serve'),
-    ...(mode === 'production' ? scripted('dev').map(bare) : scripted('dev')),
+    ...scripted('dev'),
     ...named(USUAL_STEMS),
     ...(mode === 'production' ? [] : production.map(bare)),
   ]
+}
+
+/** The variables for one mode, such as a database's address, must not reach the other. */
+function bare({ launch: _, ...start }: Start): Start {
+  return start
 }
 
 function webProcessIn(root: string, touch: Touch): string | undefined {
@@ -73,7 +78,7 @@ function webProcessIn(root: string, touch: Touch): string | undefined {
   return isFile(file) ? /^web:(.*)/m.exec(sourceText(file))?.[1] : undefined
 }
 
-function startsOfScript(root: string, scripts: Scripts, name: string): Start[] {
+function startsOfScript(root: string, scripts: Scripts, name: string, mode: Job['mode']): Start[] {
   const { [name]: script = '', [`pre${name}`]: earlier = '', ...rest } = scripts
   const commands = commandsOf(`${Object(script).command ?? script}`)
   const exported = commands.filter((one) => /^(export|set) /.test(one)).flatMap(wordsOf)
@@ -83,7 +88,10 @@ function startsOfScript(root: string, scripts: Scripts, name: string): Start[] {
     const [, called = '', passed = ''] = call ?? []
     const isCall = Object.hasOwn(rest, called)
     const before = [...exported, ...(isCall ? wordsOf(command.slice(0, call?.index)) : [])]
-    const starts = isCall ? startsOfScript(root, rest, called) : startsOfCommand(root, command)
+    const starts = isCall
+      ? startsOfScript(root, rest, called, mode)
+      : startsOfCommand(root, command)
+    if (name === 'dev' && mode === 'production') return starts.map(bare)
     return starts.map(({ launch, ...start }) => ({
       ...start,
       launch: {
@@ -125,7 +133,7 @@ function startsOfCommand(root: string, command: string): Start[] {
     (runner === 'node' ? names[0] : undefined)
   if (
     name === undefined ||
-    (/ -[ep] /.test(command.slice(0, command.lastIndexOf(name))) && runner === 'node')
+    (/(^| )-[ep] /.test(rest.slice(0, rest.indexOf(name))) && runner === 'node')
   )
     return []
   const path = fileOf(name) ?? resolve(root, name)
@@ -134,6 +142,7 @@ function startsOfCommand(root: string, command: string): Start[] {
     {
       path: !isOwn(root, path) && isFile(path) ? realpathSync(path) : path,
       runtime: runner === 'deno' ? 'Deno' : runner === 'bun' ? 'Bun' : 'Node',
+      isNamed: name !== '.' && !/^(pm2|forever)/.test(runner),
       // A process manager keeps the arguments before `--` for itself.
       launch: /^(pm2|nodemon)/.test(runner)
         ? { ...launch, args: afterDashes(launch.args) }

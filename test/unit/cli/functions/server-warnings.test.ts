@@ -62,6 +62,9 @@ test('the entry for production comes first, unless the usual one works better', 
     [{ 'a.js': SERVER, 'c.js': SERVER, Procfile: 'web: node c.js\r\n' }, both, /in c.js/],
     [{ ...DECORATED, 'lib/main.js': SERVER }, { start: 'nest start' }, /in lib\/main.js/],
     [{ ...DECORATED, 'lib/src/main.js': SERVER }, {}, /in lib\/src\/main.js/],
+    [{ ...DECORATED, 'lib/main.js': SERVER }, { start: 'tsx src/main.ts' }, /in src\/main.ts/],
+    [{ 'index.html': '', 'b/a.js': SERVER }, { start: 'dotenv -e .env -- node b/a.js' }, /in b\/a/],
+    [{ 'index.html': '', 'b/a.js': SERVER }, { start: 'nodemon -e js b/a.js' }, /in b\/a/],
     [DECORATED, {}, /in src\/main.ts/],
     [{ ...svelte, 'build/index.js': SERVER }, {}, /in build\/index.js/],
     [svelte, {}, /build\/index.js, but there is no such file/],
@@ -97,6 +100,33 @@ test('an old build is named, and gives way to source that runs as it is', async 
   ])
 })
 
+test('a build is also older than JavaScript outside src/', async () => {
+  const scripts = { start: 'node server/a.js', 'start:prod': 'node dist/a.js' }
+  for (const more of [{}, { 'src/page.css': '' }]) {
+    const files = {
+      'server/a.js': `require('./b'); ${SERVER}`,
+      'server/b.js': '',
+      'dist/a.js': SERVER,
+    }
+    const root = folderWith({ ...files, ...more }, scripts)
+    for (const name of ['dist/a.js', 'server/a.js']) utimesSync(join(root, name), 1, 1)
+    assert.match(`${(await planned(root)).recognised}`, 'server/a.js')
+  }
+})
+
+test('a named file gets the whole folder only if a usual script names it', async () => {
+  for (const [scripts, ownsFolder] of [
+    [{ start: 'node index.js' }, true],
+    [{ start: 'node index.js', prod: 'node index.js' }, true],
+    [{ start: 'node .' }, false],
+    [{ start: 'pm2 start index.js' }, false],
+    [{ prod: 'node index.js' }, false],
+  ] as const) {
+    const { server } = await planned(join(folderWith({ 'index.js': SERVER }, scripts), 'index.js'))
+    assert.is(server?.ownsFolder, ownsFolder, JSON.stringify(scripts))
+  }
+})
+
 test('unbuilt decorators are refused only if they cannot work', () => {
   const root = folderWith(DECORATED)
   const check = (parameter: string): string[] =>
@@ -123,8 +153,11 @@ test('the parts of a script that do not apply are named', async () => {
     assert.ok(server?.launch)
     assert.match(`${launchWarnings(server.launch, 'a')}`, expected, start)
   }
-  const { server } = await planned(folderWith({ 'a.js': SERVER }, { dev: 'NO_LOGIN=1 node a.js' }))
-  assert.is(server?.launch, undefined)
+  for (const more of [{}, { start: 'npm run dev' }]) {
+    const scripts = { dev: 'NO_LOGIN=1 node a.js', ...more }
+    const { server } = await planned(folderWith({ 'a.js': SERVER }, scripts))
+    assert.not.match(`${server?.launch?.before}`, 'NO_LOGIN')
+  }
 })
 
 test("a package's problem is named after the package that the project imports", async () => {

@@ -208,7 +208,11 @@ export class AppUndo {
       await write(held.signal)
       if (draft.bindings.workerd) await prepareAccount(access.client, { ...draft, name })
       this.#isWritten = true
-      return store(draft)
+      // A full state has no room for the copy that rollbacks use, but the function must run again.
+      return store(draft).catch((error) => {
+        if (failureOf(error).code !== 'quota') throw error
+        return store({ ...draft, codeOf: this.#old.codeOf })
+      })
     })
   }
 
@@ -217,8 +221,8 @@ export class AppUndo {
    */
   #draftOver(present: FunctionRecord | null): Draft {
     const { codeOf: _, ...old } = this.#old
-    const { settings, secrets, port, hosts } = present ?? old
-    if (old.name === this.#name) return { ...old, settings, secrets, port, hosts }
+    const { settings, secrets, port, hosts, keepsRunning } = present ?? old
+    if (old.name === this.#name) return { ...old, settings, secrets, port, hosts, keepsRunning }
     const kv = Object.fromEntries(
       Object.entries(old.bindings.kv).map(([binding, id]) => [binding, this.#namespaceFor(id)]),
     )

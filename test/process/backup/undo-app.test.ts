@@ -152,4 +152,22 @@ step('an idle app causes no points', async () => {
   })
 })
 
+test('an app runs again after an undo in a full state, with its present settings', async () => {
+  const [full] = (await startApps([{ args: ['--max-state', '1MiB'] }])) as [AppNode]
+  const answering = (value: number) =>
+    projectOf('plain', `export default { fetch: () => Response.json(${value}) }`)
+  await full.raft('deploy', answering(1))
+  const { id } = JSON.parse(await full.raft('points', 'take', '--json'))
+  await full.raft('deploy', answering(2), '--keep-running')
+  await asAdmin(full.node, async (admin) => {
+    for (let count = 0, bytes = 100_000; bytes >= 1; count++)
+      await admin.put(`${count}`, 'f'.repeat(bytes)).catch(() => {
+        bytes /= 10
+      })
+  })
+  await full.raft('undo', 'app', 'plain', '--at', `${id}`, '--yes')
+  assert.is(await full.until('', undefined, 'plain'), 1)
+  assert.match(await full.raft('functions'), 'keeps running')
+})
+
 test.run()

@@ -2,7 +2,7 @@
  * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or
  * without a command until a signal arrives.
  */
-import type { Held, LockOptions } from '../../client/client.ts'
+import type { Client, Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
 import { durationOf, withClient } from '../connect/with-client.ts'
@@ -10,12 +10,15 @@ import { onEndingSignal } from '../signals.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
 import { runHeldCommand } from './held-command.ts'
 
+const OUTAGE_CHECK_MS = 3000
+
 export const lock: Run = async (invocation) => {
   const [name = '', ...command] = invocation.args
   const options = optionsOf(invocation)
   const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_LOCK_TOKEN'
   return withClient(invocation, 'write', (client) => {
+    warnOfOutage(invocation, client)
     if (command.length === 0) {
       return client.lock(name, (held) => holdUntilEnd(invocation, held, signal), options)
     }
@@ -23,6 +26,18 @@ export const lock: Run = async (invocation) => {
       runHeldCommand(invocation, { client, command, held, ttlMs, tokenVariable })
     return client.lock(name, work, { ...options, outlivesProcess: true })
   })
+}
+
+/** A claim waits through an outage, which would look like a wait for another holder. */
+function warnOfOutage({ io }: Invocation, client: Client): void {
+  const timer = setInterval(async () => {
+    if (client.leader()?.leaderId != null) return
+    const status = await client.status().catch(() => null)
+    const cause = status?.alarms.find(({ kind }) => kind === 'no-quorum' || kind === 'disk-full')
+    if (cause === undefined) return
+    clearInterval(timer)
+    warn(io, `waiting for the cluster: ${cause.detail}`)
+  }, OUTAGE_CHECK_MS).unref()
 }
 
 async function holdUntilEnd(invocation: Invocation, held: Held, end: AbortSignal): Promise<number> {
@@ -51,6 +66,7 @@ export const elect: Run = async (invocation) => {
   const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_ELECT_TOKEN'
   return withClient(invocation, 'write', async (client, view) => {
+    warnOfOutage(invocation, client)
     if (command.length === 0) {
       return standForElection(client, { name, value, ...options }, { ...view, signal })
     }

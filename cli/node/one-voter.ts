@@ -31,7 +31,8 @@ export async function votesAfterLeaving(
   const [voter, standBy] = steady
     .toSorted((a, b) => Number(a.link === 'down') - Number(b.link === 'down'))
     .map(({ name }) => name)
-  const both = `${voter} and ${standBy} both keep their votes, so the cluster stops whenever either is off.`
+  const off = steady.some(({ link }) => link === 'down') ? ` ${standBy} is off now.` : ''
+  const both = `${voter} and ${standBy} both keep their votes, so the cluster stops whenever either is off.${off}`
   const one = `${voter} has the only vote, and acknowledges writes from its own disk. ${standBy} is its stand-by, and may be off.`
   const mayAsk =
     featureLevel >= ONE_VOTER_LEVEL && needsPlan(invocation) && !switchFlag(invocation, 'dry-run')

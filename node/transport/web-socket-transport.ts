@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
 import { LOOK_UP_MS_MAX, needsLookUp } from '../../base/pure/look-up.ts'
 import { bareHost, sourceAddressTowards, type WorkingAddresses } from '../../discovery/addresses.ts'
-import { isAddressHere } from '../../discovery/hint-rules.ts'
+import { isAddressHere, namesHere } from '../../discovery/hint-rules.ts'
 import { parsePeerUrl } from '../../options/addresses.ts'
 import { PEER_PATH } from '../../protocol/protocol.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
@@ -179,7 +179,9 @@ class WebSocketNetwork implements Network {
       if (!ended) end(this.#channel(dialled, true, route ?? routeTowards(url)))
     })
     dialled.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
-      failure = FAILURE_OF_CODE[code] ?? null
+      // Bun calls a machine that is out of reach one that refuses, which would mean that it runs.
+      const isUnsure = 'Bun' in globalThis && code === 'ECONNREFUSED' && !namesHere(url)
+      failure = isUnsure ? null : (FAILURE_OF_CODE[code] ?? null)
     })
     dialled.on('close', () => end(null))
     return () => end(null)

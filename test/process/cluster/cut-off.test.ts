@@ -139,6 +139,12 @@ step('a member that is cut off serves its files, sites and apps without state', 
   assert.is(refused.code, 4)
   assert.match(refused.stderr, /no majority.*add --stale/s)
   assert.match(await n1.raft('files', 'ls', '--stale'), 'papers')
+  const { stderr } = await n1.attempt(['lock', '--wait', '5s', 'a', 'true'])
+  assert.match(stderr, 'waiting for the cluster: This node reaches 1 of 3 voters')
+  assert.match(
+    (await n1.attempt(['functions', 'logs', 'plain'])).stderr,
+    'only the lines on the disk of n1',
+  )
   const token = (await n1.raft('token')).trim()
   const download = async (path: string) =>
     http(await n1.node.url(), `/v1/files?${path}`, {

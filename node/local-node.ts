@@ -528,6 +528,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       usesTls: this.#options.tlsCert !== null,
       listener: () => ({ host: this.#host, port: this.#port }),
       view: () => this.#discovery?.view() ?? { nat: UNKNOWN_NAT, seen: [] },
+      isLinkWithheld: (nodeKey) => this.#transport.isLinkWithheld(nodeKey),
       flapping: () => this.#transport.flapping,
       isMeshed: () => this.#runtime.meshed,
       status: () => this.status(),

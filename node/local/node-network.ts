@@ -36,6 +36,7 @@ export interface NodeNetworkParts {
   readonly usesTls: boolean
   readonly listener: () => { readonly host: string; readonly port: number }
   readonly view: () => NetworkView
+  readonly isLinkWithheld: (nodeKey: string) => boolean
   readonly flapping: () => readonly FlappingLink[]
   /** Whether this node is in a cluster, and has a link to each member. */
   readonly isMeshed: () => boolean
@@ -71,6 +72,10 @@ export class NodeNetwork implements Feature, Surroundings {
       address,
       msAgo: nowMs - atMs,
     }))
+  }
+
+  isLinkWithheld(nodeKey: string): boolean {
+    return this.#parts.isLinkWithheld(nodeKey)
   }
 
   view(): NetworkView {

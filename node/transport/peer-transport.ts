@@ -123,6 +123,7 @@ export class PeerTransport implements Transport {
       acceptClient: options.acceptClient ?? ((channel) => channel.close()),
       isMember: (nodeKey) => this.#members.has(nodeKey),
       exchanges: new HandshakeLimit(clock),
+      declined: (nodeKey) => this.#unreached.declined(nodeKey),
       uplink: new Uplink(),
       handshakeMs: limits.handshakeMs,
       queueBytesMax: limits.queueBytesMax,
@@ -197,6 +198,11 @@ export class PeerTransport implements Transport {
 
   get workingAddresses(): WorkingAddresses {
     return this.#addresses.working()
+  }
+
+  /** Whether this node or that one takes only clients, so that the network is not at fault. */
+  isLinkWithheld(nodeKey: string): boolean {
+    return !this.#started || this.#unreached.hasDeclined(nodeKey)
   }
 
   /** Whether it takes inbound connections. */

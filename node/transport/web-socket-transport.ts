@@ -42,7 +42,7 @@ const FAILURE_OF_CODE: Readonly<Record<string, DialProblem>> = {
 
 export interface WebSocketTransport
   extends Transport,
-    Pick<PeerTransport, 'addNetwork' | 'flapping' | 'startForClients'> {
+    Pick<PeerTransport, 'addNetwork' | 'flapping' | 'isLinkWithheld' | 'startForClients'> {
   /**
    * Takes a WebSocket upgrade that the HTTP server received on PEER_PATH. `proved` is called when
    * the peer has proved the topic, or the key of a member.

@@ -62,6 +62,8 @@ export interface Surroundings {
     }[]
   }
   heard(): readonly HeardNode[]
+  /** Whether one of the two nodes has started on a full disk, and so makes no links yet. */
+  isLinkWithheld?(nodeKey: string): boolean
   /** `towards` selects the network on a machine that has several. */
   listener(towards?: string): Pick<NetworkStatus, 'port' | 'localAddress' | 'lan'>
 }
@@ -168,6 +170,7 @@ export class ReachMonitor {
       .map(({ nodeKey }) => ({ nodeKey, nat: NO_NAT, answeredMsAgo: null }))
     return [...seen, ...onlyHeard].flatMap(({ nodeKey, nat, answeredMsAgo }) => {
       if (this.#isLinked(nodeKey) || this.#refusedMs.has(nodeKey)) return []
+      if (this.#parts.surroundings.isLinkWithheld?.(nodeKey)) return []
       if (members.some((one) => one.nodeKey === nodeKey && one.isOftenAway)) return []
       const known = before.get(nodeKey) ?? {
         sinceMs: nowMs,

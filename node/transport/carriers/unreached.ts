@@ -9,11 +9,14 @@ import { dropOldest } from '../links/known-starts.ts'
  * again, its time without a link starts over.
  */
 const FORGET_MS = 120_000
+/** This outlasts the pause between two dials. */
+const DECLINED_MS = 60_000
 const NODES_MAX = 256
 
 export class UnreachedNodes {
   readonly #clock: Clock
   readonly #nodes = new Map<string, { sinceMs: number; namedMs: number }>()
+  readonly #declinedMs = new Map<string, number>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -29,7 +32,19 @@ export class UnreachedNodes {
     dropOldest(this.#nodes, NODES_MAX)
   }
 
+  /** Notes that the node was reached, but wanted no link. */
+  declined(nodeKey: string): void {
+    this.#declinedMs.set(nodeKey, this.#clock.nowMs())
+    dropOldest(this.#declinedMs, NODES_MAX)
+  }
+
+  hasDeclined(nodeKey: string): boolean {
+    const atMs = this.#declinedMs.get(nodeKey)
+    return atMs !== undefined && this.#clock.nowMs() - atMs < DECLINED_MS
+  }
+
   lost(nodeKey: string): void {
+    this.#declinedMs.delete(nodeKey)
     this.#nodes.delete(nodeKey)
     this.named(nodeKey)
   }

@@ -48,6 +48,8 @@ export interface LinkOptions {
   readonly acceptClient: AcceptClient
   /** If set, this node sends no hello, and hangs up on anybody who is not a client. */
   readonly isForClients?: boolean
+  /** Is called when a dialled node has proved the topic, and has then hung up like that. */
+  readonly declined: (nodeKey: string) => void
   /** Returns what a named user proves in place of the topic, or null if this node cannot tell. */
   readonly capabilityOf?: ((user: string) => Uint8Array | null) | undefined
   readonly handshakeMs: number
@@ -211,6 +213,8 @@ export class PeerLink implements Link {
       broken: (detail) => this.refuse('malformed', detail),
       closed: (wasReset) => {
         this.wasReset = wasReset
+        if (this.isInitiator && this.#stage === 'hello')
+          this.#options.declined(this.#nodeKey as string)
         this.close()
       },
     })

@@ -121,7 +121,9 @@ export const SERVICES: Record<string, Record<string, Probe>> = {
   },
   status: {
     status: async ({ fleet: { first } }) => {
-      assert.match((await first.app.attempt(['status'])).stdout, 'n1')
+      const { stdout } = await first.app.attempt(['status'])
+      assert.match(stdout, 'n1')
+      assert.not.match(stdout, /is\s+in\s+the\s+way/)
       for (const path of ['/', '/v1/status'])
         assert.is((await http(await first.app.node.url(), path)).status, 200, path)
     },

@@ -83,6 +83,7 @@ topics('a node whose start is not counted yet serves clients, and greets no peer
   await (await open([url], { topic: CAPABILITY })).put('a', '1')
   await eventually('the end of the dial', () => other.transport.pendingDials === 0)
   assert.equal([other.told, peer.transport.links], [[], []])
+  assert.ok(other.transport.isLinkWithheld(peer.nodeKey))
   peer.start()
   await eventually('the link', () => other.linkTo(peer))
 })

@@ -629,7 +629,7 @@ function failureOf(
   // is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
-    const message = `${url} refused this client: its token is missing, wrong or revoked. \`raft-p2p token\` prints the token of a role, and \`raft-p2p user token\` a new one for a user`
+    const message = `${url} refused this client: its token is missing, wrong or revoked. \`raft-p2p token\` prints the token of a role, and \`raft-p2p user token <name>\` a new one for a user`
     return { code, message, refused: true, tooBig: false }
   }
   // A node that uses TLS resets a plaintext connection.

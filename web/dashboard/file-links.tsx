@@ -26,6 +26,10 @@ export async function download(cluster: LiveCluster, file: Path): Promise<void> 
   const href = cluster.address + (await linkTo(cluster, file, DOWNLOAD_MS))
   // At another node `download` does not count, and an error must not replace this page.
   Object.assign(document.createElement('a'), { href, download: '', target: '_blank' }).click()
+  // The browser does not say why a download has failed, so the page asks for the first byte too.
+  const answer = await fetch(href, { headers: { range: 'bytes=0-0' } }).catch(() => null)
+  if (answer === null || answer.ok) return answer?.body?.cancel()
+  throw new Error((await answer.json()).detail)
 }
 
 export function LinkDialog(props: { cluster: LiveCluster; file: Path; onClose: () => void }) {

@@ -3,7 +3,7 @@
 /** Files and apps in the dashboard, in Chromium, on a node without `--s3`. */
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { Page } from 'playwright-core'
@@ -17,6 +17,7 @@ import {
   http,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
 
 const NAME = 'host-a-d385'
@@ -98,6 +99,20 @@ test('a download resumes where it was cut, unless the file has changed', async (
       expected,
     )
   }
+})
+
+test('a download that fails says why', async () => {
+  await openBucket('broken')
+  const before = chunkFilesOf(app.node)
+  await app.raft('files', 'put', fileOf('a', randomBytes(500_000)), 'broken/a')
+  for (const path of chunkFilesOf(app.node)) if (!before.includes(path)) rmSync(path)
+  const { text } = await stored('broken', 'a')
+  await page.reload()
+  await page.getByRole('link', { name: 'Buckets' }).click()
+  await button('broken').click()
+  await button('Download: a').click()
+  await page.getByText(JSON.parse(text).detail).waitFor()
+  await app.raft('files', 'rm', 'broken/a', '--yes')
 })
 
 test('a dropped folder with odd names comes back, and is deleted after a question', async () => {

@@ -53,9 +53,9 @@ export class Output {
   #startErrors: string[] | null = []
 
   constructor({ sourceMap, workerd }: Source, secrets: Variables, printed: (line: string) => void) {
-    this.redact = redactorOf(secrets)
+    this.#secrets = withEscapes(secrets)
+    this.redact = redactorOf(this.#secrets)
     this.printed = printed
-    this.#secrets = secrets
     this.#main = workerd?.modules[0]?.name
     this.#sourceMap = sourceMap
   }
@@ -115,6 +115,16 @@ export class Output {
       return this.#lookup.find(Number(line), Number(column)) ?? all
     })
   }
+}
+
+/** Inside an object, a secret is printed with the escapes of JSON or of `util.inspect`. */
+function withEscapes(secrets: Variables): Variables {
+  const forms = Object.values(secrets).flatMap((secret) => {
+    const json = secret.replace(/.+/g, (line) => JSON.stringify(line).slice(1, -1))
+    const inspected = json.replaceAll('\\"', '"')
+    return [secret, json, inspected, inspected.replaceAll("'", "\\'")]
+  })
+  return Object.fromEntries([...new Set(forms)].entries())
 }
 
 /** The message is the last field of an entry. The cut may have hit an escape such as \u0001. */

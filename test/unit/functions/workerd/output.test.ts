@@ -1,4 +1,5 @@
 /** What the host makes of workerd's output. */
+import { inspect } from 'node:util'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Output } from '../../../../functions/workerd/output.ts'
@@ -46,6 +47,20 @@ test("only workerd's own file errors count, and not what the function prints or 
     { ...own, message: `Uncaught exception: remote.jsg.Error: ${message}` },
   ]
   assert.is(await outputOf(...others).fileError, null)
+})
+
+test('a secret is also hidden where an object is printed with escapes', () => {
+  for (const key of ['top"secret\\9', 'top\'"`\tsecret', 'top"one\ntop\\two']) {
+    const lines: string[] = []
+    const output = new Output({ code: '', sourceMap: null }, { key }, (line) => lines.push(line))
+    for (const entry of [
+      { source: 'workerd', message: `console.log(); message() = ${JSON.stringify([{ key }])}` },
+      { message: JSON.stringify({ key }) },
+      { message: inspect({ key }) },
+    ])
+      output.add(JSON.stringify({ timestamp: 1, ...entry }))
+    assert.is(lines.filter((line) => /\[secret]/.test(line) && !/top/.test(line)).length, 3)
+  }
 })
 
 test.run()

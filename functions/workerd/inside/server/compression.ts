@@ -142,7 +142,8 @@ class Batches {
       const piece = ArrayBuffer.isView(value)
         ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
         : Buffer.from(value as string)
-      pieces.push(piece)
+      // The piece is copied, because the program may fill the same buffer at the next read.
+      pieces.push(new Uint8Array(piece))
       size += piece.length
     }
     clearTimeout(timer)

@@ -107,7 +107,7 @@ test('answers are compressed, and streams, ranges and ETags still work', async (
     more?.end('last'), (more = null)
     if (req.headers['if-none-match'] === (headers.etag ?? 0)) return res.writeHead(304, headers).end()
     if ((req.headers['if-match'] ?? headers.etag) !== headers.etag) return res.writeHead(412).end()
-    res.writeHead(+status, { 'content-type': 'text/html', ...headers }).write('a'.repeat(size))
+    res.writeHead(+status, { 'content-type': 'text/html', ...headers }).write(Array.from({ length: size }, (_, at) => at).join('').slice(0, size))
     res.on('close', () => res.writableEnded || console.log('<abandoned>'))
     open ? (more = res) : res.end()
   }).listen(80)`
@@ -115,7 +115,7 @@ test('answers are compressed, and streams, ranges and ETags still work', async (
   for (const [query, asked, coding, size = 3000] of [
     ['', {}, 'gzip'],
     ['content-length=3000', { 'accept-encoding': 'gzip, br' }, 'br'],
-    ['status=404', {}, 'gzip', 3_000_000],
+    ['status=404', {}, 'gzip', 1_000_000],
     ['', { 'accept-encoding': 'identity' }, null],
     ['', {}, null, 100],
     ['', {}, null, 0],
@@ -125,7 +125,10 @@ test('answers are compressed, and streams, ranges and ETags still work', async (
     ['status=206&content-range=bytes 0-2999/4000', {}, null],
   ] as const) {
     const { headers, text } = await http(url, `/?size=${size}&${query}`, { headers: asked })
-    assert.equal([query, headers.get('content-encoding'), text.length], [query, coding, size])
+    const sent = Array.from({ length: size }, (_, at) => at)
+      .join('')
+      .slice(0, size)
+    assert.equal([query, headers.get('content-encoding'), text === sent], [query, coding, true])
     if (coding !== null) assert.is(headers.get('vary'), 'Accept-Encoding')
   }
   const plain = { headers: { 'accept-encoding': 'identity' } }
@@ -143,13 +146,26 @@ test('answers are compressed, and streams, ranges and ETags still work', async (
       const init = { headers: { 'accept-encoding': coding }, signal: AbortSignal.timeout(30_000) }
       const { body } = await fetch(`${url}/?open=1&size=2&${query}`, init)
       const reader = body?.pipeThrough(new TextDecoderStream()).getReader()
-      assert.is((await reader?.read())?.value, 'aa')
+      assert.is((await reader?.read())?.value, '01')
       await http(url, '/')
       assert.is((await reader?.read())?.value, 'last')
     }
   }
   await (await fetch(`${url}/?open=1`)).body?.cancel()
   await eventually('the end of the abandoned stream', () => app.log.includes('<abandoned>'))
+})
+
+test('a stream that reuses its buffer is compressed intact', async () => {
+  const code = `Deno.serve((request) => {
+    const bytes = new Uint8Array(+new URL(request.url).pathname.slice(1)), letters = [97, 98, 99, 100]
+    const pull = (out) => letters.length ? out.enqueue(bytes.fill(letters.shift())) : out.close()
+    return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), { headers: { 'content-type': 'text/plain' } })
+  })`
+  const { url } = await deployed(app, 'reused', folderWith({ 'index.js': code }))
+  for (const size of [10, 1000, 40_000]) {
+    const { text } = await http(url, `/${size}`)
+    assert.ok(text === 'abcd'.replace(/./g, (one) => one.repeat(size)), `pieces of ${size} bytes`)
+  }
 })
 
 test.run()

@@ -101,8 +101,8 @@ export const GAPS: readonly Gap[] = [
   differs(
     'http',
     'request',
-    'it has no socket, and an agent cannot choose its proxy or certificates',
-    /\.(on|once)\(['"]socket['"]|\bnew \w*ProxyAgent\(|Agent\(\{[^{}]*\b(ca|cert|pfx)\b/g,
+    'an agent cannot choose its proxy or certificates',
+    /\bnew \w*ProxyAgent\(|Agent\(\{[^{}]*\b(ca|cert|pfx)\b/g,
   ),
   differs(
     'http',
@@ -140,8 +140,8 @@ export const GAPS: readonly Gap[] = [
     /(?<=\bperformance\.)(eventLoopUtilization|timeOrigin)\b/g,
   ),
   missing('perf_hooks', 'createSlidingWindowHistogram', FROM_NPM),
-  differs('process', 'memoryUsage resourceUsage availableMemory', FIGURES),
-  missing('process', 'cpuUsage getActiveResourcesInfo', "use the node's metrics"),
+  differs('process', 'cpuUsage memoryUsage resourceUsage availableMemory', FIGURES),
+  differs('process', 'getActiveResourcesInfo', 'the list is empty'),
   missing('process', 'kill', 'use process.exit()'),
   differs('process', 'send', 'it exists, but no parent process listens'),
   differs('process', 'on', SIGNALS, /\bprocess\.(on|once)\(['"]SIG/g),

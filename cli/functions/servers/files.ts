@@ -8,7 +8,7 @@ import { secretAt } from '../project/secret-files.ts'
 import type { Touch } from '../project/wrangler-file.ts'
 import { upwardsFrom } from './manifests.ts'
 import type { Server } from './server.ts'
-import type { Sources } from './sources.ts'
+import { packageOf, type Sources } from './sources.ts'
 
 interface Search {
   readonly root: string
@@ -40,7 +40,7 @@ export function projectFiles(search: Search, warnings: Set<string>): string[] {
   ]
   const beside = (own: readonly string[]): Found | null =>
     collect(search, [...own, ...ofPackages, ...sources.mayBeRead]) ??
-    collect(search, [...own, ...ofPackages])
+    collectWhatFits(search, [...own, ...ofPackages])
   const whole = server.ownsFolder ? beside([root]) : null
   const found = whole ?? beside(namedIn(code, search))
   const limit = `${FILES_MAX} files and ${roomBytes} bytes beside its code`
@@ -57,6 +57,26 @@ export function projectFiles(search: Search, warnings: Set<string>): string[] {
   }
   for (const note of found.notes) warnings.add(note)
   return [...found.files].sort()
+}
+
+/** Adds the files that may be read package by package, and names the packages without room. */
+function collectWhatFits(search: Search, needed: readonly string[]): Found | null {
+  const starts = [...needed]
+  let found = collect(search, starts)
+  if (found === null) return null
+  const optional = [...search.sources.mayBeRead].sort()
+  const notes: string[] = []
+  for (const name of new Set(optional.map(packageOf))) {
+    const paths = optional.filter((path) => packageOf(path) === name)
+    const more = collect(search, [...starts, ...paths])
+    found = more ?? found
+    if (more !== null) starts.push(...paths)
+    else if (name !== '')
+      notes.push(
+        `the package ${name} may read its own files, but they exceed the server's limit and are not deployed. Make room with ${IGNORE_FILE}`,
+      )
+  }
+  return { files: found.files, notes: [...found.notes, ...notes] }
 }
 
 /** Returns the entries that the code names, in the folders from its modules up to the root. */

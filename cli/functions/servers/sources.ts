@@ -2,7 +2,7 @@
  * Loads a server's source files. A bundle has one `import.meta` and no `__dirname`, so each file
  * that asks for its place gets a variable for it (functions/workerd/inside/server/scope.ts).
  */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, extname, join, relative } from 'node:path'
 import type { Plugin } from 'esbuild'
@@ -33,7 +33,15 @@ const BESIDE = /(?<=\b__dirname\s*[,+]\s*['"])[^'"]+/g
 const RESOLVES = /\brequire\s*\??\.resolve\b/
 const RESOLVED =
   /(?<=\brequire\.resolve\(\s*['"])[^'"]+|(?<=(?<!require\(|from )['"])\.\.?\/[\w./-]+(?=['"])/g
-const BESIDE_URL = /(?<=new URL\(['"])[^'":]+(?=['"], ?import\.meta\.url)/g
+const BESIDE_URL = /(?<=new URL\(['"])[^'":]+(?=['"],.{0,80}(import\.meta\.url|__filename))/g
+const BESIDE_TEMPLATE = /(?<=\$\{__dirname\})[^`$]+/g
+/** A package that hands out its folder, as swagger-ui-dist does, may have any file in it read. */
+const WHOLE_FOLDER =
+  /(\b(resolve|join|normalize|static)\(|\breturn |\bexports[\w.]* = )(__dirname|import\.meta\.dirname)[ \t]*([);}]|$)/m
+/** Bundlers give the result of `createRequire` a name such as `require$1`. */
+const REQUIRE_ALIAS =
+  /\b(?:const|let|var) ([\w$]+) = [\w$.:'"()]*createRequire\((?!new |[\w.]*(?:join|resolve)\().{0,80}(?:import\.meta\.url|__filename)/
+const RELATIVE_CALL = /(?<![\w$.])([\w$]+)(?=\(['"](\.\.?\/[^'"]+)['"]\))/g
 const COMMENT_LINES = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm
 
 /** Returns where a file appears inside workerd. Packages above the project move into it. */
@@ -82,7 +90,7 @@ export class Sources {
           const text = isOwn(root, path) ? decodeSource(bytes, path) : `${bytes}`
           if (isOwn(root, path)) this.own.set(path, text)
           else this.#notePackage(path, text)
-          const code = text
+          const code = withPlainRequire(path, text)
             .replace(/^#!/, '//')
             .replace(OWN_REQUIRE, '')
             .replace(AMD_REQUIRE, (name) => (text.includes('amdefine') ? '_unused' : name))
@@ -117,13 +125,28 @@ export class Sources {
 
   #notePackage(path: string, text: string): void {
     this.ofPackages.set(path, text)
-    for (const name of text.includes('import.meta') ? (text.match(BESIDE_URL) ?? []) : []) {
+    if (!ASKS_FOR_PLACE.test(text)) return
+    const names = [BESIDE_URL, BESIDE_TEMPLATE].flatMap((pattern) => text.match(pattern) ?? [])
+    if (WHOLE_FOLDER.test(withoutComments(text)))
+      names.push(
+        ...readdirSync(dirname(path)).filter((name) => !/\.map$|^node_modules$/.test(name)),
+      )
+    for (const name of names) {
       if (/\w/.test(basename(name))) this.mayBeRead.add(join(dirname(path), name))
     }
-    for (const name of text.includes('__dirname') ? (text.match(BESIDE) ?? []) : []) {
+    for (const name of text.match(BESIDE) ?? []) {
       if (/\w/.test(basename(name))) this.readByPackages.add(join(dirname(path), name))
     }
   }
+}
+
+/** esbuild bundles a required module only if the function is called `require`. */
+function withPlainRequire(path: string, text: string): string {
+  const [, alias] = (text.includes('createRequire') && REQUIRE_ALIAS.exec(text)) || []
+  if (alias === undefined) return text
+  return text.replace(RELATIVE_CALL, (callee, _, name) =>
+    callee === alias && /\.(c?js|json)$/.test(resolvedFrom(path, name)) ? 'require' : callee,
+  )
 }
 
 function resolvedFrom(path: string, name: string): string {

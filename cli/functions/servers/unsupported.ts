@@ -23,8 +23,9 @@ export const WRITE =
   /\b(?<!Deno\.)((write|append|output|copy)(File|Json|JSON)(Sync)?|createWriteStream|open(Sync)?(?=\)?\([^\n]{1,80}, ?['"][wa]x?\+?['"]))(?=\)?\(|\))/g
 /** These options make one of the packages write that package-warnings.ts passes over. */
 const WRITING_OPTION =
-  /\b(diskStorage|uploadDir|transports\.File|pino\.destination(?=\(['"])|(multer|MulterModule)(?=[\w.)]*\(\{\s*dest))\b/g
+  /\b(diskStorage|uploadDir|logger(?=: ?\{[^{}]*\bfile:)|transports\.File|pino\.destination(?=\(['"])|(multer|MulterModule)(?=[\w.)]*\(\{\s*dest))\b/g
 const PINO_TRANSPORT = /\bpino\.transport\(|\btransport: ?\{\s*targets?:/g
+const DEFAULT_METRICS = /\bcollectDefaultMetrics(?=\)?\()/g
 /** A name with a capital is a type, unless it is called. */
 const MEMBER = /\b(Deno|Bun)\.([a-z$][\w$]*|[A-Z]\w*(?=[(.]))/g
 const FROM_BUN = /\bimport \{([^}]*)\} from ['"]bun['"]/g
@@ -76,6 +77,10 @@ export function findUnsupported(
     for (const { at, warning } of gapUsesIn(code)) warn(at, warning)
     search([WRITE, WRITING_OPTION], (found) => `${found} ${NO_WRITES}`)
     search([PINO_TRANSPORT], () => 'a transport of pino needs a worker thread: log to stdout')
+    search(
+      [DEFAULT_METRICS],
+      (found) => `${found} reports 0 or nothing for CPU time, memory and handles`,
+    )
     if (modulesLoadedBy(root, path, text).length > 0) continue
     search(
       [COMPUTED_LOAD],

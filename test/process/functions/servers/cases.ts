@@ -50,6 +50,12 @@ const FETCH = `async (req, info) => {
 const SERVERS = {
   Node: `${IMPORTS}
 const { text } = require('stream/consumers')
+const soon = (emitter, name) => events.once(emitter, name, { signal: AbortSignal.timeout(3000) })
+async function withServer(handler, use) {
+  const own = http.createServer(handler).listen(0, '127.0.0.1')
+  await events.once(own, 'listening')
+  return use('http://127.0.0.1:' + own.address().port).finally(() => own.close())
+}
 const isFunction = ([owner, name]) => name[0] !== '_' && typeof process.getBuiltinModule(owner)[name] === 'function'
 cases.functions = () => ${JSON.stringify(MODULES)}
   .flatMap((owner) => Object.keys(process.getBuiltinModule(owner)).map((name) => [owner, name])).filter(isFunction)
@@ -64,9 +70,13 @@ const server = Bun.serve({ hostname: '127.0.0.1', routes })`,
 }
 
 /** The peer is a server of the test, which the cases may call. */
-export function projectOfCases(runtime: Runtime, peerPort: number): ProjectFiles {
+export function projectOfCases(
+  runtime: Runtime,
+  peerPort: number,
+  closedPort: number,
+): ProjectFiles {
   const functions = casesOf(runtime).map(({ code }) => `async (req, res, info) => ${code}`)
-  const program = `const PEER_PORT = ${peerPort}, PEER = 'http://127.0.0.1:' + PEER_PORT, kept = {}
+  const program = `const PEER_PORT = ${peerPort}, PEER = 'http://127.0.0.1:' + PEER_PORT, CLOSED = 'http://127.0.0.1:${closedPort}', kept = {}
 const later = (start) => new Promise(start), pause = (ms) => later((done) => setTimeout(done, ms))
 const cases = [${functions.join(',\n')}]
 async function run(path, ...args) {

@@ -10,6 +10,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FROM_NPM, GAPS, type Gap, gapUsesIn } from '../../../../functions/workerd/server-gaps.ts'
 import { PROVIDED } from '../../../../functions/workerd/server-program.ts'
+import { freePort } from '../../../support/free-port.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, http, ROOT } from '../../../support/process/harness.ts'
 import { type AppNode, startApps } from '../workerd/app-cluster.ts'
@@ -21,6 +22,8 @@ const PAGE = join(ROOT, 'docs/reference/servers.md')
 const HEAD = '| API | compared, and the same | missing or different |\n|---|---|---|\n'
 const COMMANDS = { Node: RUNTIMES.node, Deno: RUNTIMES.deno, Bun: RUNTIMES.bun }
 const NAMES = ['Node', 'Deno', 'Bun'] as const
+/** A case with a typo throws the same on both sides. One that means such an error must catch it. */
+const SLIP = /"thrown":"(ReferenceError|TypeError|SyntaxError|ABORT_ERR)"/
 const ALL = NAMES.flatMap(casesOf)
 
 let app: AppNode
@@ -42,10 +45,11 @@ function withoutMessage(answer: string): string {
 
 for (const runtime of NAMES) {
   test(`${runtime}: deploy warns of each case that differs, and of no other`, async () => {
-    const folder = folderWith(projectOfCases(runtime, peerPort))
+    const closedPort = await freePort()
+    const folder = folderWith(projectOfCases(runtime, peerPort, closedPort))
     const name = runtime.toLowerCase()
     const { url, stderr } = await deployed(app, name, folder)
-    await app.raft('functions', 'allow', name, `127.0.0.1:${peerPort}`)
+    await app.raft('functions', 'allow', name, `127.0.0.1:${peerPort},127.0.0.1:${closedPort}`)
     const real = await control(folder, [...COMMANDS[runtime], 'main.js'])
     const wrong: string[] = []
     for (const one of casesOf(runtime)) {
@@ -61,7 +65,7 @@ for (const runtime of NAMES) {
           kind === 'missing' &&
           !got.includes(pattern || got.includes('is not a function') ? 'thrown' : text),
       )
-      if (isSame === isWarned || isSilent)
+      if (isSame === isWarned || isSilent || SLIP.test(expected))
         wrong.push(`${one.title}\n  real ${expected.slice(0, 600)}\n  here ${got.slice(0, 600)}`)
     }
     if (runtime === 'Node') wrong.push(...(await absentFunctions(url, real)))

@@ -10,6 +10,10 @@ export function startPeer(): Promise<number> {
     const packed = { 'content-type': 'text/plain', 'content-encoding': 'gzip' }
     if (request.url === '/gzip')
       return void response.writeHead(200, packed).end(gzipSync('a'.repeat(400)))
+    if (request.url === '/silent') return
+    if (request.url === '/hang-up') return void response.destroy()
+    if (request.url === '/begun') return void response.write('a')
+    if (request.url === '/cut') return void response.write('a', () => request.socket.end())
     const body = await text(request).catch(String)
     response.setHeader('set-cookie', ['a=1', 'b=2']).end(`${request.method} ${request.url} ${body}`)
   })

@@ -160,4 +160,30 @@ test('a value beyond ASCII in _headers is named, and its pages are served', asyn
   assert.match(stderr, /_headers:2\b.*ASCII/)
 })
 
+test('a package gets the files beside its code, or is named', async () => {
+  const stderr = await compare('beside', 'node index.js', {
+    'index.js': `require('huge'); const { readFileSync } = require('fs')
+      ${serving("[readFileSync(require('ui') + '/ui.css', 'utf8'), require('fonts')()]")}`,
+    'node_modules/ui/index.js': "module.exports = require('path').resolve(__dirname)",
+    'node_modules/ui/ui.css': 'style',
+    'node_modules/huge/index.js': 'exports.folder = __dirname',
+    'node_modules/huge/data.txt': 'a '.repeat(9e6),
+    'node_modules/fonts/index.js': `const load$1 = require('module').createRequire(__filename ?? '/')
+      const files = [new URL('./a.txt', require('url').pathToFileURL(__filename)), \`\${__dirname}/b.txt\`]
+      module.exports = () => [load$1('./font.cjs'), files.map((one) => require('fs').readFileSync(one, 'utf8'))]`,
+    'node_modules/fonts/font.cjs': "module.exports = 'font'",
+    'node_modules/fonts/a.txt': 'a',
+    'node_modules/fonts/b.txt': 'b',
+  })
+  assert.equal(stderr.match(/the package \w+/g), ['the package huge'])
+})
+
+test("the calls behind prom-client's default metrics answer, and deploy warns of them", async () => {
+  const stderr = await compare('metrics', 'node index.js', {
+    'index.js': `const collectDefaultMetrics = () => [Object.keys(process.cpuUsage()), Array.isArray(process.getActiveResourcesInfo())]
+      ${serving('collectDefaultMetrics()')}`,
+  })
+  assert.match(stderr, 'collectDefaultMetrics reports')
+})
+
 test.run()

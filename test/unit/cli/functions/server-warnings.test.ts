@@ -13,6 +13,7 @@ import { packageWarnings } from '../../../../cli/functions/servers/package-warni
 import { programOf } from '../../../../cli/functions/servers/program.ts'
 import { Sources } from '../../../../cli/functions/servers/sources.ts'
 import { timersWarning } from '../../../../cli/functions/servers/timers.ts'
+import { findUnsupported } from '../../../../cli/functions/servers/unsupported.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
 const SERVER = "require('http').createServer().listen(80);"
@@ -206,6 +207,13 @@ test('timers count if they repeat', () => {
     sources.ofPackages.set('/node_modules/node-cron/a.js', '')
     assert.match(`${timersWarning(sources)}`, 'the jobs of node-cron')
   }
+})
+
+test("Fastify's log file counts as a write", () => {
+  const warnings = new Set<string>()
+  const code = "fastify({ logger: { level: 'info' } })\nfastify({ logger: { file: './app.log' } })"
+  findUnsupported(parent, new Map([[join(parent, 'a.js'), code]]), warnings)
+  assert.match(`${[...warnings]}`, 'a.js:2: logger can write only to /tmp')
 })
 
 test.run()

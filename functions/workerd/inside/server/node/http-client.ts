@@ -4,6 +4,7 @@ import https from 'node:https'
 import net, { type Socket } from 'node:net'
 import tls from 'node:tls'
 import { type Call, define, wrap } from '../patch.ts'
+import { ClientSocket, reset } from './client-socket.ts'
 
 const HEAD_BYTES_MAX = 64 * 1024
 /** The comma in a cookie's date is not followed by a name and `=`. */
@@ -23,8 +24,15 @@ function request(call: Call, args: unknown[]): unknown {
     maxHeaderSize: undefined,
     ...(isUpgrade && { createConnection: undefined }),
   }
+  let announce = (): unknown => null
+  // `get` queues the sending, and a listener must be able to set headers before that.
+  queueMicrotask(() => announce())
   const made = call(...args.map((one) => (one === options ? accepted : one))) as ClientRequest
-  if (!isUpgrade) return made.prependListener('response', completeHeaders)
+  if (!isUpgrade) {
+    const socket = new ClientSocket(made)
+    announce = () => made.destroyed || made.emit('socket', socket)
+    return made.prependListener('response', completeHeaders)
+  }
   // workerd's own listener would call `fetch`, which cannot hand over its connection.
   return made.removeAllListeners('finish').once('finish', () => upgrade(made, options))
 }
@@ -46,7 +54,7 @@ function upgrade(made: ClientRequest, { timeout }: http.RequestOptions): void {
   const lines = Object.entries(made.getHeaders()).map(([name, value]) => `${name}: ${value}\r\n`)
   socket.write(`${made.method} ${made.path} HTTP/1.1\r\n${lines.join('')}\r\n`, 'latin1')
   const fail = (error: Error): unknown => made.destroy(error)
-  const hangUp = () => fail(Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' }))
+  const hangUp = () => fail(reset('socket hang up'))
   const drop = (): unknown => socket.destroy()
   let bytes = Buffer.alloc(0)
   const take = (piece: Buffer): void => {
@@ -55,7 +63,7 @@ function upgrade(made: ClientRequest, { timeout }: http.RequestOptions): void {
     if (end === -1) return void (bytes.length > HEAD_BYTES_MAX && hangUp())
     socket.off('data', take).off('error', fail).off('end', hangUp).setTimeout(0)
     made.off('close', drop)
-    const incoming = incomingOf(bytes.toString('latin1', 0, end), socket)
+    const incoming = define(incomingOf(bytes.toString('latin1', 0, end), socket), { req: made })
     const rest = bytes.subarray(end + 4)
     // The socket must keep its bytes until the program listens for them.
     Reflect.set(socket, 'readableFlowing', null)

@@ -28,6 +28,9 @@ export function completeModules(modifiedMs: number): void {
   compileAtOnce()
   define(url, { URLPattern: Reflect.get(globalThis, 'URLPattern') })
   define(hooks, { monitorEventLoopDelay })
+  // Collectors of metrics call these unguarded, and an exception would lose the app's own metrics
+  // too.
+  define(process, { cpuUsage: () => ({ user: 0, system: 0 }), getActiveResourcesInfo: () => [] })
   for (const name of ['debuglog', 'debug']) wrap(util, name, debuglog)
   wrap(crypto, 'getRandomValues', fillInParts)
   refuseMissing()

@@ -11,6 +11,6 @@ import { runLoad } from './load.ts'
 test.after(cleanUp)
 
 test('each Workflow ends rightly, although nobody asks for its status', () =>
-  runLoad({ nodes: 1, count: 12, faultsMs: 15_000, longMs: 3000 }))
+  runLoad({ nodes: 1, count: 12, startsMs: 7500, faultsMs: 15_000, longMs: 3000 }))
 
 test.run()

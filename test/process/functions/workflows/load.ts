@@ -15,7 +15,9 @@ import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cl
 export interface Load {
   readonly nodes: number
   readonly count: number
-  /** The Workflows begin in the first half of this time. */
+  /** The Workflows begin one after another over this time. */
+  readonly startsMs: number
+  /** The faults end sooner if all Workflows have ended. */
   readonly faultsMs: number
   readonly longMs: number
 }
@@ -49,7 +51,7 @@ export default {
   },
 }`
 
-export async function runLoad({ nodes, count, faultsMs, longMs }: Load): Promise<void> {
+export async function runLoad({ nodes, count, startsMs, faultsMs, longMs }: Load): Promise<void> {
   const draw = seeded(SEED)
   const programs = Array.from({ length: count }, (_, at) =>
     programOf(SEED * 10_000 + at, { shortMs: 1000, longMs, lateMs: 2500 }),
@@ -93,7 +95,7 @@ export async function runLoad({ nodes, count, faultsMs, longMs }: Load): Promise
 
   const did = programs.map((): string[] => [])
   const drive = async ({ events }: Program, id: number): Promise<void> => {
-    await pause((id * faultsMs) / 2 / count)
+    await pause((id * startsMs) / count)
     await send(`create,${id}`)
     await Promise.all(
       [...new Set(events.map(({ type }) => type))].map(async (type) => {

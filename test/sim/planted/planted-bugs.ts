@@ -77,7 +77,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/wal.md',
     preset: 'hell',
-    seed: 277,
+    seed: 310,
   },
   {
     name: 'the log calls a batch durable before the fsync has ended',
@@ -302,7 +302,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    if (this.#current !== null) this.#current.requestIds.push(requestId)\n' +
       '    else this.#waiting.push(requestId)\n',
     breaks: 'rule 26',
-    seed: 116,
+    seed: 220,
   },
   {
     name: 'a read is served before an entry of the term is committed',
@@ -310,7 +310,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '    return this.#log.commitIndex >= this.#noopIndex\n',
     replace: '    return this.#log.commitIndex >= 1\n',
     breaks: 'rule 4',
-    seed: 2,
+    seed: 3,
   },
   {
     name: 'a read does not wait until its index is applied',

@@ -68,7 +68,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'serial < 0)',
     breaks: 'rule 60',
     check: 'renewal',
-    seed: 11,
+    seed: 17,
   },
   {
     name: 'renewals: one is accepted while the expiry is proposed',
@@ -95,7 +95,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     breaks: 'rule 61',
     check: 'renewal',
-    seed: 11,
+    seed: 43,
   },
   {
     name: 'renewals: a restarted voter counts as knowing all',

@@ -1,6 +1,7 @@
 /** The links of one node share an uplink with a deep queue, in virtual time. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Uplink } from '../../../../base/pure/base-delay.ts'
 import type { StreamFrame } from '../../../../node/frames.ts'
 import { Timeline } from '../../../../node/testing/timeline.ts'
 import { decodeBatch, frameBytes, type WireFrame } from '../../../../node/transport/links/codec.ts'
@@ -25,6 +26,7 @@ class Line {
   /** Each other frame that has arrived, with the data that came before it. */
   readonly others: { frame: WireFrame; atMs: number; afterBytes: number }[] = []
   readonly #refills = new Map<number, () => void>()
+  readonly #uplink = new Uplink()
   #freeMs = 0
   bytesPerMs: number
   rttMs: number
@@ -53,6 +55,7 @@ class Line {
       clock,
       clusterId: () => null,
       batchBytesMax: 1 << 20,
+      uplink: this.#uplink,
     })
     queue.maySplit = true
     const send = (frame: WireFrame) => queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)

@@ -10,6 +10,8 @@ import type { Fleet, Member } from './fleet.ts'
 export interface Condition {
   /** What a service that fails must say. Without it, none may fail. */
   readonly cause?: RegExp
+  /** On several machines more may work than the row says, because a log can regain a little room. */
+  readonly isWorstCase?: boolean
   readonly begin: (fleet: Fleet) => Promise<() => unknown>
   /** Uses up what room is left. It runs again after the restart, which may have freed some. */
   readonly exhaust?: (fleet: Fleet) => Promise<void>
@@ -78,6 +80,7 @@ export const CONDITIONS = {
   },
   'a full data disk': {
     cause: /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is,
+    isWorstCase: true,
     async begin({ db, members }) {
       const end = keepFull(members.map(({ dataDisk }) => dataDisk))
       return async () => {

@@ -10,7 +10,7 @@ import type { Fleet, Member } from './fleet.ts'
 export interface Condition {
   /** What a service that fails must say. Without it, none may fail. */
   readonly cause?: RegExp
-  /** On several machines more may work than the row says, because a log can regain a little room. */
+  /** On several machines more may work than the row says, because a log can regain room. */
   readonly isWorstCase?: boolean
   readonly begin: (fleet: Fleet) => Promise<() => unknown>
   /** Uses up what room is left. It runs again after the restart, which may have freed some. */

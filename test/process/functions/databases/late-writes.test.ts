@@ -4,7 +4,7 @@
  * Writes that are held back while their caller goes on (rule 65), with real workerd and clients.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PutObjectCommand } from '@aws-sdk/client-s3'
 import { suite } from 'uvu'
@@ -45,8 +45,13 @@ Server.prototype.emit = function (...args) {
 let app: AppNode
 
 const sql = (text: string) => app.until(call('sql', text), undefined, 'shop')
-const batchesOf = async (admin: Client) =>
-  (await listFiles(admin, { bucket, key: 'v1/do/' })).filter(({ key }) => key.includes('/log/'))
+
+/** Lists the newest session's batches, which sort first. Earlier ones stay for a moment. */
+async function batchesOf(admin: Client) {
+  const files = await listFiles(admin, { bucket, key: 'v1/do/' })
+  const batches = files.filter(({ key }) => key.includes('/log/'))
+  return batches.filter(({ key }) => dirname(key) === dirname(`${batches[0]?.key}`))
+}
 
 /** The next session has a snapshot that outweighs its log, so that the log is merged. */
 async function restart(): Promise<number> {
@@ -67,6 +72,9 @@ test.before(async () => {
   await app.raft('deploy', sqlApp('shop'))
   await sql(`CREATE TABLE photos AS ${series(2)} SELECT randomblob(500000) FROM n`)
   await sql('CREATE TABLE notes (text)')
+})
+test.after.each(() => {
+  for (const path of [HOLD, HELD]) rmSync(path, { force: true })
 })
 test.after(cleanUp)
 

@@ -4,7 +4,7 @@ import {
   PATHS,
   type Repository,
   type StoredBackup,
-} from '../../node/backup/repository.ts'
+} from '../../backup/repository.ts'
 import { snapshotVersion } from '../../node/storage/snapshots/snapshot-format.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { CommandError, type Run, report } from '../command.ts'

@@ -1,12 +1,12 @@
 /** `backup get`: extracts one object to a file, or all at a prefix to a folder. */
 import { lstatSync, mkdirSync, statSync, utimesSync } from 'node:fs'
+import { isPassing } from '../../backup/cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
+import type { StateReader } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { isPassing } from '../../node/backup/cluster-calls.ts'
-import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
-import type { StateReader } from '../../node/backup/state-reader.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
 import {

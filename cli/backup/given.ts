@@ -1,19 +1,15 @@
 /** Reads the target, the key and `--at` of a `backup` command. The schedule has the defaults. */
 import { resolve } from 'node:path'
-import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
-import type { Client } from '../../client/client.ts'
-import { currentStatus, persistently, waitListeners } from '../../node/backup/cluster-calls.ts'
-import {
-  Repository,
-  type RepositoryAccess,
-  type StoredBackup,
-} from '../../node/backup/repository.ts'
+import { currentStatus, persistently, waitListeners } from '../../backup/cluster-calls.ts'
+import { Repository, type RepositoryAccess, type StoredBackup } from '../../backup/repository.ts'
 import {
   BACKUP_STORED_OPERATION,
   type Schedule,
   type StoredSchedule,
-} from '../../node/backup/schedule.ts'
-import { isSameLocation, type TargetAddress } from '../../node/backup/target.ts'
+} from '../../backup/schedule.ts'
+import { isSameLocation, type TargetAddress } from '../../backup/target.ts'
+import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import type { Client } from '../../client/client.ts'
 import {
   CommandError,
   type Invocation,

@@ -1,18 +1,19 @@
 /** `backup init`, and the same preparation of a target for `backup schedule`. */
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
-import { writeWhole } from '../../base/files/atomic-file.ts'
-import type { Client } from '../../client/client.ts'
-import { currentStatus } from '../../node/backup/cluster-calls.ts'
-import { refuseOwnBucket } from '../../node/backup/own-bucket.ts'
+import { currentStatus } from '../../backup/cluster-calls.ts'
+import { newBackupKey } from '../../backup/new-key.ts'
+import { refuseOwnBucket } from '../../backup/own-bucket.ts'
 import {
   Repository,
   type RepositoryAccess,
   requireUnused,
   targetAt,
-} from '../../node/backup/repository.ts'
-import type { Schedule, UsedTarget } from '../../node/backup/schedule.ts'
-import { CONFIG_FILE, hasConfig, isSameLocation } from '../../node/backup/target.ts'
+} from '../../backup/repository.ts'
+import type { Schedule, UsedTarget } from '../../backup/schedule.ts'
+import { CONFIG_FILE, hasConfig, isSameLocation } from '../../backup/target.ts'
+import { writeWhole } from '../../base/files/atomic-file.ts'
+import type { Client } from '../../client/client.ts'
 import {
   CommandError,
   EXIT,
@@ -34,7 +35,6 @@ import {
   storedOf,
 } from './given.ts'
 import { isAgreed } from './losses.ts'
-import { newBackupKey } from './new-key.ts'
 
 export const KEEP_OUTSIDE =
   "Keep the cluster's topic outside the cluster, with the keys of this target. Under another topic a restored cluster has other S3 keys and role tokens."

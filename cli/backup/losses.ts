@@ -1,6 +1,7 @@
 /** Names what a `backup` command takes away, before it does. */
+
+import type { StoredBackup } from '../../backup/repository.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import type { StoredBackup } from '../../node/backup/repository.ts'
 import { type Invocation, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { mayProceed, needsPlan, type Plan, reportsDryRun } from '../output/confirm.ts'

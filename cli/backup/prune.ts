@@ -1,12 +1,13 @@
 /** `backup prune`. */
+
+import { currentStatus } from '../../backup/cluster-calls.ts'
+import { exclusively } from '../../backup/exclusive.ts'
+import { planPrune, prune as pruneBy } from '../../backup/prune.ts'
+import { storeSettings, tiersOf } from '../../backup/settings.ts'
 import { joinedRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { currentStatus } from '../../node/backup/cluster-calls.ts'
-import { exclusively } from '../../node/backup/exclusive.ts'
-import { planPrune, prune as pruneBy } from '../../node/backup/prune.ts'
-import { storeSettings, tiersOf } from '../../node/backup/settings.ts'
 import { EXIT, type Invocation, markDone, type Run, report, warn } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { mayProceed } from '../output/confirm.ts'

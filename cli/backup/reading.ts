@@ -1,10 +1,10 @@
 /** `backup list` and `backup files`. They need only the target and the key. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { StateReader } from '../../backup/state-reader.ts'
+import { CONFIG_FILES } from '../../backup/target.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import type { StateReader } from '../../node/backup/state-reader.ts'
-import { CONFIG_FILES } from '../../node/backup/target.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { isBucketName } from '../../protocol/objects.ts'

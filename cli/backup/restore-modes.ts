@@ -1,12 +1,12 @@
 /** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
 
+import { nullIfDamaged, type Repository, type StoredBackup } from '../../backup/repository.ts'
+import { BACKUP_NOTES, isSchedule } from '../../backup/schedule.ts'
+import { settingsOn } from '../../backup/settings.ts'
+import { isSameLocation } from '../../backup/target.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { derive } from '../../locate/find-cluster.ts'
-import { nullIfDamaged, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
-import { BACKUP_NOTES, isSchedule } from '../../node/backup/schedule.ts'
-import { settingsOn } from '../../node/backup/settings.ts'
-import { isSameLocation } from '../../node/backup/target.ts'
 import { knownEpochs } from '../../node/members/member-secret.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'

@@ -3,6 +3,14 @@
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { PARALLEL_CHUNKS, persistently, SLOW } from '../../backup/cluster-calls.ts'
+import {
+  nullIfDamaged,
+  PATHS,
+  type Repository,
+  SALVAGED,
+  type StoredBackup,
+} from '../../backup/repository.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { inParallel } from '../../base/in-parallel.ts'
@@ -13,14 +21,6 @@ import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
-import {
-  nullIfDamaged,
-  PATHS,
-  type Repository,
-  SALVAGED,
-  type StoredBackup,
-} from '../../node/backup/repository.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
 import { LogReserve } from '../../node/objects/log-reserve.ts'
 import { MarkedDisk } from '../../node/objects/marked-disk.ts'

@@ -1,11 +1,11 @@
 /** `backup run`. */
 
+import { currentStatus, FIRST_CONTACT_MS, persistently } from '../../backup/cluster-calls.ts'
+import { BackupRun, type RunOptions, requireWhole } from '../../backup/run.ts'
+import { settingsOn } from '../../backup/settings.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { currentStatus, FIRST_CONTACT_MS, persistently } from '../../node/backup/cluster-calls.ts'
-import { BackupRun, type RunOptions, requireWhole } from '../../node/backup/run.ts'
-import { settingsOn } from '../../node/backup/settings.ts'
 import { BACKUP_DONE_OPERATION } from '../../protocol/points.ts'
 import { type Invocation, type Run, report, warn } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'

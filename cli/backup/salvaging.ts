@@ -1,12 +1,9 @@
 /** Reads what is intact of a backup whose state is damaged, and names the rest. */
+
+import { DamagedStateError, type Repository, type StoredBackup } from '../../backup/repository.ts'
+import type { Gap, Salvaged } from '../../backup/salvage/salvage.ts'
+import { StateReader } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import {
-  DamagedStateError,
-  type Repository,
-  type StoredBackup,
-} from '../../node/backup/repository.ts'
-import type { Gap, Salvaged } from '../../node/backup/salvage/salvage.ts'
-import { StateReader } from '../../node/backup/state-reader.ts'
 import { KEYS } from '../../objects/catalog/records.ts'
 import { compareBytes } from '../../protocol/bytes.ts'
 import { EXIT, type Invocation, warn } from '../command.ts'
@@ -22,7 +19,7 @@ export async function salvaged(
   repository: Repository,
   backup: StoredBackup,
 ): Promise<SalvagedState> {
-  const { salvage } = await import('../../node/backup/salvage/salvage.ts')
+  const { salvage } = await import('../../backup/salvage/salvage.ts')
   const { snapshot, ...rest } = await salvage(repository, backup)
   return {
     ...rest,

@@ -1,21 +1,22 @@
 /** `backup schedule`. Each setting that the command omits stays as it is. */
-import { joinedRetention } from '../../base/retention.ts'
-import type { Client } from '../../client/client.ts'
-import { memberOf, sizeText } from '../../diagnosis/finding.ts'
-import { currentStatus, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
-import { planPrune } from '../../node/backup/prune.ts'
-import { Repository } from '../../node/backup/repository.ts'
+
+import { currentStatus, persistently, SLOW } from '../../backup/cluster-calls.ts'
+import { planPrune } from '../../backup/prune.ts'
+import { Repository } from '../../backup/repository.ts'
 import {
   BACKUP_STORED_OPERATION,
   isSettings,
   pruningRisk,
   type Settings,
-} from '../../node/backup/schedule.ts'
-import { storeSettings, tiersOf } from '../../node/backup/settings.ts'
-import { isSameLocation } from '../../node/backup/target.ts'
+} from '../../backup/schedule.ts'
+import { storeSettings, tiersOf } from '../../backup/settings.ts'
+import { isSameLocation } from '../../backup/target.ts'
+import { joinedRetention } from '../../base/retention.ts'
+import type { Client } from '../../client/client.ts'
+import { memberOf, sizeText } from '../../diagnosis/finding.ts'
+import { checkCron } from '../../functions/build/project/cron.ts'
 import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
 import { CommandError, EXIT, type Invocation, type Run, report, warn } from '../command.ts'
-import { checkCron } from '../functions/project/cron.ts'
 import { withFiles } from '../objects/requests.ts'
 import { DEFAULTS } from './defaults.ts'
 import { findTarget, KEEP_OUTSIDE } from './init.ts'

@@ -1,4 +1,9 @@
 /** Reads `--keep`, `--rate` and `--prune`, and finds what applies where a command omits them. */
+
+import { nullIfDamaged, type Repository } from '../../backup/repository.ts'
+import { isSameTarget, type Schedule, type Settings } from '../../backup/schedule.ts'
+import { settingsInBackup, settingsOn } from '../../backup/settings.ts'
+import { isSameLocation } from '../../backup/target.ts'
 import {
   joinedRetention,
   parseRetention,
@@ -7,10 +12,6 @@ import {
   retentionWarning,
 } from '../../base/retention.ts'
 import { parseBytes } from '../../base/text/numbers.ts'
-import { nullIfDamaged, type Repository } from '../../node/backup/repository.ts'
-import { isSameTarget, type Schedule, type Settings } from '../../node/backup/schedule.ts'
-import { settingsInBackup, settingsOn } from '../../node/backup/settings.ts'
-import { isSameLocation } from '../../node/backup/target.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { type Invocation, textFlag, UsageError, warn } from '../command.ts'
 

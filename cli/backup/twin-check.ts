@@ -1,10 +1,11 @@
 /**
  * The part of `backup verify` that reads both files of each pair, and with `--repair` mends them.
  */
+
+import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
+import { mend } from '../../backup/mending.ts'
+import { PATHS, type Repository, type StoredBackup, twinOf } from '../../backup/repository.ts'
 import { inParallel } from '../../base/in-parallel.ts'
-import { PARALLEL_CHUNKS } from '../../node/backup/cluster-calls.ts'
-import { mend } from '../../node/backup/mending.ts'
-import { PATHS, type Repository, type StoredBackup, twinOf } from '../../node/backup/repository.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import type { CommandError } from '../command.ts'
 

@@ -2,11 +2,11 @@
  * `backup verify`: reads each file of each backup once, and names the objects that damage affects.
  */
 
+import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
+import { PATHS, type Repository } from '../../backup/repository.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { PARALLEL_CHUNKS } from '../../node/backup/cluster-calls.ts'
-import { PATHS, type Repository } from '../../node/backup/repository.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { CommandError, EXIT, type Invocation, type Run, report, switchFlag } from '../command.ts'
 import { withProgress } from '../output/progress.ts'

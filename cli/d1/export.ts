@@ -1,10 +1,10 @@
 /** `d1 export`. It reads the database from the bucket, so the app goes on undisturbed. */
 
 import { setImmediate } from 'node:timers/promises'
+import { persistently } from '../../backup/cluster-calls.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { stoppedText } from '../../functions/store/record.ts'
 import { presentOf } from '../../functions/store/versions.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { CommandError, type Run, textFlag } from '../command.ts'
 import { reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'

@@ -3,12 +3,12 @@
  * merged batch, and the changes that were only in that batch are gone.
  */
 import type { Client } from '../../client/client.ts'
+import { checkName } from '../../functions/build/names.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import { CommandError, EXIT, type Invocation, markDone, type Run, report } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
-import { checkName } from '../functions/names.ts'
 import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { filesAt } from '../objects/requests.ts'

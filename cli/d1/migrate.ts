@@ -6,10 +6,14 @@
 import { join } from 'node:path'
 import { decodeJson } from '../../base/json.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { type Config, configOf } from '../../functions/build/project/config.ts'
+import { entryOf } from '../../functions/build/project/entry.ts'
+import {
+  hasWranglerFile,
+  isFolder,
+  wranglerFileIn,
+} from '../../functions/build/project/wrangler-file.ts'
 import { markDone, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
-import { type Config, configOf } from '../functions/project/config.ts'
-import { entryOf } from '../functions/project/entry.ts'
-import { hasWranglerFile, isFolder, wranglerFileIn } from '../functions/project/wrangler-file.ts'
 import { type Ask, withDatabase } from './database.ts'
 import { migrationNames, sharesMigrations } from './migration-files.ts'
 

@@ -5,9 +5,9 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import picomatch from 'picomatch'
+import type { Database } from '../../functions/build/project/workerd-config.ts'
+import { isFolder } from '../../functions/build/project/wrangler-file.ts'
 import { UsageError } from '../command.ts'
-import type { Database } from '../functions/project/workerd-config.ts'
-import { isFolder } from '../functions/project/wrangler-file.ts'
 
 export function migrationNames({
   migrationsDirectory: folder,

@@ -2,15 +2,15 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { decodeJson } from '../../base/json.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import type { Config } from '../../functions/build/project/config.ts'
+import { namesModule } from '../../functions/build/project/entry.ts'
+import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Access } from '../../functions/host/access.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { askDatabase } from '../../functions/workerd/database-requests.ts'
 import { pastable } from '../../options/data-flag.ts'
-import type { Config } from '../functions/project/config.ts'
-import { namesModule } from '../functions/project/entry.ts'
-import type { Plan } from '../functions/project/plan.ts'
 import { migrationNames, sharesMigrations } from './migration-files.ts'
 
 type Declared = Config['databases'][number]

@@ -4,6 +4,7 @@
 import { statSync } from 'node:fs'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
+import { checkName } from '../../functions/build/names.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { presentOf, recordAt } from '../../functions/store/versions.ts'
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
@@ -22,7 +23,6 @@ import {
   warn,
 } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
-import { checkName } from '../functions/names.ts'
 import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { pagesOf } from '../objects/requests.ts'

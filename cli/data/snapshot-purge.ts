@@ -1,8 +1,8 @@
 /** `raft-p2p snapshot purge`: removes deleted data from the history, the logs and the snapshots. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { persistently } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { listed } from '../../diagnosis/finding.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { PURGE_OPERATION, PURGE_PENDING_OPERATION } from '../../protocol/purge.ts'
 import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'

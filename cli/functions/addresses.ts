@@ -1,18 +1,9 @@
 /** A function's own port and host names, as `deploy` and `dev` take them. */
-import { domainToASCII } from 'node:url'
+import { hostNameIn } from '../../functions/build/names.ts'
 import type { Access } from '../../functions/host/access.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { UsageError } from '../command.ts'
-
-/**
- * Normalises a host name as in a `Host` header: lower case and Punycode. Returns null if it is
- * invalid.
- */
-export function hostNameIn(text: string): string | null {
-  const name = /[/:?#@\\]/.test(text) ? '' : domainToASCII(text).replace(/\.$/, '')
-  return /^[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && name.length <= 253 ? name : null
-}
 
 export function hostsOfFlag(text: string): string[] {
   const names = text.split(',').map((one) => {

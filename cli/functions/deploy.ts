@@ -3,6 +3,16 @@
 import { existsSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
+import { checkName } from '../../functions/build/names.ts'
+import { checkCron } from '../../functions/build/project/cron.ts'
+import { namesModule } from '../../functions/build/project/entry.ts'
+import { type Plan, planOf } from '../../functions/build/project/plan.ts'
+import {
+  type Code,
+  codeFor,
+  type Project,
+  projectOf,
+} from '../../functions/build/project/project.ts'
 import { presentOf, unsignedWarning } from '../../functions/store/versions.ts'
 import { type Engine, isServer } from '../../functions/store/workerd-bindings.ts'
 import {
@@ -32,11 +42,6 @@ import { NO_HOST } from './function-logs.ts'
 import { rollback, withAccess } from './functions.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { deletedClasses, droppedSettings } from './losses.ts'
-import { checkName } from './names.ts'
-import { checkCron } from './project/cron.ts'
-import { namesModule } from './project/entry.ts'
-import { type Plan, planOf } from './project/plan.ts'
-import { type Code, codeFor, type Project, projectOf } from './project/project.ts'
 import { checkTokens } from './published-tokens.ts'
 import { type Choices, checkRelease, release } from './release.ts'
 import { reportVersion, rollout } from './rollout.ts'

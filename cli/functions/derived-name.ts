@@ -2,11 +2,12 @@
  * Keeps a name that was only derived from a package or a folder from replacing another kind of
  * function. For example, `deploy public` in the project of a Worker gets that Worker's name.
  */
+
+import type { Plan } from '../../functions/build/project/plan.ts'
+import type { Project } from '../../functions/build/project/project.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { UsageError } from '../command.ts'
-import type { Plan } from './project/plan.ts'
-import type { Project } from './project/project.ts'
 
 export function withOrigin(project: Project, { isNameDerived, job }: Plan): Project {
   if (!isNameDerived) return project

@@ -1,4 +1,6 @@
 /** Chooses the engine of a function's next version, for `deploy` and `dev`. */
+
+import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import { engineOf, type FunctionRecord } from '../../functions/store/record.ts'
@@ -6,7 +8,6 @@ import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { USERS_LEVEL } from '../../protocol/users.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
-import type { Plan } from './project/plan.ts'
 
 /** Where a version is going to run. */
 export interface Destination {

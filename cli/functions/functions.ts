@@ -5,6 +5,8 @@
 
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import { HYPERDRIVE, hyperdriveOf } from '../../functions/bindings/hyperdrive.ts'
+import { checkName } from '../../functions/build/names.ts'
+import { haveSameClasses } from '../../functions/build/project/classes.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
@@ -48,8 +50,6 @@ import { givenSecret } from './given-secret.ts'
 import { keepClasses } from './kept-classes.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
 import { requireAsPlanned } from './losses.ts'
-import { checkName } from './names.ts'
-import { haveSameClasses } from './project/classes.ts'
 import { reportVersion, rollout, shown } from './rollout.ts'
 import { checkConsumers, checkStillKept, counterpartIn, othersOf, withEnv } from './shared-data.ts'
 import { setStopped } from './stopping.ts'

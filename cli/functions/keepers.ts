@@ -3,6 +3,7 @@
  * binding changes its data unless the user asks for that.
  */
 import { askFiles } from '../../client/file-requests.ts'
+import type { Project } from '../../functions/build/project/project.ts'
 import type { Access } from '../../functions/host/access.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import {
@@ -15,7 +16,6 @@ import { bucketOf } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { UsageError } from '../command.ts'
 import { givenIdOf, haveOtherIds } from './database-ids.ts'
-import type { Project } from './project/project.ts'
 import { counterpartIn, missingKeeperNote, usesOf, withEnv } from './shared-data.ts'
 
 /** From this feature level every host knows shared bindings. */

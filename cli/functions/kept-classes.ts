@@ -5,11 +5,11 @@
 import { decodeJson, encodeJson } from '../../base/json.ts'
 import { flag, listOf, objectOf, optional, orNull, text } from '../../base/pure/shapes.ts'
 import type { Client } from '../../client/client.ts'
+import { type Classes, withData, withUnused } from '../../functions/build/project/classes.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { findFile, type Path, putFile } from '../../functions/workerd/files.ts'
 import { CommandError } from '../command.ts'
-import { type Classes, withData, withUnused } from './project/classes.ts'
 
 const ANY = Number.POSITIVE_INFINITY
 /** A key names a folder of workerd, and whoever may write to the bucket can change this file. */

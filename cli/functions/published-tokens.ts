@@ -4,13 +4,13 @@
  */
 
 import { join, relative } from 'node:path'
+import { contentsOf } from '../../functions/build/project/file-contents.ts'
+import { IGNORE_FILE, IgnoreList } from '../../functions/build/project/ignore-list.ts'
+import type { Plan } from '../../functions/build/project/plan.ts'
+import type { Code } from '../../functions/build/project/project.ts'
+import { isProgram, USER_TOKEN } from '../../functions/build/project/secret-files.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { UsageError } from '../command.ts'
-import { contentsOf } from './project/file-contents.ts'
-import { IGNORE_FILE, IgnoreList } from './project/ignore-list.ts'
-import type { Plan } from './project/plan.ts'
-import type { Code } from './project/project.ts'
-import { isProgram, USER_TOKEN } from './project/secret-files.ts'
 
 interface Published {
   readonly path: string

@@ -5,6 +5,8 @@ import {
   hyperdrivesOf,
   missingStringText,
 } from '../../functions/bindings/hyperdrive.ts'
+import { haveSameClasses } from '../../functions/build/project/classes.ts'
+import type { Project } from '../../functions/build/project/project.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { exportsOf } from '../../functions/host/function-process.ts'
 import {
@@ -25,8 +27,6 @@ import { checkAddressesAreFree } from './addresses.ts'
 import { namingWarnings, sharingWarnings } from './database-ids.ts'
 import { withKeepers } from './keepers.ts'
 import { deletedClasses } from './losses.ts'
-import { haveSameClasses } from './project/classes.ts'
-import type { Project } from './project/project.ts'
 import { checkConsumers, checkStillKept, counterpartIn, othersOf } from './shared-data.ts'
 
 /**

@@ -1,5 +1,6 @@
 /** Stops a function on all machines, so that a command can change the files in its bucket. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { persistently } from '../../backup/cluster-calls.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import {
@@ -10,7 +11,6 @@ import {
 } from '../../functions/store/record.ts'
 import { exclusively, presentOf, writeVersion } from '../../functions/store/versions.ts'
 import { Registry } from '../../functions/workerd/cluster/registry.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { HOST_PORTS_OPERATION, type HostPorts } from '../../protocol/host-ports.ts'
 import { CommandError, failureOf, type Io, warn } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'

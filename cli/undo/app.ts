@@ -2,6 +2,8 @@
  * Brings a function back with its data. Its record says `restoring` from before the first write
  * until after the last, so it never runs on half of a restore, even if this command dies.
  */
+
+import { persistently } from '../../backup/cluster-calls.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
@@ -22,7 +24,6 @@ import {
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
 import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'

@@ -1,6 +1,7 @@
 /** The requests of `undo` and `points`, which outlast a change of node and minutes without one. */
+
+import { FIRST_CONTACT_MS, persistently } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
-import { FIRST_CONTACT_MS, persistently } from '../../node/backup/cluster-calls.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { showWaits } from '../backup/given.ts'
 import { failureOf, type Invocation, textFlag } from '../command.ts'

@@ -1,7 +1,8 @@
 /** Brings objects back. The chunks of a point are still on the disks, so no data is sent for it. */
+
+import { persistently, SLOW } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'

@@ -1,8 +1,9 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
+
+import { persistently } from '../../backup/cluster-calls.ts'
+import { isLasting, JOB_PREFIXES, keyText } from '../../backup/user-keys.ts'
 import type { Client, Step } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
-import { isLasting, JOB_PREFIXES, keyText } from '../../node/backup/user-keys.ts'
 import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'

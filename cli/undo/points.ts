@@ -1,10 +1,11 @@
 /** `points`: lists, takes and removes restore points. */
+
+import { persistently } from '../../backup/cluster-calls.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { holdName, type PointInfo } from '../../protocol/points.ts'
 import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'

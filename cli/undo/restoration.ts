@@ -1,8 +1,8 @@
 /** One undo from one source: it compares, takes a point, and writes the differences. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { persistently } from '../../backup/cluster-calls.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { Access } from '../../functions/host/access.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
 import { rollout } from '../functions/rollout.ts'
 import { pathOf } from '../objects/paths.ts'

@@ -1,7 +1,8 @@
 /** Refuses an undo whose result cannot fit into the state, because it would end halfway. */
+
+import { persistently } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import { CommandError } from '../command.ts'
 
 /** The limit may have fallen since the point, as when a smaller stand-by has got a vote. */

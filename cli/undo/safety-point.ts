@@ -1,7 +1,8 @@
 /** The restore points that are taken before a step that destroys data. */
+
+import { persistently } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { persistently } from '../../node/backup/cluster-calls.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { CommandError, failureOf } from '../command.ts'
 import { insist } from './calls.ts'

@@ -1,9 +1,10 @@
 /** What an undo restores from: a restore point, or a backup. */
+
+import { persistently, readChunk } from '../../backup/cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
+import { StateReader } from '../../backup/state-reader.ts'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
-import { persistently, readChunk } from '../../node/backup/cluster-calls.ts'
-import { PATHS, type Repository, type StoredBackup } from '../../node/backup/repository.ts'
-import { StateReader } from '../../node/backup/state-reader.ts'
 import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import type { PointInfo } from '../../protocol/points.ts'

@@ -1,11 +1,12 @@
 /** `undo`: chooses a restore point or a backup, compares it with the present, and asks. */
+
+import { persistently, whileRenewing } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { stoppedText } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
-import { persistently, whileRenewing } from '../../node/backup/cluster-calls.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { backupAt, openRepository } from '../backup/given.ts'

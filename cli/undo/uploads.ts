@@ -1,9 +1,9 @@
 /** Sends the data of a backup's objects to the cluster. */
 import { createHash } from 'node:crypto'
+import { PARALLEL_CHUNKS, persistently, SLOW } from '../../backup/cluster-calls.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { PARALLEL_CHUNKS, persistently, SLOW } from '../../node/backup/cluster-calls.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'

@@ -1,8 +1,9 @@
 /** Reads what `undo` is to restore from the command line, and writes that command again. */
+
+import { checkName } from '../../functions/build/names.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
-import { checkName } from '../functions/names.ts'
 import { pathOf } from '../objects/paths.ts'
 import { type When, whenOf } from './when.ts'
 

@@ -5,6 +5,7 @@
 
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
+import { checkName } from '../../functions/build/names.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROAMING_LEVEL, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
@@ -19,7 +20,6 @@ import {
   UsageError,
 } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
-import { checkName } from '../functions/names.ts'
 import { mayProceed, type Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 

@@ -1,5 +1,5 @@
 /**
- * What the build of a Node, Deno or Bun server (cli/functions/servers/) and its adapter inside
+ * What the build of a Node, Deno or Bun server (functions/build/servers/) and its adapter inside
  * workerd (inside/server/) agree on.
  */
 

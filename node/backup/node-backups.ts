@@ -3,22 +3,7 @@
  * runs a backup to S3. One to a folder is run by the member that has the folder.
  */
 
-import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
-import { portableRetention } from '../../base/retention.ts'
-import type { Client } from '../../client/client.ts'
-import type { Log } from '../../options/log.ts'
-import { noteValue } from '../../protocol/notes.ts'
-import {
-  BACKUP_DONE_OPERATION,
-  BACKUP_SCHEDULE_OPERATION,
-  POINTS_LEVEL,
-} from '../../protocol/points.ts'
-import type { BackupStatus, FolderRisks } from '../../protocol/status.ts'
-import type { Feature } from '../features.ts'
-import { refused } from '../local/note-admin.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
-import type { Runtime } from '../runtime/runtime.ts'
-import { withOwnPlaces } from './folder-places.ts'
+import { withOwnPlaces } from '../../backup/folder-places.ts'
 import {
   BACKUP_NOTES,
   BACKUP_STORED_OPERATION,
@@ -36,8 +21,23 @@ import {
   type StoredSchedule,
   TARGETS_MAX,
   type UsedTarget,
-} from './schedule.ts'
-import { isSameLocation } from './target.ts'
+} from '../../backup/schedule.ts'
+import { isSameLocation } from '../../backup/target.ts'
+import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
+import { portableRetention } from '../../base/retention.ts'
+import type { Client } from '../../client/client.ts'
+import type { Log } from '../../options/log.ts'
+import { noteValue } from '../../protocol/notes.ts'
+import {
+  BACKUP_DONE_OPERATION,
+  BACKUP_SCHEDULE_OPERATION,
+  POINTS_LEVEL,
+} from '../../protocol/points.ts'
+import type { BackupStatus, FolderRisks } from '../../protocol/status.ts'
+import type { Feature } from '../features.ts'
+import { refused } from '../local/note-admin.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'

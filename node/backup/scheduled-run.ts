@@ -1,15 +1,15 @@
 /** One tick of the schedule of backups. A node loads this only if there is a schedule. */
 import { isAbsolute } from 'node:path'
 import { Cron } from 'croner'
+import { exclusively, type Turn } from '../../backup/exclusive.ts'
+import { planPrune, prune } from '../../backup/prune.ts'
+import { readBack } from '../../backup/read-back.ts'
+import { ownerOf, Repository, type StoredBackup, withTwin } from '../../backup/repository.ts'
+import { BackupRun, requireWhole } from '../../backup/run.ts'
+import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from '../../backup/schedule.ts'
+import { storeSettings, tiersOf } from '../../backup/settings.ts'
 import type { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
-import { exclusively, type Turn } from './exclusive.ts'
-import { planPrune, prune } from './prune.ts'
-import { readBack } from './read-back.ts'
-import { ownerOf, Repository, type StoredBackup, withTwin } from './repository.ts'
-import { BackupRun, requireWhole } from './run.ts'
-import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from './schedule.ts'
-import { storeSettings, tiersOf } from './settings.ts'
 
 /** The command that sets a schedule waits for two minutes. */
 const ADOPTING_MS_MAX = 90_000

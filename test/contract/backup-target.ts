@@ -1,7 +1,7 @@
 /** What every kind of target for backups must do. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CONFIG_FILE, type Target } from '../../node/backup/target.ts'
+import { CONFIG_FILE, type Target } from '../../backup/target.ts'
 
 export interface TargetLab {
   readonly target: Target

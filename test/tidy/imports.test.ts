@@ -8,7 +8,7 @@ import { matches, readTable, refusal, rowOf } from './import-table.ts'
 import { codeOnly, importsOf, projectFiles, read } from './source.ts'
 
 const CODE =
-  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|node|cli)\/.*\.ts$/
+  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/
 const IMPURE =
   /\b(Date|Math\.random|Promise|async|await|console|setTimeout|setInterval|setImmediate|queueMicrotask|process|performance|globalThis|crypto)\b/
 

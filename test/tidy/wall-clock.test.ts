@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -53,12 +53,12 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/inside/workflows.ts': [3, 'alarms; a Worker has no monotonic clock'],
   'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
   'cli/backup/schedule.ts': [1, 'the period of the next backup'],
-  'node/backup/read-back.ts': [
+  'backup/read-back.ts': [
     3,
     'the time since the last run, perhaps of another node; a wrong one only changes a share',
   ],
   'discovery/lan-proof.ts': [2, 'a proof is checked by other nodes'],
-  'node/backup/run.ts': [2, 'the time of a backup, and the age of an earlier one'],
+  'backup/run.ts': [2, 'the time of a backup, and the age of an earlier one'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],

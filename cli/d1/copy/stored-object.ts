@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { pipeline as connect } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip, createGzip } from 'node:zlib'
+import { persistently } from '../../../backup/cluster-calls.ts'
 import { decodeJsonObject } from '../../../base/json.ts'
 import type { Client } from '../../../client/client.ts'
 import { findFile, listFiles } from '../../../functions/workerd/files.ts'
-import { persistently } from '../../../node/backup/cluster-calls.ts'
 import { BATCH_MAX } from '../../../objects/catalog/changes.ts'
 import {
   ContentReader,

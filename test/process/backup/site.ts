@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
-import { Repository } from '../../../node/backup/repository.ts'
+import { Repository } from '../../../backup/repository.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
 import { BUILD, DiskCluster } from '../../support/process/disk-cluster.ts'
 import {

@@ -3,8 +3,8 @@
  * and not from the eras.
  */
 
+import { StateReader } from '../../../backup/state-reader.ts'
 import { inParallel } from '../../../base/in-parallel.ts'
-import { StateReader } from '../../../node/backup/state-reader.ts'
 import { decodeObject } from '../../../objects/catalog/catalog.ts'
 import { INLINE_BYTES_MAX, isContent, KEYS } from '../../../objects/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'

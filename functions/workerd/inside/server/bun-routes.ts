@@ -21,7 +21,7 @@ export class Routes {
   constructor(table: object = {}) {
     // The `routes` of a Hono app are a list for its own use.
     const entries = Array.isArray(table) ? [] : Object.entries(table)
-    // An imported page brings its scripts and styles (cli/functions/servers/bun-pages.ts).
+    // An imported page brings its scripts and styles (functions/build/servers/bun-pages.ts).
     const parts = entries.flatMap(([, value]) => Object.entries(value?.parts ?? {}))
     this.#all = [...entries, ...parts].map(routeOf).sort((a, b) => a.rank.localeCompare(b.rank))
   }

@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { ProgramFacts } from '../../server-program.ts'
 import { Exit } from './uncaught.ts'
 
-/** The code that cli/functions/servers/sources.ts adds to the program calls this. */
+/** The code that functions/build/servers/sources.ts adds to the program calls this. */
 export class Scope {
   /** The default export of the main module. */
   exported: unknown

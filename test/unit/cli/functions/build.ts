@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { planOf } from '../../../../cli/functions/project/plan.ts'
-import { codeFor, type Project, projectOf } from '../../../../cli/functions/project/project.ts'
+import { planOf } from '../../../../functions/build/project/plan.ts'
+import { codeFor, type Project, projectOf } from '../../../../functions/build/project/project.ts'
 import type { Engine } from '../../../../functions/store/workerd-bindings.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 

@@ -2,9 +2,13 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Migration } from '../../../../cli/functions/project/class-config.ts'
-import { type Classes, NO_CLASSES, nextClasses } from '../../../../cli/functions/project/classes.ts'
-import type { Project } from '../../../../cli/functions/project/project.ts'
+import type { Migration } from '../../../../functions/build/project/class-config.ts'
+import {
+  type Classes,
+  NO_CLASSES,
+  nextClasses,
+} from '../../../../functions/build/project/classes.ts'
+import type { Project } from '../../../../functions/build/project/project.ts'
 import { APP, build, refusalOf } from './build.ts'
 
 const classes = suite('classes')

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { planOf } from '../../../../cli/functions/project/plan.ts'
-import { projectFiles } from '../../../../cli/functions/servers/files.ts'
-import { Sources } from '../../../../cli/functions/servers/sources.ts'
+import { planOf } from '../../../../functions/build/project/plan.ts'
+import { projectFiles } from '../../../../functions/build/servers/files.ts'
+import { Sources } from '../../../../functions/build/servers/sources.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'rp2p-')))

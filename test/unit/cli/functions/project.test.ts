@@ -2,7 +2,7 @@
 import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cloudflareCron } from '../../../../cli/functions/project/cron.ts'
+import { cloudflareCron } from '../../../../functions/build/project/cron.ts'
 import { APP, build, refusalOf } from './build.ts'
 
 const projects = suite('projects')

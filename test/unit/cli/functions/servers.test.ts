@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { serverInFolder, serverInModule } from '../../../../cli/functions/servers/recognise.ts'
+import { serverInFolder, serverInModule } from '../../../../functions/build/servers/recognise.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
 const EXPRESS = "import express from 'express'; const app = express(); app.listen(80);"

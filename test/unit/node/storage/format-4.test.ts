@@ -4,7 +4,7 @@
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { BACKUP_NOTES, isOutcome, isSchedule } from '../../../../node/backup/schedule.ts'
+import { BACKUP_NOTES, isOutcome, isSchedule } from '../../../../backup/schedule.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,

@@ -7,14 +7,9 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { BACKUP_NOTES, isOutcome, isSchedule, isUsedTarget } from '../../../../backup/schedule.ts'
+import { StateReader } from '../../../../backup/state-reader.ts'
 import { objectsIn } from '../../../../cli/backup/reading.ts'
-import {
-  BACKUP_NOTES,
-  isOutcome,
-  isSchedule,
-  isUsedTarget,
-} from '../../../../node/backup/schedule.ts'
-import { StateReader } from '../../../../node/backup/state-reader.ts'
 import { isMember } from '../../../../node/raft/configuration.ts'
 import { decodeTimeEntry, encodeLogTime } from '../../../../node/state/log-clock.ts'
 import type { Catalog } from '../../../../objects/catalog/catalog.ts'

@@ -1,0 +1,151 @@
+/** The requests of a long backup or undo. They outlast an election, or a lost connection. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CommandError } from '../base/command-error.ts'
+import type { Client, NodeStatus } from '../client/client.ts'
+import { askFiles } from '../client/file-requests.ts'
+import { BATCH_MAX } from '../objects/catalog/changes.ts'
+import { ChunkLostError } from '../protocol/errors.ts'
+import { POINTS_LEVEL, RENEW_MS } from '../protocol/points.ts'
+
+const PAUSE_MS = { first: 100, max: 5000 }
+const PASSING = [
+  ...['unreachable', 'timeout', 'no-leader', 'overloaded', 'closing', 'not-founded'],
+  'session-expired',
+]
+/** This outlasts the reboot of a member, a router or a target. */
+const RETRYING_MS = 300_000
+/** A first contact is tried only this long, because a wrong address is the likelier cause. */
+export const FIRST_CONTACT_MS = 16_000
+/** A chunk may have to cross a slow line. */
+export const SLOW = { timeoutMs: 120_000 }
+export const PARALLEL_CHUNKS = 6
+
+/** These are told of each failure that has lasted for seconds, so that a command can show it. */
+export const waitListeners = new Set<(error: Error) => void>()
+
+interface Retrying {
+  readonly signal?: AbortSignal | undefined
+  /** Says whether to give up early, given the time since the first failure. */
+  readonly givesUp?: (error: Error, failingMs: number) => boolean
+}
+
+export function isPassing(error: unknown): boolean {
+  return PASSING.includes((error as { code: string }).code)
+}
+
+/** Repeats `attempt` for minutes after its first failure, so it must be safe to repeat. */
+export async function persistently<T>(
+  attempt: () => Promise<T>,
+  { signal, givesUp }: Retrying = {},
+): Promise<T> {
+  let failedMs: number | undefined
+  for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
+    signal?.throwIfAborted()
+    try {
+      return await attempt()
+    } catch (error) {
+      failedMs ??= performance.now()
+      const failingMs = performance.now() - failedMs
+      if (!isPassing(error) || failingMs > RETRYING_MS || givesUp?.(error as Error, failingMs))
+        throw error
+      if (failingMs > PAUSE_MS.max) for (const tell of waitListeners) tell(error as Error)
+    }
+    await sleep(pauseMs, null, { signal })
+  }
+}
+
+function isFullDisk({ kind }: { readonly kind: string }): boolean {
+  return kind === 'disk-full'
+}
+
+export function currentStatus(client: Client, retrying: Retrying = {}): Promise<NodeStatus> {
+  const attempt = async (): Promise<NodeStatus> => {
+    const status = await client.status()
+    if (status.leaderId === null || status.memberId === null)
+      throw new CommandError(
+        'no-leader',
+        [status, ...(status.reports ?? [])].some(({ alarms }) => alarms.some(isFullDisk))
+          ? 'a backup needs a cluster with a leader, but has none while a disk is full'
+          : 'a backup needs a majority of the voters, but this node knows no leader',
+      )
+    if (status.featureLevel >= POINTS_LEVEL) return status
+    throw new CommandError(
+      'unsupported',
+      `a backup needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
+      'Upgrade all members first. Until then there is: raft-p2p snapshot save',
+    )
+  }
+  return persistently(attempt, retrying)
+}
+
+/** It waits for a chunk without a reachable copy, because its holder may be rebooting. */
+export async function readChunk(
+  client: Client,
+  chunk: string,
+  retrying: Retrying = {},
+): Promise<Uint8Array> {
+  const options = { ...SLOW, signal: retrying.signal }
+  return (await persistently(() => askFiles(client, 'readChunk', { chunk }, options), retrying))
+    .body
+}
+
+/** Returns null at once if the cluster has no reachable copy of the chunk. */
+export function reachableChunk(
+  client: Client,
+  chunk: string,
+  signal: AbortSignal,
+): Promise<Uint8Array | null> {
+  // A node of 0.4.0 says that only in its message.
+  const isLost = (error: Error): boolean =>
+    error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
+  return readChunk(client, chunk, { signal, givesUp: isLost }).catch((error) => {
+    if (isLost(error)) return null
+    throw error
+  })
+}
+
+/** Returns those of the blobs that a later snapshot may name. A node before 0.6.0 names none. */
+export async function usedBlobs(client: Client, blobs: readonly string[]): Promise<Set<string>> {
+  const used = new Set<string>()
+  for (let at = 0; at < blobs.length; at += BATCH_MAX) {
+    const page = { blobs: blobs.slice(at, at + BATCH_MAX) }
+    const answer = await persistently(() => askFiles(client, 'usedBlobs', page)).catch(
+      nullIfUnknown,
+    )
+    for (const blob of answer?.head ?? []) used.add(blob)
+  }
+  return used
+}
+
+/** Whether a run has a hold, or had one until minutes ago. A node of 0.4.0 does not tell. */
+export async function isBackingUp(client: Client): Promise<boolean> {
+  const answer = await persistently(() => askFiles(client, 'holds', {})).catch(nullIfUnknown)
+  return Boolean(answer?.head.length)
+}
+
+function nullIfUnknown(error: CommandError): null {
+  // A node that is too old for a request, or has another state machine, says only this.
+  if (error.code === 'bad-request') return null
+  throw error
+}
+
+export async function holdPoint(
+  client: Client,
+  blob: string,
+  step: 'begin' | 'taken' | 'renew',
+): Promise<void> {
+  await persistently(() => askFiles(client, 'holdPoint', { blob, step }))
+}
+
+/**
+ * Keeps a point from expiring while `work` runs. If it is removed anyway, reading its chunks fails.
+ */
+export async function whileRenewing<T>(
+  client: Client,
+  blob: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  await holdPoint(client, blob, 'renew')
+  const timer = setInterval(() => holdPoint(client, blob, 'renew').catch(() => {}), RENEW_MS)
+  return work().finally(() => clearInterval(timer))
+}

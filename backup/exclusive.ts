@@ -1,0 +1,91 @@
+/** The lock in the cluster that keeps the runs and prunes of one target apart. */
+import { CommandError } from '../base/command-error.ts'
+import type { Client } from '../client/client.ts'
+import { queueNamed } from '../protocol/protocol.ts'
+import { currentStatus, isPassing, persistently } from './cluster-calls.ts'
+import type { Repository } from './repository.ts'
+
+/** This outlasts the lease of a run whose machine has lost power. */
+const LOCK_WAIT_MS = 30_000
+const FAILED_CLAIMS_MAX = 5
+
+export interface Turn {
+  /** Aborts when the lock is lost, or the work is stopped. */
+  readonly signal: AbortSignal
+  /**
+   * False without the lock: a custom state machine has none, and a state without a reserve refuses
+   * it.
+   */
+  readonly isAlone: boolean
+}
+
+/**
+ * Runs `work` while no other run or prune uses the repository. If the lock is lost, as while no
+ * node answers, it is taken anew and `work` is called again.
+ */
+export async function exclusively<T>(
+  client: Client,
+  repository: Repository,
+  stop: AbortSignal,
+  work: (turn: Turn) => Promise<T>,
+): Promise<T> {
+  for (let failedClaims = 0; ; ) {
+    const status = await currentStatus(client)
+    repository.requireOwner(status)
+    if (status.machine !== null) return work({ signal: stop, isAlone: false })
+    let [hasBegun, isLost] = [false, false]
+    const locked = ({ signal }: Pick<Turn, 'signal'>): Promise<T> => {
+      ;[hasBegun, failedClaims] = [true, 0]
+      return work({ signal, isAlone: true }).finally(() => {
+        isLost = signal.aborted
+      })
+    }
+    // A claim is retried for all of its wait, even if the state refuses it.
+    const isFull = failedClaims === 0 && status.alarms.some(({ kind }) => kind === 'quota')
+    try {
+      return await client.lock(lockOf(repository), locked, {
+        waitMs: isFull ? 1 : LOCK_WAIT_MS,
+        signal: stop,
+      })
+    } catch (error) {
+      stop.throwIfAborted()
+      const { code, cause } = error as { code?: string; cause?: { code?: string } }
+      if (isLost || code === 'lock-lost') continue
+      if (!hasBegun && cause?.code === 'quota') return work({ signal: stop, isAlone: false })
+      if (hasBegun || !isPassing(error) || ++failedClaims > FAILED_CLAIMS_MAX) throw error
+      // The first wait may have passed in an outage, after which this run's old claim lingers.
+      if (failedClaims > 1 && (await isLocked(client, repository))) throw inUse(repository)
+    }
+  }
+}
+
+/** Resolves when every prune that began with the lock has ended. It needs no room in the state. */
+export function untilUnlocked(
+  client: Client,
+  repository: Repository,
+  signal: AbortSignal,
+): Promise<void> {
+  const attempt = async (): Promise<void> => {
+    if (await isLocked(client, repository)) throw inUse(repository)
+  }
+  return persistently(attempt, { signal })
+}
+
+function lockOf({ id }: Repository): string {
+  return `raft-p2p/backup/${id}`
+}
+
+function isLocked(client: Client, repository: Repository): Promise<boolean> {
+  return persistently(async () => {
+    for await (const _ of client.listBytes(queueNamed('lock', lockOf(repository)))) return true
+    return false
+  })
+}
+
+function inUse({ location }: Repository): CommandError {
+  return new CommandError(
+    'overloaded',
+    `another backup or prune is using ${location}`,
+    'Try again when it has ended',
+  )
+}

@@ -1,0 +1,109 @@
+/** Backups in a folder, which may be the mount point of a disk that comes and goes. */
+import { randomUUID } from 'node:crypto'
+import { lchown, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { CommandError } from '../base/command-error.ts'
+import { nullIfAbsent } from '../base/files/absent.ts'
+import type { Owner } from '../base/files/owner.ts'
+import { Semaphore } from '../base/semaphore.ts'
+import { isDiskFull, syncFolder } from '../objects/chunks/chunk-files.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
+
+export class FolderTarget implements Target {
+  readonly #root: string
+  /** Inside a node, a disk that hangs must leave I/O threads to the log. */
+  readonly #calls = new Semaphore('Bun' in globalThis ? 1 : 3)
+  #wasMounted = false
+
+  constructor(root: string) {
+    this.#root = root
+  }
+
+  read(path: string): Promise<Buffer | null> {
+    return this.#call(async () => {
+      const bytes = await readFile(join(this.#root, path)).catch(nullIfAbsent)
+      if (bytes === null) await this.#requireMounted()
+      else this.#wasMounted ||= path.startsWith(CONFIG_FILE)
+      return bytes
+    })
+  }
+
+  write(path: string, parts: readonly Uint8Array[]): Promise<void> {
+    return this.#call(async () => {
+      const owner = await this.#requireMounted()
+      const target = join(this.#root, path)
+      const temporary = `${target}.${randomUUID()}.tmp`
+      const made = await mkdir(dirname(target), { recursive: true, mode: 0o700 })
+      const file = await open(temporary, 'wx', 0o600)
+      try {
+        // Under sudo, the user who has prepared the target must own what is made in it.
+        if (owner?.uid && process.geteuid?.() === 0)
+          for (let one = temporary; one.length >= (made ?? temporary).length; one = dirname(one))
+            await lchown(one, owner.uid, owner.gid).catch(() => {})
+        for (const part of parts) await file.writeFile(part)
+        await file.sync().catch(unlessUnsupported)
+        await rename(temporary, target)
+      } catch (error) {
+        await rm(temporary, { force: true })
+        throw error
+      } finally {
+        await file.close()
+      }
+      for (let synced = target; synced.length >= (made ?? target).length; synced = dirname(synced))
+        await syncFolder(dirname(synced)).catch(unlessUnsupported)
+      this.#wasMounted ||= path.startsWith(CONFIG_FILE)
+    })
+  }
+
+  /** A manifest's removal is synced, so that no power cut brings it back without its chunks. */
+  remove(path: string, signal?: AbortSignal): Promise<boolean> {
+    return this.#call(async () => {
+      await this.#requireMounted()
+      signal?.throwIfAborted()
+      await rm(join(this.#root, path), { force: true })
+      if (path.startsWith('backups/') || path.endsWith('.manifest'))
+        await syncFolder(join(this.#root, dirname(path))).catch(unlessUnsupported)
+      return true
+    })
+  }
+
+  list(folder: string): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    const walk = async (inner: string): Promise<Map<string, number>> => {
+      for (const name of (await readdir(join(this.#root, inner)).catch(nullIfAbsent)) ?? []) {
+        const found = await stat(join(this.#root, inner, name)).catch(nullIfAbsent)
+        if (found?.isDirectory()) await walk(`${inner}${name}/`)
+        else if (found) sizes.set(inner + name, found.size)
+      }
+      return sizes
+    }
+    return this.#call(() => walk(folder).finally(() => this.#requireMounted()))
+  }
+
+  /** An empty mount point must neither be written to, nor pass for a target that has lost files. */
+  async #requireMounted(): Promise<Owner | null> {
+    for (const name of CONFIG_FILES) {
+      const config = await stat(join(this.#root, name)).catch(nullIfAbsent)
+      if (config !== null) return config
+    }
+    if (!this.#wasMounted) return null
+    throw new Error(`${CONFIG_FILE} is gone, so the disk is no longer mounted`)
+  }
+
+  #call<T>(work: () => Promise<T>): Promise<T> {
+    return this.#calls.run(work).catch((error: Error) => {
+      throw isDiskFull(error)
+        ? new CommandError(
+            'disk-full',
+            `the disk of ${this.#root} is full`,
+            'Earlier backups are unharmed. Make room on that disk, or prune with a shorter --keep',
+          )
+        : new CommandError('io', `${this.#root} cannot be used: ${error.message}`)
+    })
+  }
+}
+
+/** Some network file systems, such as SMB shares, have no fsync. */
+function unlessUnsupported(error: NodeJS.ErrnoException): void {
+  if (!['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(`${error.code}`)) throw error
+}

@@ -1,0 +1,177 @@
+/** Removes old backups, and then the files that no remaining backup names. */
+import { CommandError } from '../base/command-error.ts'
+import { inParallel } from '../base/in-parallel.ts'
+import type { Tier } from '../base/retention.ts'
+import type { Client } from '../client/client.ts'
+import type { Extent } from '../objects/catalog/records.ts'
+import type { Segment } from '../objects/segments/segment-index.ts'
+import { isBackingUp, PARALLEL_CHUNKS, usedBlobs } from './cluster-calls.ts'
+import type { Turn } from './exclusive.ts'
+import {
+  absentChunks,
+  hasState,
+  namesWithState,
+  nullIfDamaged,
+  ownerOf,
+  PATHS,
+  type Repository,
+  type StoredBackup,
+  withTwin,
+} from './repository.ts'
+import { type Dated, keptBackups } from './retention.ts'
+
+export interface PrunePlan {
+  readonly removed: readonly StoredBackup[]
+  /** The listed manifests with their twins. The backups of earlier versions have no twin. */
+  readonly manifests: ReadonlySet<string>
+  /** The other files to remove, with their sizes. */
+  readonly unused: readonly (readonly [path: string, size: number])[]
+}
+
+export interface Pruned {
+  readonly removed: readonly number[]
+  readonly freedBytes: number
+  /** The size of the deleted files that a versioned bucket still stores. */
+  readonly versionedBytes: number
+}
+
+interface Planning {
+  /**
+   * Without the lock, only the states of the removed backups go, as far as no other shares them.
+   */
+  readonly isAlone: boolean
+  /** The cluster, which says what a run may still count on. A plan that is carried out needs it. */
+  readonly client?: Client
+  /** On a full target, a recent backup stays only if it is the last of its period. */
+  readonly isFull?: boolean
+  /** The paths of files that are known to be damaged. */
+  readonly damaged?: readonly string[] | undefined
+  /** A backup that will be made before the prune. */
+  readonly next?: Dated
+  /** If given, only the backups of these names may go. */
+  readonly only?: readonly string[]
+}
+
+/**
+ * It fails unless it can read what every remaining backup names. A backup that lacks files never
+ * displaces a whole one, nor does that of a restored cluster displace the last one from before the
+ * restore. One whose manifest is damaged has no known time, and stays.
+ */
+export async function planPrune(
+  repository: Repository,
+  tiers: readonly Tier[],
+  planning: Planning,
+): Promise<PrunePlan> {
+  const { isAlone, client, isFull = false, damaged = [], next, only } = planning
+  // The files are listed first, so that none is newer than the list of backups.
+  const files = await repository.files()
+  for (const path of damaged) if (files.has(path)) files.set(path, 0)
+  const names = await repository.names()
+  const all = await repository.backups(names)
+  const keptOf = (some: readonly Dated[]): Set<Dated> =>
+    keptBackups(next ? [...some, next] : some, tiers, { isFull })
+  const [kept, whole, needed] = [keptOf(all), [] as StoredBackup[], new Set<string>()]
+  const need = (name: string, segments: readonly Segment[], blobs: readonly Extent[]): void => {
+    needed.add(name)
+    for (const { id } of segments) needed.add(id)
+    for (const { blob } of blobs) needed.add(blob)
+  }
+  const [begun, remnants] = [namesWithState(files.keys()), [] as StoredBackup[]]
+  for (const backup of all) {
+    const segments = await repository.segmentsOf(backup).catch(nullIfDamaged)
+    const blobs = await repository.blobsOf(backup).catch(nullIfDamaged)
+    const isStored = segments !== null && hasState(files, backup, segments)
+    // A delayed write of a manifest leaves one without a state, and an interrupted prune of an
+    // earlier version leaves only the twin. Either goes as soon as a whole backup follows it.
+    if (!isStored && !(begun.has(backup.name) && files.has(PATHS.manifest(backup.name))))
+      remnants.push(backup)
+    if (segments === null || blobs === null) continue
+    if (kept.has(backup) && !remnants.includes(backup)) need(backup.name, segments, blobs)
+    if (!isStored || absentChunks(files, blobs).length > 0) continue
+    whole.push(backup)
+    for (const one of remnants.splice(0)) kept.delete(one)
+  }
+  for (const one of keptOf(whole)) kept.add(one)
+  const removed = all.filter((one) => !kept.has(one) && (only?.includes(one.name) ?? true))
+  const gone = new Set(removed.map(({ name }) => name))
+  for (const name of names) {
+    if (gone.has(name) || needed.has(name)) continue
+    const isSegmented = withTwin(PATHS.index(name)).some((path) => files.has(path))
+    const backup = all.find((one) => one.name === name) ?? { name, isSegmented }
+    const listed = isAlone ? await repository.blobsOf(backup).catch(nullIfDamaged) : []
+    const blobs = listed ?? (await repository.stateOf(await repository.backup(name)).blobs())
+    need(name, await repository.segmentsOf(backup), blobs)
+  }
+  for (const backup of removed)
+    for (const { id } of (await repository.segmentsOf(backup).catch(nullIfDamaged)) ?? [])
+      if (!needed.has(id)) gone.add(id)
+  const isUnused = (path: string, owner: string): boolean =>
+    isAlone ? !needed.has(owner) || path.endsWith('.tmp') : gone.has(owner)
+  const ofBackups = new Set(names.flatMap((name) => withTwin(PATHS.manifest(name))))
+  const unused = [...files].filter(([path]) => {
+    const owner = ownerOf(path)
+    return owner !== undefined && !ofBackups.has(path) && isUnused(path, owner)
+  })
+  const manifests = new Set([...ofBackups].filter((path) => files.has(path)))
+  if (client === undefined || !isAlone) return { removed, manifests, unused }
+  const spared = await sparedFiles(
+    client,
+    unused.map(([path]) => path),
+    gone,
+  )
+  // A run without the lock may have ended before the cluster was asked.
+  if ((await repository.names()).some((name) => !names.includes(name)))
+    return planPrune(repository, tiers, planning)
+  return { removed, manifests, unused: unused.filter(([path]) => !spared.has(path)) }
+}
+
+/**
+ * A target cannot fence a delete, so one may arrive at any later time. A prune therefore never asks
+ * for the removal of a file on which a run may count (rule 67): a chunk that the cluster still has,
+ * and while a run is under way, the states and segments that belong to no backup yet.
+ */
+async function sparedFiles(
+  client: Client,
+  paths: readonly string[],
+  gone: ReadonlySet<string>,
+): Promise<Set<string>> {
+  const isChunk = (path: string): boolean => path.startsWith('chunks/') && !path.endsWith('.tmp')
+  const blobs = new Set(paths.filter(isChunk).map((path) => `${ownerOf(path)}`))
+  const [used, isRunning] = [await usedBlobs(client, [...blobs]), await isBackingUp(client)]
+  return new Set(
+    paths.filter((path) =>
+      isChunk(path) ? used.has(`${ownerOf(path)}`) : isRunning && !gone.has(`${ownerOf(path)}`),
+    ),
+  )
+}
+
+/** Call it with a plan from the same turn of `exclusively`. */
+export async function prune(
+  { target }: Repository,
+  { removed, manifests, unused }: PrunePlan,
+  { signal }: Pick<Turn, 'signal'>,
+): Promise<Pruned> {
+  const pruned = { removed: removed.map(({ id }) => id), freedBytes: 0, versionedBytes: 0 }
+  const gone: number[] = []
+  const withdraw = async ({ name, id }: StoredBackup): Promise<void> => {
+    for (const path of withTwin(PATHS.manifest(name)))
+      if (manifests.has(path) || path === PATHS.manifest(name)) await target.remove(path, signal)
+    gone.push(id)
+  }
+  try {
+    await inParallel(removed, PARALLEL_CHUNKS, withdraw)
+    await inParallel(unused, PARALLEL_CHUNKS, async ([path, size]) => {
+      const isFreed = await target.remove(path, signal)
+      pruned[isFreed ? 'freedBytes' : 'versionedBytes'] += size
+    })
+  } catch (error) {
+    if (gone.length === 0) throw error
+    const { code, message, hint } = error as CommandError
+    throw new CommandError(
+      code,
+      `the prune has stopped after it removed backup ${gone.join(', ')}: ${message}`,
+      hint,
+    )
+  }
+  return pruned
+}

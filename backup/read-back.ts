@@ -1,0 +1,100 @@
+/**
+ * Reads a rotating share of a target's files back, and replaces each damaged one from its twin or
+ * from the cluster. A run sends only what the target lacks, so nothing else would notice changed
+ * bytes in a chunk.
+ */
+import { basename } from 'node:path'
+import { inParallel } from '../base/in-parallel.ts'
+import type { Client } from '../client/client.ts'
+import { encodeExtents, isChunkName } from '../objects/catalog/records.ts'
+import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
+import { nullIfDamaged, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
+import { pacer } from './run.ts'
+import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'
+
+/** All files are read once in this time, unless runs are so rare that `SHARE_MAX` applies. */
+const ROUND_MS = 30 * 86_400_000
+const SHARE_MAX = 1 / 4
+/** A run reads at least this much, or with a rate what that allows in so many seconds. */
+const LEAST = { bytes: 32 * 1024 * 1024, seconds: 5 }
+
+interface Reading {
+  readonly before: ReadBack | undefined
+  readonly bytesPerSecond: number | undefined
+  readonly signal: AbortSignal
+}
+
+/**
+ * `unreadable` is the first error of a file that could not be read, which says nothing about it.
+ */
+export async function readBack(
+  client: Client,
+  repository: Repository,
+  reading: Reading,
+): Promise<ReadBack & { unreadable: Error | undefined }> {
+  const { before, bytesPerSecond, signal } = reading
+  const files = await repository.files()
+  const [share, pace] = [shareOf(files, reading), pacer(bytesPerSecond)]
+  const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
+  let unreadable: Error | undefined
+  const check = async (path: string): Promise<void> => {
+    if ((await repository.readOne(path).catch(nullIfDamaged)) === null) {
+      damaged.add(path)
+      const content = await contentOf(client, repository, path, signal)
+      if (content === null) return
+      await repository.write(path, content)
+    }
+    damaged.delete(path)
+  }
+  await inParallel(new Set([...damaged, ...share]), PARALLEL_CHUNKS, async (path) => {
+    await pace(files.get(path) ?? 0, signal)
+    await check(path).catch((error: Error) => {
+      if (signal.aborted || isPassing(error)) throw error
+      if (!damaged.has(path)) unreadable ??= error
+    })
+  })
+  return {
+    after: share.at(-1) ?? '',
+    atMs: Date.now(),
+    damaged: [...damaged].slice(0, DAMAGED_LISTED_MAX),
+    unreadable,
+  }
+}
+
+/** Returns the paths that follow those of the last run, in a circle. */
+function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[] {
+  const { before, bytesPerSecond = Infinity } = reading
+  const { after = '', atMs = Date.now() } = before ?? {}
+  const paths = [...files.keys()]
+    .filter((path) => path.length < 200 && (twinOf(path) !== null || isChunkName(basename(path))))
+    .sort()
+  const totalBytes = paths.reduce((sum, path) => sum + (files.get(path) ?? 0), 0)
+  let leftBytes = Math.max(
+    Math.min(LEAST.bytes, LEAST.seconds * bytesPerSecond),
+    totalBytes * Math.min(SHARE_MAX, Math.abs(Date.now() - atMs) / ROUND_MS),
+  )
+  const share: string[] = []
+  for (const path of [
+    ...paths.filter((one) => one > after),
+    ...paths.filter((one) => one <= after),
+  ]) {
+    if (leftBytes <= 0) break
+    leftBytes -= files.get(path) ?? 0
+    share.push(path)
+  }
+  return share
+}
+
+/** Returns null, or throws, if nothing else has the content of the file. */
+async function contentOf(
+  client: Client,
+  repository: Repository,
+  path: string,
+  signal: AbortSignal,
+): Promise<Uint8Array | null> {
+  if (path === PATHS.chunk(basename(path))) return reachableChunk(client, basename(path), signal)
+  const name = `${ownerOf(path)}`
+  const content = await repository.read(path).catch(nullIfDamaged)
+  if (content !== null || !path.startsWith(PATHS.blobs(name))) return content
+  return encodeExtents(await repository.stateOf(await repository.backup(name)).blobs())
+}

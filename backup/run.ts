@@ -1,0 +1,299 @@
+/**
+ * Copies the cluster to a repository, as a client. A point holds the chunks while it runs, and only
+ * those that the target lacks are sent. So the next run continues an interrupted one.
+ */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CommandError } from '../base/command-error.ts'
+import { inParallel } from '../base/in-parallel.ts'
+import { RateLimit } from '../base/pure/rate-limit.ts'
+import type { Client } from '../client/client.ts'
+import { askFiles } from '../client/file-requests.ts'
+import { type Extent, ID_DIGITS } from '../objects/catalog/records.ts'
+import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../protocol/host-ports.ts'
+import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
+import {
+  currentStatus,
+  holdPoint,
+  PARALLEL_CHUNKS,
+  persistently,
+  reachableChunk,
+  whileRenewing,
+} from './cluster-calls.ts'
+import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
+import { mendListed } from './mending.ts'
+import { refuseOwnBucket } from './own-bucket.ts'
+import {
+  absentChunks,
+  encodeManifest,
+  hasState,
+  type Manifest,
+  MISSING_LISTED_MAX,
+  nullIfUnusable,
+  PATHS,
+  type Repository,
+  type StoredBackup,
+  withTwin,
+} from './repository.ts'
+import { SEAL_BYTES } from './sealing.ts'
+import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
+
+/** How often a run begins with a new snapshot, because its hold or its files were removed. */
+const ATTEMPTS_MAX = 3
+/** All chunks without a reachable copy share one wait, which lasts while a member is down. */
+const HOLDER_MS = { step: 2000, max: 60_000 }
+/** A command of 0.4.0 counts as in use for this long after its backup, for weekly jobs. */
+const OLD_COMMAND_MS = 8 * 24 * 3_600_000
+
+/** A state that is on the target. */
+type Copied = CopiedState & Pick<StoredBackup, 'id' | 'name' | 'atMs'>
+
+export interface RunOptions {
+  readonly stop: AbortSignal
+  readonly bytesPerSecond?: number | undefined
+  readonly tickMs?: number
+  readonly stage?: Stage
+}
+
+/** Returns a function that waits until the rate allows so many bytes. */
+export function pacer(
+  bytesPerSecond: number | undefined,
+): (bytes: number, signal: AbortSignal) => Promise<void> {
+  const limit = new RateLimit()
+  return async (bytes, signal) => {
+    if (bytesPerSecond !== undefined)
+      await sleep(limit.book(bytes, { bytesPerSecond, nowMs: performance.now() }), null, { signal })
+    signal.throwIfAborted()
+  }
+}
+
+export class BackupRun {
+  sentBytes = 0
+  /** Why the other backups on the target could not be given their twins, if so. */
+  mendFailure: Error | undefined
+  readonly #client: Client
+  readonly #repository: Repository
+  readonly #options: RunOptions
+  readonly #stage: Stage
+  readonly #pace: ReturnType<typeof pacer>
+  /** The point that holds the chunks. A custom state machine has neither. */
+  #hold: string | null = null
+
+  constructor(client: Client, repository: Repository, options: RunOptions) {
+    this.#client = client
+    this.#repository = repository
+    this.#options = options
+    this.#pace = pacer(options.bytesPerSecond)
+    this.#stage = options.stage ?? ((_label, _total, work) => work(() => {}))
+  }
+
+  /** The backup may lack chunks that the cluster has lost: see `requireWhole`. */
+  async run(): Promise<StoredBackup> {
+    const status = await currentStatus(this.#client)
+    this.#repository.requireOwner(status)
+    await refuseOwnBucket(this.#client, this.#repository)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await (status.machine === null ? this.#copyHeld() : this.#copy(async () => []))
+      } catch (error) {
+        if ((error as CommandError).code !== 'not-found' || attempt === ATTEMPTS_MAX) throw error
+      } finally {
+        await this.release()
+      }
+    }
+  }
+
+  /** Removes the hold. One that cannot be removed expires. */
+  async release(): Promise<void> {
+    const blob = this.#hold
+    if (blob !== null) await askFiles(this.#client, 'removePoint', { blob }).catch(() => {})
+    if (this.#hold === blob) this.#hold = null
+  }
+
+  async #copyHeld(): Promise<StoredBackup> {
+    const [client, blob] = [this.#client, randomBytes(ID_DIGITS / 2).toString('hex')]
+    const tokens = async (): Promise<readonly string[]> =>
+      ((await persistently(() => client.admin(EARLIER_TOKENS_OPERATION))) as EarlierTokens).trusted
+    const before = await tokens()
+    this.#options.stop.throwIfAborted()
+    this.#hold = blob
+    await holdPoint(client, blob, 'begin')
+    const taken = (): Promise<string[]> =>
+      holdPoint(client, blob, 'taken').then(async () => [
+        ...new Set([...before, ...(await tokens())]),
+      ])
+    return whileRenewing(client, blob, () => this.#copy(taken))
+  }
+
+  /**
+   * `taken` runs after the snapshot, and returns the manifest's tokens. After a lost lock the copy
+   * goes on with the state that it has.
+   */
+  #copy(taken: () => Promise<string[]>): Promise<StoredBackup> {
+    const [repository, { tickMs, stop }] = [this.#repository, this.#options]
+    let copied: Copied | undefined
+    let tokens: string[] | undefined
+    return exclusively(this.#client, repository, stop, async (turn) => {
+      if (copied === undefined) {
+        const newest = (await repository.names()).slice(-1)
+        // Another node may have made this tick's backup, and been lost before it could say so.
+        const [last] = await repository.backups(newest).catch(() => [])
+        if (tickMs !== undefined && last?.tickMs === tickMs) return last
+        const id = Number.parseInt(newest[0] ?? '0', 10) + 1
+        copied = await persistently(() => this.#copyState(id, last, turn.signal), turn)
+      }
+      tokens ??= await taken()
+      return this.#complete(copied, tokens, turn)
+    })
+  }
+
+  async #complete(copied: Copied, tokens: string[], turn: Turn): Promise<StoredBackup> {
+    const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
+    const { id, name, blobs, segments: _, ...state } = copied
+    const missing = await this.#copyChunks(blobs, signal)
+    const manifest: Manifest = {
+      ...state,
+      chunkBytes: blobs.reduce((sum, { size }) => sum + size, 0),
+      missing: missing.slice(0, MISSING_LISTED_MAX),
+      missingCount: missing.length,
+      tokens,
+      hasTwins: true,
+      ...(tickMs !== undefined && { tickMs }),
+    }
+    await this.#requireStored(copied, missing)
+    await this.#requireNewest(copied)
+    await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
+    if (!turn.isAlone && copied.isSegmented) {
+      // A whole backup stays even beside a rival, because a prune may have kept no other.
+      await this.#requireStored(copied, missing)
+      await this.#requireNewest(copied)
+    }
+    if (!turn.isAlone && this.#hold !== null) {
+      // A prune that began before the manifest was there takes these files for leftovers.
+      await untilUnlocked(this.#client, repository, signal)
+      await this.#requireStored(copied, missing)
+    }
+    // The new backup is whole, so a target without room for this does not fail the run.
+    await mendListed(repository, (path, bytes) => this.#sendOne(path, bytes, signal)).catch(
+      (error: Error) => {
+        this.mendFailure = error
+      },
+    )
+    return { ...manifest, name, id }
+  }
+
+  /**
+   * Another run may have taken the number while this one had no lock. A prune may then be removing
+   * the backup before, with segments that this one shares.
+   */
+  async #requireNewest({ id, name }: Copied): Promise<void> {
+    const names = await this.#repository.names()
+    if (names.some((one) => one !== name && Number.parseInt(one, 10) >= id))
+      throw new CommandError('not-found', `another run has made backup ${id} meanwhile`)
+  }
+
+  /** Withdraws the backup, and throws `not-found`, unless the target has all that was sent. */
+  async #requireStored(copied: Copied, missing: readonly string[]): Promise<void> {
+    const { location, target } = this.#repository
+    const [files, excused] = [await this.#repository.files(), new Set(missing)]
+    const absent = absentChunks(files, copied.blobs)
+    if (hasState(files, copied, copied.segments) && absent.every(({ name }) => excused.has(name)))
+      return
+    for (const path of withTwin(PATHS.manifest(copied.name)))
+      if (files.has(path)) await target.remove(path)
+    throw new CommandError(
+      'not-found',
+      `files of the new backup have vanished from ${location}, so it was not made`,
+      'Earlier backups are unharmed. Check what else deletes there',
+    )
+  }
+
+  async #copyState(
+    id: number,
+    newest: StoredBackup | undefined,
+    signal: AbortSignal,
+  ): Promise<Copied> {
+    const [name, atMs] = [
+      `${`${id}`.padStart(8, '0')}-${randomBytes(4).toString('hex')}`,
+      Date.now(),
+    ]
+    const [client, repository] = [this.#client, this.#repository]
+    const copying: Copying = {
+      ...{ client, repository, name, signal, stage: this.#stage },
+      pace: (bytes) => this.#pace(bytes, signal),
+      send: (path, bytes) => this.#send(path, bytes, signal),
+      sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
+    }
+    return { id, name, atMs, ...(await this.#copyInFormat(copying, newest)) }
+  }
+
+  async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
+    // Below that level, a member of 0.4.0 may have to make the next backup.
+    if ((await currentStatus(this.#client)).featureLevel < SEGMENTS_LEVEL) return copyWhole(copying)
+    if (await this.#sharesWithOldCommand()) {
+      try {
+        return await copyWhole(copying, POINTS_LEVEL)
+      } catch (error) {
+        // The cluster refuses that command too, so nothing is gained by keeping its format.
+        if ((error as CommandError).code !== 'unsupported') throw error
+      }
+    }
+    return (await this.#repository.allowSegments())
+      ? copyChanged(copying, newest)
+      : copyWhole(copying)
+  }
+
+  /** The schedule must not lock a cron job with the `backup run` of 0.4.0 out of their target. */
+  async #sharesWithOldCommand(): Promise<boolean> {
+    const repository = this.#repository
+    if (this.#options.tickMs === undefined || repository.allowsSegments) return false
+    const all = await repository.backups(await repository.names()).catch(nullIfUnusable)
+    const last = all?.findLast(({ tickMs }) => tickMs === undefined)
+    // Only the manifests of 0.4.0 lack this count.
+    return !!last && last.missingCount === undefined && Date.now() - last.atMs < OLD_COMMAND_MS
+  }
+
+  /** Returns the names of the chunks of which the cluster has no copy. */
+  async #copyChunks(blobs: readonly Extent[], signal: AbortSignal): Promise<string[]> {
+    const wanted = new Set(absentChunks(await this.#repository.target.list('chunks/'), blobs))
+    const totalBytes = [...wanted].reduce((sum, { size }) => sum + size, 0)
+    await this.#stage('copying files', totalBytes, async (advance) => {
+      const pass = (): Promise<void> =>
+        inParallel([...wanted], PARALLEL_CHUNKS, async (chunk) => {
+          const bytes = await reachableChunk(this.#client, chunk.name, signal)
+          if (bytes === null) return
+          await this.#send(PATHS.chunk(chunk.name), bytes, signal)
+          wanted.delete(chunk)
+          advance(chunk.size)
+        })
+      await pass()
+      const endMs = performance.now() + HOLDER_MS.max
+      for (let isAwaited = true; wanted.size > 0 && isAwaited; await pass()) {
+        const { members } = await currentStatus(this.#client)
+        isAwaited = members.some(({ link }) => link === 'down') && performance.now() < endMs
+        await sleep(HOLDER_MS.step, null, { signal })
+      }
+    })
+    return Array.from(wanted, ({ name }) => name)
+  }
+
+  async #send(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    for (const one of withTwin(path)) await this.#sendOne(one, bytes, signal)
+  }
+
+  async #sendOne(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    await this.#pace(bytes.length, signal)
+    await this.#repository.write(path, bytes)
+    this.sentBytes += bytes.length + SEAL_BYTES
+  }
+}
+
+/** Throws for a backup that was written, but lacks chunks. */
+export function requireWhole({ id, missing, missingCount = missing.length }: StoredBackup): void {
+  if (missingCount === 0) return
+  throw new CommandError(
+    'io',
+    `backup ${id} is written, but lacks ${missingCount} of its chunks, of which the cluster has no reachable copy`,
+    'List their files with: raft-p2p files check',
+  )
+}

@@ -1,0 +1,145 @@
+/** The schedule of backups, as a command asks for it and as the cluster stores it. */
+import {
+  type Checked,
+  flag,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  orNull,
+  text,
+} from '../base/pure/shapes.ts'
+import type { NodeStatus } from '../protocol/status.ts'
+import { isSameLocation } from './target.ts'
+
+/** The admin operation that answers with StoredSchedule. A snapshot reveals the same secrets. */
+export const BACKUP_STORED_OPERATION = 'backup.stored'
+
+/**
+ * The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup on the
+ * scheduled target, or without a schedule on any. `targets` has the other targets, and `places`
+ * says where the folders among all of them are.
+ */
+export const BACKUP_NOTES = {
+  schedule: 'backup schedule',
+  outcome: 'backup outcome',
+  good: 'backup good',
+  targets: 'backup targets',
+  places: 'backup places',
+} as const
+
+export const TARGETS_MAX = 8
+export const DAMAGED_LISTED_MAX = 100
+export const FAILURE_CHARS_MAX = 600
+
+const SETTINGS = {
+  cron: text(200),
+  keep: text(100),
+  bytesPerSecond: optional(integer(1)),
+  /** If true, a scheduled run removes nothing. */
+  isAppendOnly: optional(flag),
+}
+export const isSettings = objectOf(SETTINGS)
+export type Settings = Checked<typeof isSettings>
+
+const WANTED = {
+  location: text(2048),
+  s3: optional(
+    objectOf({
+      accessKeyId: text(256),
+      secretAccessKey: text(256),
+      sessionToken: optional(text(4096)),
+      region: text(64),
+    }),
+  ),
+  key: orNull(text(1024)),
+  ...SETTINGS,
+}
+/** `member` keeps the folder with that member, in place of the one that is asked. */
+export const isWanted = objectOf({ ...WANTED, member: optional(integer(1)) })
+export const isSchedule = objectOf({
+  ...WANTED,
+  sinceMs: integer(0),
+  member: integer(1),
+  clusterId: text(32),
+  /** `Repository.id`. Absent in a schedule of 0.4.0. */
+  repository: optional(text(32)),
+})
+export type Schedule = Checked<typeof isSchedule>
+
+/** A target that the cluster has used, with the time of its last whole backup. */
+export const isUsedTarget = objectOf({
+  location: text(2048),
+  repository: optional(text(32)),
+  atMs: optional(integer(0)),
+})
+export type UsedTarget = Checked<typeof isUsedTarget>
+export const isUsedTargets = listOf(isUsedTarget, TARGETS_MAX)
+
+/** The member whose machine has a folder, and whether that is on the disk of its data. */
+const isPlace = objectOf({
+  location: text(2048),
+  repository: optional(text(32)),
+  member: integer(1),
+  isBesideData: flag,
+})
+export type Place = Checked<typeof isPlace>
+export const isPlaces = listOf(isPlace, TARGETS_MAX + 1)
+
+/** Two machines may have different folders under one path, and a copy keeps its id. */
+export function isSameTarget(one: UsedTarget, other: UsedTarget): boolean {
+  const ids = [one.repository, other.repository]
+  return (
+    isSameLocation(one.location, other.location) && (ids[0] === ids[1] || ids.includes(undefined))
+  )
+}
+
+export interface StoredSchedule {
+  readonly schedule: Schedule | null
+  readonly targets: readonly UsedTarget[]
+  /** The files that the schedule has found damaged, and could not replace. */
+  readonly damaged?: readonly string[] | undefined
+}
+
+/** How far the files of the target were read back, and when. */
+const isReadBack = objectOf({
+  after: text(200),
+  atMs: integer(0),
+  /** The paths of damaged files that the cluster could not replace. */
+  damaged: listOf(text(200), DAMAGED_LISTED_MAX),
+})
+export type ReadBack = Checked<typeof isReadBack>
+
+/** The end of the last run of the schedule that has this `sinceMs`. */
+export const isOutcome = objectOf({
+  sinceMs: integer(0),
+  endedMs: integer(0),
+  nextMs: integer(0),
+  failure: optional(text(FAILURE_CHARS_MAX)),
+  pruneFailure: optional(text(FAILURE_CHARS_MAX)),
+  readFailure: optional(text(FAILURE_CHARS_MAX)),
+  readBack: optional(isReadBack),
+  /** Whether a file was added to `readBack.damaged` since the schedule was set. */
+  hasNewDamage: optional(flag),
+})
+export type Outcome = Checked<typeof isOutcome>
+
+/** A member below this level ignores `isAppendOnly`, and prunes. */
+const APPEND_ONLY_LEVEL = 5
+
+/**
+ * Returns why the schedule must be refused, or null. Any member may become the leader, which backs
+ * up to S3. A folder is safe with the asked member, provided that it knows the setting.
+ */
+export function pruningRisk(
+  {
+    isAppendOnly,
+    location,
+    member,
+  }: Pick<Schedule, 'isAppendOnly' | 'location'> & { readonly member?: number | undefined },
+  { featureLevel, memberId }: Pick<NodeStatus, 'featureLevel' | 'memberId'>,
+): string | null {
+  const isOwn = !/^https?:/.test(location) && (member ?? memberId) === memberId
+  if (!isAppendOnly || isOwn || featureLevel >= APPEND_ONLY_LEVEL) return null
+  return `--prune off needs feature level ${APPEND_ONLY_LEVEL}, but the cluster uses ${featureLevel}, and a member of 0.4.0 would still prune: upgrade all members first`
+}

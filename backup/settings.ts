@@ -1,0 +1,49 @@
+/**
+ * The retention, cron and rate of a target. They are stored on it, so that they outlast the
+ * schedule, the cluster and a change of the path.
+ */
+import { CommandError } from '../base/command-error.ts'
+import { decodeJson, encodeJson } from '../base/json.ts'
+import { parseRetention, RETENTION_RULE, type Tier } from '../base/retention.ts'
+import { noteValue } from '../protocol/notes.ts'
+import { nullIfDamaged, PATHS, type Repository, withTwin } from './repository.ts'
+import { BACKUP_NOTES, isSchedule, isSettings, type Settings } from './schedule.ts'
+
+/** Returns null for a target that has none. Throws `bad-file` if they are damaged. */
+export async function settingsOn(repository: Repository): Promise<Settings | null> {
+  const settings = await repository.read(PATHS.settings).then(decodeJson, nullIfDamaged)
+  if (isSettings(settings)) return isSettings.pick(settings)
+  const files = await Promise.all(
+    withTwin(PATHS.settings).map((one) => repository.target.read(one)),
+  )
+  if (files.every((one) => one === null)) return settingsInBackup(repository)
+  throw new CommandError(
+    'bad-file',
+    `the retention that is stored in ${repository.location} is damaged, so --keep is required`,
+  )
+}
+
+/** 0.4.0 wrote no file, but the state of its last scheduled backup has the schedule. */
+export async function settingsInBackup(repository: Repository): Promise<Settings | null> {
+  const all = await repository.backups(await repository.names())
+  const backup = all.findLast(({ tickMs }) => tickMs !== undefined)
+  if (backup === undefined) return null
+  const state = repository.stateOf(backup)
+  await state.value('keys', '')
+  const schedule = noteValue(state.record?.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
+  return schedule && isSettings.pick(schedule)
+}
+
+export async function storeSettings(repository: Repository, settings: Settings): Promise<void> {
+  const bytes = encodeJson(isSettings.pick(settings))
+  for (const path of withTwin(PATHS.settings)) {
+    const stored = await repository.readOne(path).catch(() => null)
+    if (!stored?.equals(bytes)) await repository.write(path, bytes)
+  }
+}
+
+export function tiersOf(keep: string): Tier[] {
+  const tiers = parseRetention(keep)
+  if (tiers === null) throw new Error(`"keep" must be ${RETENTION_RULE}, but is ${keep}`)
+  return tiers
+}

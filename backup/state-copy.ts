@@ -1,0 +1,193 @@
+/** Copies the cluster's state, and the list of the blobs that it names, to a repository. */
+import { randomBytes } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
+import { CommandError } from '../base/command-error.ts'
+import { inChunks } from '../base/in-chunks.ts'
+import { inParallel } from '../base/in-parallel.ts'
+import type { Client } from '../client/client.ts'
+import { askFiles } from '../client/file-requests.ts'
+import { FEATURE_LEVEL } from '../node/members/feature-level.ts'
+import { CHUNK_BYTES, type Extent, encodeExtents, ID_DIGITS } from '../objects/catalog/records.ts'
+import { cutSegments } from '../objects/segments/cutter.ts'
+import {
+  decodeIndex,
+  framed,
+  framedSize,
+  PARALLEL_SEGMENTS,
+  type Segment,
+} from '../objects/segments/segment-index.ts'
+import type { Cutting } from '../protocol/points.ts'
+import { SLOW } from './cluster-calls.ts'
+import {
+  encodeBackupIndex,
+  nullIfUnusable,
+  PATHS,
+  paddedSize,
+  type Repository,
+  type StoredBackup,
+  withTwin,
+} from './repository.ts'
+import { StateReader } from './state-reader.ts'
+
+const SNAPSHOT_MS_MAX = 600_000
+const LABEL = 'copying the state'
+
+/** Shows the progress of one stage of a run. */
+export type Stage = <T>(
+  label: string,
+  total: number | null,
+  work: (advance: (bytes: number) => void) => Promise<T>,
+) => Promise<T>
+
+export interface Copying {
+  readonly client: Client
+  readonly repository: Repository
+  /** The name of the new backup. */
+  readonly name: string
+  readonly signal: AbortSignal
+  readonly stage: Stage
+  /** Waits until the rate allows so many bytes. `send` does that by itself. */
+  readonly pace: (bytes: number) => Promise<void>
+  /** Writes a file and its twin. */
+  readonly send: (path: string, bytes: Uint8Array) => Promise<void>
+  /** Writes only that file. */
+  readonly sendOne: Copying['send']
+}
+
+export type CopiedState = Pick<
+  StoredBackup,
+  'clusterId' | 'index' | 'stateBytes' | 'isSegmented'
+> & {
+  readonly blobs: readonly Extent[]
+  readonly segments: readonly Segment[]
+}
+
+/** Writes format 1, from a snapshot file of the node. */
+export async function copyWhole(
+  { client, name, signal, stage, send }: Copying,
+  readsLevel = FEATURE_LEVEL,
+): Promise<CopiedState> {
+  const { clusterId, index, sizeBytes, chunks } = await client.snapshot({
+    timeoutMs: SNAPSHOT_MS_MAX,
+    readsLevel,
+    signal,
+  })
+  async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+    let piece = 0
+    try {
+      for await (const bytes of inChunks(chunks, CHUNK_BYTES)) {
+        await send(PATHS.state(name, piece++), bytes)
+        advance(bytes.length)
+        yield bytes
+      }
+    } catch (error) {
+      // A snapshot is tied to its connection, so the next node refuses to continue it.
+      const { code, message } = error as CommandError
+      throw code === 'not-found' || code === 'bad-request'
+        ? new CommandError('unreachable', message)
+        : error
+    }
+  }
+  const blobs = await stage(LABEL, sizeBytes, (advance) =>
+    new StateReader(sizeBytes, () => copied(advance)).blobs(),
+  )
+  await send(PATHS.blobs(name), encodeExtents(blobs))
+  return { clusterId, index, stateBytes: sizeBytes, isSegmented: false, blobs, segments: [] }
+}
+
+/** Writes format 2, and shares the unchanged segments of the newest backup. */
+export async function copyChanged(
+  copying: Copying,
+  newest: StoredBackup | undefined,
+): Promise<CopiedState> {
+  const { client, repository, name, signal, stage, send } = copying
+  const base = newest?.isSegmented ? await repository.indexOf(newest).catch(nullIfUnusable) : null
+  const known = new Map(base && [...base.state, ...base.blobs].map(({ hash, id }) => [hash, id]))
+  // Each request in flight listens to the signal.
+  setMaxListeners(0, signal)
+  const options = { ...SLOW, signal }
+  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL }
+  const { head } = await askFiles(client, 'openState', wanted, options)
+  if (head === null) return copyWhole(copying)
+  const { clusterId, index, cutting } = head
+  const state: Segment[] = []
+  async function* snapshot(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const { segments } = decodeIndex((await askFiles(client, 'nextSegments', {}, options)).body)
+      if (segments.length === 0) return
+      const stored = await storeSegments(
+        copying,
+        known,
+        segments,
+        async ({ id }) => (await askFiles(client, 'readSegment', { segment: id }, options)).body,
+      )
+      for (const [segment, content] of stored) {
+        state.push(segment)
+        advance(segment.size)
+        yield framed(segment, content)
+      }
+    }
+  }
+  // The reader also verifies that the old and the new segments add up to the snapshot.
+  const blobs = await stage(LABEL, null, (advance) =>
+    new StateReader(Number.POSITIVE_INFINITY, () => snapshot(advance)).blobs(),
+  )
+  const listed = await storeList(copying, known, blobs, cutting)
+  await send(PATHS.index(name), encodeBackupIndex({ cutting, state, blobs: listed }))
+  const segments = [...state, ...listed]
+  return { clusterId, index, stateBytes: framedSize(state), isSegmented: true, blobs, segments }
+}
+
+async function storeList(
+  copying: Copying,
+  known: ReadonlyMap<string, string>,
+  blobs: readonly Extent[],
+  cutting: Cutting,
+): Promise<Segment[]> {
+  const segments: Segment[] = []
+  for await (const batch of cutSegments([{ content: encodeExtents(blobs) }], cutting)) {
+    const named = batch.map((one) => ({ ...one, id: randomBytes(ID_DIGITS / 2).toString('hex') }))
+    const stored = await storeSegments(copying, known, named, async ({ content }) => content)
+    segments.push(...stored.map(([segment]) => segment))
+  }
+  return segments
+}
+
+/**
+ * Returns each segment under its id on the target, with its content. `known` has the ids by hash.
+ * Both files of such a segment are read back, because their damage would ruin every backup that
+ * shares it. A damaged one is written again, which repairs the earlier backups too.
+ */
+async function storeSegments<Offered extends Segment>(
+  { repository, pace, send, sendOne }: Copying,
+  known: ReadonlyMap<string, string>,
+  batch: readonly Offered[],
+  contentOf: (segment: Offered) => Promise<Uint8Array>,
+): Promise<[Segment, Uint8Array][]> {
+  const store = async (segment: Offered): Promise<[id: string, content: Uint8Array]> => {
+    const old = known.get(segment.hash)
+    const bad: string[] = []
+    let content: Uint8Array | null = null
+    for (const path of old === undefined ? [] : withTwin(PATHS.segment(old))) {
+      await pace(segment.size)
+      const found = await repository.readOne(path).catch(nullIfUnusable)
+      if (found === null) bad.push(path)
+      content ??= found
+    }
+    content ??= Buffer.concat([await contentOf(segment)], paddedSize(segment))
+    // A target may refuse to replace a file.
+    let isShared = true
+    for (const path of bad)
+      isShared &&= (await sendOne(path, content).catch(nullIfUnusable)) !== null
+    if (old !== undefined && isShared) return [old, content]
+    await send(PATHS.segment(segment.id), content)
+    return [segment.id, content]
+  }
+  const stored: [Segment, Uint8Array][] = []
+  await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, segment]) => {
+    const [{ hash, size, framing }, [id, content]] = [segment, await store(segment)]
+    // A view of the framing would keep a whole network buffer alive.
+    stored[at] = [{ id, hash, size, framing: new Uint8Array(framing) }, content]
+  })
+  return stored
+}

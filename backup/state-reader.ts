@@ -1,0 +1,91 @@
+/**
+ * Reads the keys and the catalog of a snapshot as a stream, without building the state in memory.
+ */
+import { CommandError } from '../base/command-error.ts'
+import { decodeConfigurationRecord } from '../node/raft/configuration.ts'
+import type { ConfigurationRecord } from '../node/raft/types.ts'
+import { MACHINE } from '../node/state/applied-state.ts'
+import { ITEMS, OBJECTS } from '../node/state/kv/snapshot-codec.ts'
+import { PieceJoiner } from '../node/state/pieces.ts'
+import { SnapshotReading } from '../node/storage/snapshots/snapshot-format.ts'
+import { decodeObject, headOf } from '../objects/catalog/catalog.ts'
+import type { Extent, Part } from '../objects/catalog/records.ts'
+import { ByteReader } from '../protocol/bytes.ts'
+import { itemFrom, type KvItem } from '../protocol/protocol.ts'
+import { keyText } from './user-keys.ts'
+
+const [OBJECT_ROW, PART_ROW] = Buffer.from('oq')
+
+export class StateReader {
+  /** The snapshot's configuration, once something was read. */
+  record: ConfigurationRecord | null = null
+  readonly #size: number
+  readonly #open: () => AsyncIterable<Uint8Array>
+
+  constructor(size: number, open: () => AsyncIterable<Uint8Array>) {
+    this.#size = size
+    this.#open = open
+  }
+
+  /** Yields the keys, or the rows of the catalog, that begin with `prefix`, in their order. */
+  async *items(table: 'keys' | 'catalog', prefix: string): AsyncGenerator<KvItem> {
+    const wanted = keyText(Buffer.from(prefix))
+    for await (const page of this.#pages(table === 'keys' ? ITEMS : OBJECTS)) {
+      for (const item of page) {
+        const key = keyText(item.key)
+        if (key.startsWith(wanted)) yield item
+        else if (key > wanted) return
+      }
+    }
+  }
+
+  async value(table: 'keys' | 'catalog', key: string): Promise<Uint8Array | null> {
+    for await (const item of this.items(table, key))
+      return item.key.length === Buffer.byteLength(key) ? item.value : null
+    return null
+  }
+
+  /** Reads and checks the whole snapshot. Returns the blobs of its objects and parts. */
+  async blobs(): Promise<Extent[]> {
+    const sizes = new Map<string, number>()
+    for await (const page of this.#pages(OBJECTS)) {
+      for (const { key, value } of page) {
+        const extents =
+          key[0] === OBJECT_ROW
+            ? decodeObject(value).extents
+            : key[0] === PART_ROW
+              ? [headOf<Part>(value)]
+              : []
+        for (const { blob, size } of extents) sizes.set(blob, size)
+      }
+    }
+    return Array.from(sizes, ([blob, size]) => ({ blob, size }))
+  }
+
+  async *#pages(type: number): AsyncGenerator<KvItem[]> {
+    const reading = new SnapshotReading(this.#size)
+    const records: Uint8Array[] = []
+    const joiner = new PieceJoiner((record) => void records.push(record))
+    for await (const bytes of this.#open()) {
+      const fault = reading.push(bytes, (piece) => {
+        this.record ??=
+          reading.meta && decodeConfigurationRecord(reading.meta.configuration.payload)
+        if (piece[0] === MACHINE && this.record?.settings.machine === undefined)
+          joiner.write(piece.subarray(1))
+      })
+      if (fault !== null) {
+        reading.refuseNewer('The snapshot')
+        throw new CommandError('corrupt-snapshot', `the snapshot is damaged: ${fault}`)
+      }
+      for (const record of records.splice(0)) {
+        // `blobs` must read to the end, whatever follows the catalog.
+        if (type === ITEMS && Number(record[0]) > type) return
+        const page: KvItem[] = []
+        for (const reader = new ByteReader(record, 1); record[0] === type && reader.remaining > 0; )
+          page.push(itemFrom(reader))
+        yield page
+      }
+    }
+    if (!reading.isWhole) throw new CommandError('corrupt-snapshot', 'the snapshot is cut off')
+  }
+}

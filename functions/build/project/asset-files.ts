@@ -1,0 +1,214 @@
+/**
+ * Reads a project's folder of static assets into blobs (the files' contents, named by hash) and a
+ * manifest that maps each URL path to its blob.
+ */
+
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { extname, join, relative } from 'node:path'
+import { lookup } from 'mime-types'
+import { CommandError, UsageError } from '../../../base/command-error.ts'
+import type { AssetFile, Manifest } from '../../bindings/asset-manifest.ts'
+import { idOfBlob } from '../../store/blobs.ts'
+import type { Upload } from '../../store/uploads.ts'
+import { headerRules, redirectRules } from './asset-rules.ts'
+import { refuseForeignGuard } from './foreign-guards.ts'
+import { IGNORE_FILE, IgnoreList } from './ignore-list.ts'
+import { decidingText } from './project-text.ts'
+import { type Secret, secretAt } from './secret-files.ts'
+import { isFolder, type Touch } from './wrangler-file.ts'
+
+const MIB = 1024 * 1024
+/** The limits on file size and file count are the same as Cloudflare's. */
+const FILE_BYTES_MAX = 25 * MIB
+const FILES_MAX = 20_000
+/**
+ * The limit on a function's assets in total. Every member holds up to five versions of them in
+ * memory.
+ */
+const TOTAL_BYTES_MAX = 128 * MIB
+const NAMES_SHOWN_MAX = 20
+/** The archives that file-contents.ts cannot unpack. */
+const UNSEARCHED = /\.(t?xz|t?bz2|t?zst|lz4|lzma|7z|rar)$/i
+/**
+ * Files that are not served, unless a `!` line in .assetsignore brings them back. Some of them hold
+ * secrets, which wrangler would publish with `"directory": "."`.
+ */
+const NEVER_SERVED = [
+  `/${IGNORE_FILE}`,
+  '/_headers',
+  '/_redirects',
+  '.git',
+  '.wrangler',
+  '.dev.vars*',
+  '.env',
+  '.env.*',
+]
+
+export interface AssetFiles {
+  readonly manifest: Manifest
+  readonly blobs: readonly Upload[]
+  readonly warnings: readonly string[]
+}
+
+/** The rules of a site, which take the place of the usual exclusions. */
+export interface SiteRules {
+  /** Whether a file is no asset by convention, so that nobody needs to be told. */
+  readonly isExpected: (name: string) => boolean
+  readonly reasonsAgainst: (name: string) => readonly Secret[]
+  /** Of the files that remain, it returns those that are withheld after all. */
+  readonly withheldOf: (names: readonly string[]) => ReadonlyMap<string, Secret>
+}
+
+/** Throws CommandError. */
+export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules): AssetFiles {
+  touch(directory)
+  if (!isFolder(directory)) {
+    throw new UsageError(
+      `"assets.directory": there is no folder ${directory}`,
+      'Build the site first',
+    )
+  }
+  const own = site ? null : secretAt(realpathSync(directory))
+  if (own !== null)
+    throw new UsageError(`"assets.directory" must hold assets, but ${directory} is ${own.what}`)
+  const special = (name: string): [text: string, path: string] => {
+    const path = join(directory, name)
+    touch(path)
+    return [decidingText(path), path]
+  }
+  const warnings: string[] = []
+  const files: Record<string, AssetFile> = {}
+  const blobs: Upload[] = []
+  let totalBytes = 0
+  for (const [name, sizeBytes] of publishedIn(directory, touch, warnings, site)) {
+    const path = join(directory, name)
+    totalBytes += sizeBytes
+    if (sizeBytes > FILE_BYTES_MAX) {
+      throw oversized(
+        `${path} has ${sizeBytes} bytes; an asset has at most ${FILE_BYTES_MAX / MIB} MiB`,
+      )
+    }
+    if (blobs.length === FILES_MAX || totalBytes > TOTAL_BYTES_MAX) {
+      const limit = `${FILES_MAX} files and ${TOTAL_BYTES_MAX / MIB} MiB`
+      throw oversized(`${directory} is too large; a function has at most ${limit} of assets`)
+    }
+    if (/^_worker\.js($|\/)/.test(name) && !existsSync(join(directory, IGNORE_FILE))) {
+      throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
+    }
+    const id = idOfBlob(readFileSync(path))
+    files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
+    blobs.push({ ...id, bytes: () => unchangedBytes(path, id.hash) })
+  }
+  // A site without a 404 page does by itself what this rule asks for.
+  const [rules, rulesFile] = special('_redirects')
+  const isSinglePage = site !== undefined && !('/404.html' in files)
+  const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b!?/m, '') : rules
+  const redirects = redirectRules(needed, rulesFile, Object.keys(files), warnings)
+  const headers = headerRules(...special('_headers'), warnings)
+  return { manifest: { files, redirects, headers }, blobs, warnings }
+}
+
+/** Returns the size of each file that is published, by its name. Throws CommandError. */
+function publishedIn(
+  directory: string,
+  touch: Touch,
+  warnings: string[],
+  site?: SiteRules,
+): Map<string, number> {
+  const list = new IgnoreList(directory, touch, site ? [] : NEVER_SERVED)
+  const left = new Map<string, Secret>()
+  const isIgnored = (name: string): boolean => {
+    const path = join(directory, name)
+    const listed = existsSync(path) && isFolder(path) ? `${name}/` : name
+    if (list.ignores(name) || list.ignores(listed)) return true
+    refuseForeignGuard(path)
+    // A symbolic link may lead nowhere, or to itself.
+    if (!existsSync(path) || site?.isExpected(name)) return true
+    const reason = site
+      ? strongest(site.reasonsAgainst(name).filter((one) => !list.asksFor(listed, one)))
+      : reasonAgainstAsset(path, list.names(listed), warnings)
+    if (reason !== undefined) left.set(name, reason)
+    return reason !== undefined
+  }
+  const sizes = new Map<string, number>()
+  for (const [name, sizeBytes] of walk(directory, '', isIgnored, touch)) {
+    // The caller refuses so many files, so the rest need not be read.
+    if (sizes.set(name, sizeBytes).size > FILES_MAX) return sizes
+  }
+  for (const [name, reason] of site?.withheldOf([...sizes.keys()]) ?? []) {
+    left.set(name, reason)
+    sizes.delete(name)
+  }
+  list.refuseSlips([...sizes.keys()])
+  const packed = [...sizes.keys()].filter((name) => UNSEARCHED.test(name) && !list.names(name))
+  if (packed.length > 0)
+    warnings.push(
+      `these archives are published, but cannot be searched for secrets: ${packed.slice(0, NAMES_SHOWN_MAX).join(', ')}. To end this warning, name each in ${IGNORE_FILE}, with a ! before it to publish it`,
+    )
+  warnings.push(...reportOf(left, directory))
+  return sizes
+}
+
+function strongest(reasons: readonly Secret[]): Secret | undefined {
+  return reasons.find(({ certainty }) => certainty === 'certain') ?? reasons[0]
+}
+
+/**
+ * A wrangler file names its assets on purpose. So a mere suspicion withholds nothing, and a line
+ * with the file's name publishes anything.
+ */
+function reasonAgainstAsset(
+  path: string,
+  isNamed: boolean,
+  warnings: string[],
+): Secret | undefined {
+  const secret = secretAt(path)
+  if (secret === null) return undefined
+  if (secret.certainty !== 'possible' && !isNamed) return { ...secret, certainty: 'likely' }
+  if (secret.certainty === 'certain' || !isNamed)
+    warnings.push(`${path} is published, but holds ${secret.what}: list it in ${IGNORE_FILE}`)
+  return undefined
+}
+
+function reportOf(left: ReadonlyMap<string, Secret>, folder: string): string[] {
+  const ignoreFile = relative('', join(folder, IGNORE_FILE))
+  return [true, false].flatMap((isCertain) => {
+    const all = [...left].filter(([, reason]) => (reason.certainty === 'certain') === isCertain)
+    const names = all.slice(0, NAMES_SHOWN_MAX).map(([name, { what }]) => `${name} (${what})`)
+    if (all.length > names.length) names.push(`and ${all.length - names.length} more`)
+    const unless = isCertain ? '' : `, unless ${ignoreFile} has a line !NAME`
+    return all.length === 0 ? [] : `left out${unless}: ${names.join(', ')}`
+  })
+}
+
+/** Follows symbolic links, as wrangler does. */
+function* walk(
+  directory: string,
+  prefix: string,
+  isIgnored: (name: string) => boolean,
+  touch: Touch,
+): Generator<[name: string, sizeBytes: number]> {
+  for (const entry of readdirSync(join(directory, prefix)).sort()) {
+    const name = prefix + entry
+    if (isIgnored(name)) continue
+    touch(join(directory, name))
+    const stat = statSync(join(directory, name), { throwIfNoEntry: false })
+    if (stat?.isFile()) yield [name, stat.size]
+    else if (stat?.isDirectory()) yield* walk(directory, `${name}/`, isIgnored, touch)
+  }
+}
+
+function contentTypeOf(name: string): string | null {
+  const type = lookup(extname(name)) || null
+  return type?.startsWith('text/') ? `${type}; charset=utf-8` : type
+}
+
+function unchangedBytes(path: string, hash: string): Uint8Array {
+  const bytes = readFileSync(path)
+  if (idOfBlob(bytes).hash === hash) return bytes
+  throw new CommandError('io', `${path} has changed during the deploy`, 'Deploy again')
+}
+
+function oversized(message: string): UsageError {
+  return new UsageError(message, `Leave files out with ${IGNORE_FILE}`)
+}

@@ -1,0 +1,99 @@
+/** Decides which files of a site are published, and says which are not. */
+
+import { lstatSync, realpathSync, statSync } from 'node:fs'
+import { basename, dirname, join, parse, relative } from 'node:path'
+import { UsageError } from '../../../../base/command-error.ts'
+import { type AssetFiles, assetFilesIn } from '../asset-files.ts'
+import { sourceText } from '../project-text.ts'
+import { type Secret, secretAt } from '../secret-files.ts'
+import type { Touch } from '../wrangler-file.ts'
+
+export interface Withheld {
+  /** The real paths of the server's files and folders. */
+  readonly code: readonly string[]
+  /** The real paths of the modules that the server imports. A page may load them too. */
+  readonly imported: readonly string[]
+  /** The real path of the file from which the command takes its topic. */
+  readonly topicFile: string | null
+}
+
+const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
+/** These are no assets by convention, so nobody needs to be told. */
+const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
+const OF_THE_PROJECT =
+  /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?))$|^(package(-lock)?\.json|netlify)$/i
+/** Only a statement at the start of a line counts, because a bundle may hold such text too. */
+const OF_A_SERVER =
+  /^(\w.{0,80})?((require\(|from )["'](node:)?(https?|express|koa|fastify)["']|\b(Deno|Bun)\.serve\()/m
+
+/** Throws UsageError. */
+export function siteFilesIn(folder: string, withheld: Withheld, touch: Touch): AssetFiles {
+  const root = realpathSync(folder)
+  const secret = secretAt(root)
+  if (secret !== null) throw new UsageError(`${folder} must be a site, but is ${secret.what}`)
+  return assetFilesIn(root, touch, {
+    isExpected: (name) => EXPECTED.test(name),
+    reasonsAgainst: (name) => reasonsAgainst(join(root, name), root, withheld),
+    withheldOf(names) {
+      const paths = onlyForTheServer(
+        names.map((name) => `/${name}`),
+        root,
+        withheld.imported,
+      )
+      return new Map(paths.map((path) => [path.slice(1), SERVER_CODE]))
+    },
+  })
+}
+
+/** A symbolic link is also judged by its target, and by the folders that lead there. */
+function reasonsAgainst(path: string, root: string, withheld: Withheld): Secret[] {
+  const reasons = [reasonAt(path, root, withheld)]
+  const target = realpathSync(path)
+  const holds = (folder: string, inner: string): boolean =>
+    relative(folder, inner).split('/')[0] !== '..'
+  if (lstatSync(path).isSymbolicLink()) {
+    for (let below = path; below !== root; below = dirname(below)) {
+      if (holds(target, realpathSync(dirname(below))))
+        reasons.push({ what: 'a link to a folder above it', certainty: 'certain' })
+    }
+    if (!holds(root, target))
+      reasons.push({ what: 'a link out of the folder', certainty: 'possible' })
+    for (let one = target; !holds(one, root); one = dirname(one))
+      reasons.push(reasonAt(one, root, withheld))
+  }
+  return reasons.filter((one) => one !== null)
+}
+
+function reasonAt(path: string, root: string, { code, topicFile }: Withheld): Secret | null {
+  const [name, real] = [basename(path), realpathSync(path)]
+  if (real === topicFile) return { what: 'a topic', certainty: 'certain' }
+  if (code.includes(real) || /^_worker\.[cm]?[jt]s\b/i.test(name)) return SERVER_CODE
+  const secret = secretAt(path)
+  if (secret !== null) return secret
+  if (name[0] === '.' && name !== '.well-known') return { what: 'hidden', certainty: 'possible' }
+  if (looksLikeServer(path, root)) return { what: 'probably server code', certainty: 'possible' }
+  const isTooling = OF_THE_PROJECT.test(relative(root, path))
+  return isTooling ? { what: 'part of the project', certainty: 'possible' } : null
+}
+
+/** Finds a server that no script starts, and that was therefore not recognised as the project. */
+function looksLikeServer(path: string, root: string): boolean {
+  if (/\.php$/i.test(path)) return true
+  const isCandidate = /^((api|server|backend|src)\/)?[^/]+\.[cm]?[jt]s$/.test(relative(root, path))
+  return isCandidate && statSync(path).isFile() && OF_A_SERVER.test(sourceText(path))
+}
+
+/** Returns the server's modules that no published page or script names, directly or not. */
+function onlyForTheServer(paths: string[], root: string, imported: readonly string[]): string[] {
+  const unnamed = new Set(paths.filter((one) => imported.includes(realpathSync(join(root, one)))))
+  const published = paths.filter((one) => /\.(html?|m?js)$/i.test(one) && !unnamed.has(one))
+  for (const path of published) {
+    if (unnamed.size === 0) break
+    const text = sourceText(join(root, path))
+    for (const [address] of text.matchAll(/[^\s"'`=<>()?#]+/g)) {
+      const named = join(address[0] === '/' ? '/' : parse(path).dir, address)
+      if (unnamed.delete(named)) published.push(named)
+    }
+  }
+  return [...unnamed]
+}

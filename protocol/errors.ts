@@ -79,6 +79,9 @@ export class LeaderLostError extends RaftError {
 /** The error of an answer with `chunkLost`. The library leaves any retry to the caller. */
 export class ChunkLostError extends RaftError {}
 
+/** The error of a call whose last answer had `diskFull`. Only the operator can end the cause. */
+export class DisksFullError extends RaftError {}
+
 /**
  * At least one write of a `putMany` failed. The code is that of the first failure, and the message
  * quotes it.

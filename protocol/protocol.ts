@@ -17,7 +17,7 @@
  *   8 stream    u32 creditBytes, a WatchCursor (watch-protocol.ts)     -> any number of changes, then result | error
  *
  *   65 result   u64 index, rest = an encoded Outcome (command), the machine's answer (query), Changes (watch, stream) or a ClaimStatus
- *   66 error    JSON {code, message, retriable, maybeApplied, leaderUrl?, quorumLost?, chunkLost?}
+ *   66 error    JSON of an ErrorBody
  *   67 json     JSON
  *   68 leader   requestId 0, pushed on a leader change: JSON {leaderId, leaderUrl, term, clients, streams}. `clients`: the node's client count.
  *               `streams`: true if the node supports request 8. Every connection begins with this message
@@ -139,6 +139,8 @@ export interface ErrorBody {
   readonly quorumLost?: boolean
   /** No member that the answering node reaches has a whole copy of the chunk of a `readChunk`. */
   readonly chunkLost?: boolean
+  /** No node leads because disks are full, which no election or restart will end. */
+  readonly diskFull?: boolean
 }
 
 /** The codes after which the same call may succeed later. */
@@ -174,6 +176,7 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
     // If the field is missing, the safe assumption is that the call may have been applied.
     maybeApplied: given.maybeApplied !== false,
     ...(given.quorumLost === true ? { quorumLost: true } : {}),
+    ...(given.diskFull === true ? { diskFull: true } : {}),
     ...(given.chunkLost === true ? { chunkLost: true } : {}),
   }
 }

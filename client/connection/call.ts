@@ -1,6 +1,6 @@
 /** One call of the user (or of the client itself) on its way to an answer. */
 import { MalformedError } from '../../protocol/bytes.ts'
-import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
+import { DisksFullError, RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type {
   ClaimRequest,
   Command,
@@ -244,7 +244,8 @@ export class ClientCall {
     const maybeApplied = flags.maybeApplied === true || this.maybeApplied
     if (!this.#settle()) return
     const { retriable, cause } = flags
-    this.#reject(new RaftError({ code, message, retriable, maybeApplied, cause }))
+    const Failure = code === 'no-leader' && this.refusal?.diskFull ? DisksFullError : RaftError
+    this.#reject(new Failure({ code, message, retriable, maybeApplied, cause }))
   }
 
   reject(error: RaftError): void {

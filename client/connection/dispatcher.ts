@@ -338,6 +338,7 @@ export class Dispatcher implements ConnectorEvents {
       this.#sessionLost(call)
       return
     }
+    call.refusal = error
     if (error.maybeApplied) call.doubt = true
     if (error.chunkLost === true) {
       call.reject(new ChunkLostError(error))
@@ -361,7 +362,6 @@ export class Dispatcher implements ConnectorEvents {
       call.fail(code, told, { retriable: true })
       return
     }
-    call.refusal = error
     if (error.code !== 'overloaded') {
       this.#connector.noteRefusal(connection, error.code === 'closing' || error.quorumLost === true)
     }

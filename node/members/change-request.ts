@@ -158,7 +158,7 @@ const isReport = objectOf<ChangeResult>({
   voters: isIds,
   learners: isIds,
 })
-const isError = objectOf<Omit<ErrorBody, 'leaderUrl' | 'quorumLost' | 'chunkLost'>>({
+const isError = objectOf<Pick<ErrorBody, 'code' | 'message' | 'retriable' | 'maybeApplied'>>({
   // Accept any code, because a later version may have more.
   code: text(BYTES_MAX) as Shape<ErrorBody['code']>,
   message: text(BYTES_MAX),

@@ -107,13 +107,18 @@ export class Answers {
    */
   withoutLeader(
     pending: Pending,
-    why: { readonly diskFull: boolean; readonly quorumLost: string | null },
+    why: {
+      readonly diskFull: boolean
+      readonly quorumLost: string | null
+      readonly areVotersFull: boolean
+    },
   ): boolean {
     const { request, dispatched } = pending
     const isRead = request.type === 'query'
     if (why.diskFull && (request.type === 'command' || (isRead && why.quorumLost === null))) {
       const message = 'the disk of this node is full and no other node leads'
-      this.fail(pending, isRead ? 'no-leader' : 'disk-full', message, dispatched)
+      const error = errorBody(isRead ? 'no-leader' : 'disk-full', message, dispatched && !isRead)
+      this.finish(pending, { ok: false, error: { ...error, ...(isRead && { diskFull: true }) } })
       return true
     }
     if (why.quorumLost === null) return false
@@ -123,7 +128,8 @@ export class Answers {
       `no majority: ${why.quorumLost}; ${fate}`,
       dispatched && !isRead,
     )
-    this.finish(pending, { ok: false, error: { ...error, quorumLost: true } })
+    const cause = { quorumLost: true, ...(why.areVotersFull && { diskFull: true }) }
+    this.finish(pending, { ok: false, error: { ...error, ...cause } })
     return true
   }
 

@@ -139,6 +139,8 @@ export class Replica {
    * While it is set, requests without a leader fail at once.
    */
   quorumLost: string | null = null
+  /** Whether the cause of `quorumLost` is that too many voters have full disks. */
+  areVotersFull = false
 
   constructor(options: ReplicaOptions) {
     this.#options = options
@@ -664,7 +666,8 @@ export class Replica {
       mark('replica: a sole voter with a full disk serves a read')
       return this.#reads.wait(log.appliedIndex, [pending])
     }
-    if (this.#answers.withoutLeader(pending, { diskFull, quorumLost: this.quorumLost })) return
+    const { quorumLost, areVotersFull } = this
+    if (this.#answers.withoutLeader(pending, { diskFull, quorumLost, areVotersFull })) return
     this.#requests.requeue(pending, this.#tick + 1)
   }
 

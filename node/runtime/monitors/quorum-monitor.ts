@@ -124,6 +124,7 @@ export class QuorumMonitor {
     replica.quorumLost = isLost
       ? this.#shortage(replica, reaches) + because
       : this.#fullDisks(replica, reaches)
+    replica.areVotersFull = !isLost && replica.quorumLost !== null
     if (isLost)
       this.#raise(
         'no-quorum',

@@ -1,10 +1,12 @@
 /** Tells a bucket of the cluster itself from a real target, behind whichever name or proxy. */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { currentStatus, persistently } from './cluster-calls.ts'
 import { bucketAndPrefixOf, type Target } from './target.ts'
+import { kindOf } from './targets/kinds.ts'
 
 const PROBE_FILE = 'raft-p2p-backup.probe'
 
@@ -13,7 +15,7 @@ export async function refuseOwnBucket(
   client: Client,
   { location, target }: { readonly location: string; readonly target: Target },
 ): Promise<void> {
-  if (!/^https?:/.test(location) || (await currentStatus(client)).machine !== null) return
+  if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return
   const [bucket, prefix] = bucketAndPrefixOf(location)
   const buckets = await persistently(() => askFiles(client, 'buckets', {}))
   if (!buckets.head.some(({ name }) => name === bucket)) return

@@ -3,6 +3,7 @@
  * manifest does. That is written last and removed first. Every file but a chunk has a *twin* with
  * the same content, which is read in its place if it is damaged (rule 67).
  */
+
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
 import { decodeJsonObject, encodeJson } from '../base/json.ts'
@@ -32,11 +33,11 @@ import {
 import { ByteReader, ByteWriter, orNull } from '../protocol/bytes.ts'
 import type { Cutting } from '../protocol/points.ts'
 import type { NodeStatus } from '../protocol/status.ts'
-import { FolderTarget } from './folder-target.ts'
 import { SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target, type TargetAddress } from './target.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
 import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-config.ts'
+import { type TargetAddress, targetAt } from './targets/kinds.ts'
 
 /** The file of a segment is padded to a multiple of this, so that its size says little. */
 const PADDING_BYTES = 4096
@@ -209,15 +210,6 @@ export function nullIfUnusable(error: CommandError): null {
 /** Where the backups are, and the operator's key; null if they are not encrypted. */
 export interface RepositoryAccess extends TargetAddress {
   readonly key: string | null
-}
-
-export async function targetAt(
-  { location, s3 }: TargetAddress,
-  stop?: AbortSignal,
-): Promise<Target> {
-  return s3
-    ? new (await import('./s3-target.ts')).S3Target(location, s3, stop)
-    : new FolderTarget(location)
 }
 
 export class Repository {

@@ -1,4 +1,5 @@
 /** The schedule of backups, as a command asks for it and as the cluster stores it. */
+
 import {
   type Checked,
   flag,
@@ -11,6 +12,7 @@ import {
 } from '../base/pure/shapes.ts'
 import type { NodeStatus } from '../protocol/status.ts'
 import { isSameLocation } from './target.ts'
+import { ADDRESS_FIELDS, findKind } from './targets/kinds.ts'
 
 /** The admin operation that answers with StoredSchedule. A snapshot reveals the same secrets. */
 export const BACKUP_STORED_OPERATION = 'backup.stored'
@@ -43,15 +45,7 @@ export const isSettings = objectOf(SETTINGS)
 export type Settings = Checked<typeof isSettings>
 
 const WANTED = {
-  location: text(2048),
-  s3: optional(
-    objectOf({
-      accessKeyId: text(256),
-      secretAccessKey: text(256),
-      sessionToken: optional(text(4096)),
-      region: text(64),
-    }),
-  ),
+  ...ADDRESS_FIELDS,
   key: orNull(text(1024)),
   ...SETTINGS,
 }
@@ -129,9 +123,10 @@ const APPEND_ONLY_LEVEL = 5
 
 /**
  * Returns why the schedule must be refused, or null. Any member may become the leader, which backs
- * up to S3. A folder is safe with the asked member, provided that it knows the setting.
+ * up to a shared target. A folder is safe with the asked member, provided that it knows the
+ * setting.
  */
-export function pruningRisk(
+export function levelProblem(
   {
     isAppendOnly,
     location,
@@ -139,7 +134,10 @@ export function pruningRisk(
   }: Pick<Schedule, 'isAppendOnly' | 'location'> & { readonly member?: number | undefined },
   { featureLevel, memberId }: Pick<NodeStatus, 'featureLevel' | 'memberId'>,
 ): string | null {
-  const isOwn = !/^https?:/.test(location) && (member ?? memberId) === memberId
+  const { level = 0, isShared = false } = findKind(location) ?? {}
+  if (featureLevel < level)
+    return `a schedule to ${location} needs feature level ${level}, but the cluster uses ${featureLevel}: upgrade all members first`
+  const isOwn = !isShared && (member ?? memberId) === memberId
   if (!isAppendOnly || isOwn || featureLevel >= APPEND_ONLY_LEVEL) return null
   return `--prune off needs feature level ${APPEND_ONLY_LEVEL}, but the cluster uses ${featureLevel}, and a member of 0.4.0 would still prune: upgrade all members first`
 }

@@ -1,17 +1,4 @@
-/** The place of a cluster's backups: a folder, or a prefix in an S3 bucket. */
-
-export interface S3Access {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly sessionToken?: string | undefined
-  readonly region: string
-}
-
-export interface TargetAddress {
-  /** An absolute path, or with `s3` the URL of `BUCKET/PREFIX`. */
-  readonly location: string
-  readonly s3?: S3Access | undefined
-}
+/** The place of a cluster's backups. targets/kinds.ts lists the implementations. */
 
 /** Paths are relative, with slashes. A failure is a CommandError. */
 export interface Target {

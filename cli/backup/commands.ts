@@ -1,12 +1,13 @@
 /** The commands for backups that hold everything. */
+import { TARGET_KINDS } from '../../backup/targets/kinds.ts'
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
 import { CLIENT, DESTRUCTIVE, flagName } from '../flags.ts'
 import { DEFAULTS } from './defaults.ts'
 import { AT, KEY, TAKE_OVER } from './flags.ts'
 import { RESTORE_ACTIONS } from './restore-commands.ts'
 
-const TARGET =
-  '<target> is a folder, or https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment.'
+const KINDS = Object.values(TARGET_KINDS).map(({ help }) => help)
+const TARGET = `<target> is ${KINDS.join(', or ')}.`
 const SCHEDULED = 'Without one, the scheduled target is used, with its keys.'
 const PREPARING = {
   ...TAKE_OVER,

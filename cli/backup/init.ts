@@ -1,17 +1,14 @@
 /** `backup init`, and the same preparation of a target for `backup schedule`. */
+
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import { currentStatus } from '../../backup/cluster-calls.ts'
 import { newBackupKey } from '../../backup/new-key.ts'
 import { refuseOwnBucket } from '../../backup/own-bucket.ts'
-import {
-  Repository,
-  type RepositoryAccess,
-  requireUnused,
-  targetAt,
-} from '../../backup/repository.ts'
+import { Repository, type RepositoryAccess, requireUnused } from '../../backup/repository.ts'
 import type { Schedule, UsedTarget } from '../../backup/schedule.ts'
 import { CONFIG_FILE, hasConfig, isSameLocation } from '../../backup/target.ts'
+import { addressOf, targetAt } from '../../backup/targets/kinds.ts'
 import { writeWhole } from '../../base/files/atomic-file.ts'
 import type { Client } from '../../client/client.ts'
 import {
@@ -25,15 +22,7 @@ import {
   warn,
 } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
-import {
-  accessOf,
-  addressOf,
-  keyFileOf,
-  mountHint,
-  namesKey,
-  showWaits,
-  storedOf,
-} from './given.ts'
+import { accessOf, keyFileOf, mountHint, namesKey, showWaits, storedOf } from './given.ts'
 import { isAgreed } from './losses.ts'
 
 export const KEEP_OUTSIDE =
@@ -71,7 +60,7 @@ export async function findTarget(
   const [[given], isTakeOver] = [invocation.args, switchFlag(invocation, 'take-over')]
   const status = await currentStatus(client)
   const [{ schedule, targets }, clusterId] = [await storedOf(client), `${status.clusterId}`]
-  const address = addressOf(invocation, given, schedule)
+  const address = addressOf(given, invocation.io.env, schedule)
   const [{ location }, target] = [address, await targetAt(address)]
   const access = (): RepositoryAccess => accessOf(invocation, given, schedule)
   const file = namesKey(invocation) ? keyFileOf(invocation) : null
@@ -94,7 +83,7 @@ export async function findTarget(
         `${location} must have the earlier backups, but has no ${CONFIG_FILE}: it is not mounted, or was emptied`,
         await mountHint(
           client,
-          isScheduled ? schedule : null,
+          schedule && isScheduled ? schedule : address,
           '. Only to begin anew without them, add --new',
         ),
       )

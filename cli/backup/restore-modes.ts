@@ -1,9 +1,10 @@
 /** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
 
 import { nullIfDamaged, type Repository, type StoredBackup } from '../../backup/repository.ts'
-import { BACKUP_NOTES, isSchedule } from '../../backup/schedule.ts'
+import { BACKUP_NOTES, isSchedule, isSettings } from '../../backup/schedule.ts'
 import { settingsOn } from '../../backup/settings.ts'
 import { isSameLocation } from '../../backup/target.ts'
+import { addressOf } from '../../backup/targets/kinds.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { derive } from '../../locate/find-cluster.ts'
@@ -15,7 +16,7 @@ import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
 import { type Invocation, markDone, switchFlag } from '../command.ts'
 import type { Destination } from '../data/destination.ts'
 import { withNotes } from '../data/inheritance.ts'
-import { addressOf, keyFileOf } from './given.ts'
+import { keyFileOf } from './given.ts'
 
 export const OLD_DISKS =
   'Old disks that join keep the chunks of files that are not in this backup for 7 days.'
@@ -51,7 +52,7 @@ export function planOf(invocation: Invocation, { location, owner }: Repository):
 /** Returns the target and its key as words of another command. */
 export function targetWords(invocation: Invocation): string {
   const file = keyFileOf(invocation)
-  return `${pastable(addressOf(invocation, invocation.args[0]).location)} ${file === null ? '--no-encryption' : `--key-file ${pastable(file)}`}`
+  return `${pastable(addressOf(invocation.args[0], invocation.io.env).location)} ${file === null ? '--no-encryption' : `--key-file ${pastable(file)}`}`
 }
 
 /** A backup lacks the topic, but has the admin token that is derived from it. */
@@ -85,7 +86,7 @@ export async function withBackups(
   { path, clusterId }: Readonly<Record<'path' | 'clusterId', string>>,
 ): Promise<[OldState, line: string]> {
   const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
-  const { location, s3 } = addressOf(invocation, invocation.args[0])
+  const { location } = repository
   // A schedule of 0.4.0 names no repository, but only its own backups have a tick.
   const isOfTarget =
     schedule !== null &&
@@ -116,10 +117,9 @@ export async function withBackups(
       `It has taken ${location} over, but not the schedule for ${escapeControls(schedule.location)}. \`raft-p2p status ${dataFlag(path)}\` will say how to resume that.`,
     ]
   const renewed = {
-    ...settings,
+    ...isSettings.pick(settings),
     key: schedule.key,
-    location,
-    s3,
+    ...addressOf(invocation.args[0], invocation.io.env),
     repository: repository.id,
     clusterId,
     member: old.record.configuration.nextMemberId,

@@ -6,11 +6,12 @@ import { Repository } from '../../backup/repository.ts'
 import {
   BACKUP_STORED_OPERATION,
   isSettings,
-  pruningRisk,
+  levelProblem,
   type Settings,
 } from '../../backup/schedule.ts'
 import { storeSettings, tiersOf } from '../../backup/settings.ts'
 import { isSameLocation } from '../../backup/target.ts'
+import { isShared } from '../../backup/targets/kinds.ts'
 import { joinedRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import { memberOf, sizeText } from '../../diagnosis/finding.ts'
@@ -59,11 +60,9 @@ async function begin(invocation: Invocation, client: Client): Promise<number> {
 
   const isKept = invocation.args[0] === undefined && !status.backup?.isInherited
   const member = isKept ? status.backup?.memberId : undefined
-  const risk = pruningRisk({ ...settings, location, member }, status)
+  const risk = levelProblem({ ...settings, location, member }, status)
   if (risk !== null) throw new CommandError('unsupported', risk)
-  const runner = /^https?:/.test(location)
-    ? 'The leader'
-    : (memberOf(status, member ?? null) ?? status).name
+  const runner = isShared(found) ? 'The leader' : (memberOf(status, member ?? null) ?? status).name
   const what = [
     `${runner} backs up to ${location} now, and then at ${cron} in UTC, and ${isAppendOnly ? 'removes nothing. A prune ' : ''}keeps the last one of each period in ${keep}.`,
     ...(bytesPerSecond ? [`It sends at most ${sizeText(bytesPerSecond)} a second.`] : []),

@@ -1,6 +1,7 @@
 /**
  * The schedule of backups inside a node. It is kept in notes (protocol/notes.ts). The leader
- * runs a backup to S3. One to a folder is run by the member that has the folder.
+ * runs a backup to a shared target, such as S3. One to a folder is run by the member that has the
+ * folder.
  */
 
 import { withOwnPlaces } from '../../backup/folder-places.ts'
@@ -14,15 +15,16 @@ import {
   isUsedTarget,
   isUsedTargets,
   isWanted,
+  levelProblem,
   type Outcome,
   type Place,
-  pruningRisk,
   type Schedule,
   type StoredSchedule,
   TARGETS_MAX,
   type UsedTarget,
 } from '../../backup/schedule.ts'
 import { isSameLocation } from '../../backup/target.ts'
+import { isShared } from '../../backup/targets/kinds.ts'
 import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
 import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
@@ -111,7 +113,7 @@ export class NodeBackups implements Feature {
     const owner = replica?.committed?.configuration.members.find(
       (one) => one.memberId === schedule.member,
     )
-    const ofOwner = schedule.s3 || owner ? outcome.failure : ORPHANED
+    const ofOwner = isShared(schedule) || owner ? outcome.failure : ORPHANED
     const isInherited = schedule.clusterId !== clusterId
     const failure = isInherited ? INHERITED : ofOwner
     const damagedFiles = outcome.hasNewDamage && outcome.readBack?.damaged.length
@@ -125,8 +127,8 @@ export class NodeBackups implements Feature {
         ...(schedule.bytesPerSecond && { bytesPerSecond: schedule.bytesPerSecond }),
         isLate,
         ...(failure && { failure }),
-        ...(!schedule.s3 && owner && { memberId: owner.memberId }),
-        ...this.#risksOf(schedule, schedule.s3 ? undefined : schedule.member),
+        ...(!isShared(schedule) && owner && { memberId: owner.memberId }),
+        ...this.#risksOf(schedule, isShared(schedule) ? undefined : schedule.member),
         ...(schedule.isAppendOnly && { isAppendOnly: true }),
         ...(isInherited
           ? { isInherited }
@@ -148,7 +150,7 @@ export class NodeBackups implements Feature {
     ]
     const isMine =
       schedule?.clusterId === runtime.clusterId &&
-      (schedule.s3 ? runtime.isLeader : schedule.member === memberId())
+      (isShared(schedule) ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
     if (!this.#isLooking) void this.#notePlaces()
     // A run that seems to have ended in the future was noted by a wrong clock.
@@ -269,8 +271,8 @@ export class NodeBackups implements Feature {
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
     const { runtime, memberId } = this.#parts
-    const risk = pruningRisk(wanted, runtime.status())
-    if (risk !== null) return refused('unsupported', risk)
+    const problem = levelProblem(wanted, runtime.status())
+    if (problem !== null) return refused('unsupported', problem)
     const schedule = {
       ...wanted,
       keep: portableRetention(wanted.keep),

@@ -1,4 +1,5 @@
 /** One tick of the schedule of backups. A node loads this only if there is a schedule. */
+
 import { isAbsolute } from 'node:path'
 import { Cron } from 'croner'
 import { exclusively, type Turn } from '../../backup/exclusive.ts'
@@ -8,6 +9,7 @@ import { ownerOf, Repository, type StoredBackup, withTwin } from '../../backup/r
 import { BackupRun, requireWhole } from '../../backup/run.ts'
 import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from '../../backup/schedule.ts'
 import { storeSettings, tiersOf } from '../../backup/settings.ts'
+import { kindOf } from '../../backup/targets/kinds.ts'
 import type { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
 
@@ -34,7 +36,7 @@ export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): n
 export async function adoptTarget(schedule: Schedule): Promise<string> {
   nextTickMs(schedule, schedule.sinceMs)
   tiersOf(schedule.keep)
-  if (!schedule.s3 && !isAbsolute(schedule.location))
+  if (kindOf(schedule.location).name === 'folder' && !isAbsolute(schedule.location))
     throw new Error(`the folder must be an absolute path, but is ${schedule.location}`)
   return (await opened(schedule, AbortSignal.timeout(ADOPTING_MS_MAX))).id
 }

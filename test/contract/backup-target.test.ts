@@ -1,19 +1,31 @@
 /**
  * The contract of targets, for folders and a mock of S3. process/backup/minio.test.ts adds MinIO.
  */
+
 import { mkdirSync, renameSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { FolderTarget } from '../../backup/folder-target.ts'
-import { S3Target } from '../../backup/s3-target.ts'
+import * as assert from 'uvu/assert'
+import { isWanted } from '../../backup/schedule.ts'
+import { addressOf, type Environment, type KindName, targetAt } from '../../backup/targets/kinds.ts'
 import { MockS3 } from '../support/mock-s3.ts'
 import { temporaryDirectory } from '../support/storage/storage.ts'
-import { targetContract } from './backup-target.ts'
+import { type TargetLab, targetContract } from './backup-target.ts'
 
 const file = await open(temporaryDirectory())
 const handles = Object.getPrototypeOf(file)
 const { sync } = handles
 await file.close()
+
+/**
+ * Opens a target as a node does: from what an operator has written, by way of a stored schedule.
+ */
+function scheduled(given: string, env: Environment = {}) {
+  const wanted = { ...addressOf(given, env), key: null, cron: '', keep: '' }
+  const stored: unknown = JSON.parse(JSON.stringify(wanted))
+  assert.ok(isWanted(stored))
+  return targetAt(addressOf(undefined, {}, isWanted.pick(stored)))
+}
 
 async function folder() {
   const root = join(temporaryDirectory(), 'my disk')
@@ -21,21 +33,22 @@ async function folder() {
     renameSync(root, `${root}.away`)
     mkdirSync(root)
   }
-  return { target: new FolderTarget(root), withdraw }
+  return { target: await scheduled(root), withdraw }
 }
 
 async function bucket(traits: Partial<MockS3> = {}) {
   const mock = Object.assign(await MockS3.start(), traits)
-  const keys = { accessKeyId: 'dummy', secretAccessKey: 'dummy', region: 'here' }
+  const keys = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy', AWS_REGION: 'here' }
   return {
-    target: new S3Target(`${mock.url}/my%20home+1/`, keys),
+    target: await scheduled(`${mock.url}/my%20home+1/`, keys),
     isVersioned: mock.isVersioned,
     withdraw: () => Object.assign(mock, { fault: () => '403 AccessDenied' }),
   }
 }
 
-targetContract('a folder', folder).run()
-targetContract('a bucket', bucket).run()
+const LABS: Record<KindName, () => Promise<TargetLab>> = { folder, s3: bucket }
+for (const [name, lab] of Object.entries(LABS)) targetContract(name, lab).run()
+
 targetContract('a bucket with Object Lock', () =>
   bucket({ requiresMd5: true, isVersioned: true }),
 ).run()

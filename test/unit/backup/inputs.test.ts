@@ -1,6 +1,7 @@
 /** How times, targets and retentions are read. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { addressOf } from '../../../backup/targets/kinds.ts'
 import {
   joinedRetention,
   parseRetention,
@@ -8,7 +9,6 @@ import {
   retained,
   retentionWarning,
 } from '../../../base/retention.ts'
-import { addressOf } from '../../../cli/backup/given.ts'
 import type { Invocation } from '../../../cli/command.ts'
 import { whenOf } from '../../../cli/undo/when.ts'
 
@@ -29,8 +29,7 @@ test('--at takes a number or a time, and no date that does not exist', () => {
 
 test('a target that looks remote never becomes a folder', () => {
   const keys = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' }
-  const read = (given: string, env: object = keys) =>
-    addressOf({ io: { env } } as unknown as Invocation, given).location
+  const read = (given: string, env: Record<string, string> = keys) => addressOf(given, env).location
   assert.equal(
     [
       read('/mnt/a:b/'),

@@ -1,7 +1,7 @@
 /** The rate of a backup against a model of a router's queue. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LineRate, PROBE_MS } from '../../../backup/line-pace.ts'
+import { LineRate, PROBE_MS } from '../../../backup/targets/line-pace.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 
 /** Returns a function that runs for some seconds on a line of so many Mbit/s. */

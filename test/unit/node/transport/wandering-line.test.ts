@@ -1,7 +1,7 @@
 /** Backups and streams against a model of a line of 20 Mbit/s whose round trip wanders. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LineRate, PROBE_MS } from '../../../../backup/line-pace.ts'
+import { LineRate, PROBE_MS } from '../../../../backup/targets/line-pace.ts'
 import { Uplink } from '../../../../base/pure/base-delay.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { SendWindow } from '../../../../node/transport/links/send-window.ts'

@@ -6,8 +6,8 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { BaseDelay, drainingMs } from '../base/pure/base-delay.ts'
-import { RateLimit } from '../base/pure/rate-limit.ts'
+import { BaseDelay, drainingMs } from '../../base/pure/base-delay.ts'
+import { RateLimit } from '../../base/pure/rate-limit.ts'
 
 export const PROBE_MS = 250
 /** A lost SYN is repeated after a second, so a later answer measures nothing. */

@@ -2,12 +2,12 @@
 import { randomUUID } from 'node:crypto'
 import { lchown, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { CommandError } from '../base/command-error.ts'
-import { nullIfAbsent } from '../base/files/absent.ts'
-import type { Owner } from '../base/files/owner.ts'
-import { Semaphore } from '../base/semaphore.ts'
-import { isDiskFull, syncFolder } from '../objects/chunks/chunk-files.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
+import { CommandError } from '../../base/command-error.ts'
+import { nullIfAbsent } from '../../base/files/absent.ts'
+import type { Owner } from '../../base/files/owner.ts'
+import { Semaphore } from '../../base/semaphore.ts'
+import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target } from '../target.ts'
 
 export class FolderTarget implements Target {
   readonly #root: string

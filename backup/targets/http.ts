@@ -1,0 +1,90 @@
+/**
+ * The requests of every target that speaks HTTP. It repeats them after a transient failure, gives
+ * up on a silent server, and paces the uploads. A target only signs, and reads the answers.
+ */
+import { setMaxListeners } from 'node:events'
+import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
+import { request as httpsRequest } from 'node:https'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { CommandError } from '../../base/command-error.ts'
+import { FIRST_CONTACT_MS, persistently } from '../cluster-calls.ts'
+import { LinePace } from './line-pace.ts'
+
+const SILENT_MS_MAX = 120_000
+
+export interface Answer {
+  readonly status: number
+  readonly headers: IncomingMessage['headers']
+  readonly bytes: Buffer
+}
+
+interface Request<T> {
+  /** It is called for each attempt, because a signature expires. */
+  readonly head: () => Pick<RequestOptions, 'method' | 'path' | 'headers'>
+  readonly body?: Buffer | undefined
+  readonly signal?: AbortSignal | undefined
+  /** Returns the result, or throws a `refusal`. A transient one repeats the request. */
+  readonly read: (answer: Answer) => T
+}
+
+/** Returns the error for a status. `hint` is for one that neither waiting nor a prune will end. */
+export function refusal(status: number, what: string, hint: string): CommandError {
+  if (status === 507)
+    return new CommandError(
+      'disk-full',
+      `the target is full: ${what}`,
+      'Earlier backups are unharmed',
+    )
+  if ((status >= 500 && status !== 501) || status === 408 || status === 429)
+    return new CommandError('unreachable', what, 'Repeat the command when the target works again')
+  return new CommandError('io', what, hint)
+}
+
+export class HttpRequests {
+  readonly #origin: string
+  readonly #stop: AbortSignal | undefined
+  readonly #pace = new LinePace()
+  #hasAnswered = false
+
+  constructor({ origin }: URL, stop?: AbortSignal) {
+    this.#origin = origin
+    this.#stop = stop
+    // Each request in flight listens to the signal.
+    if (stop) setMaxListeners(0, stop)
+  }
+
+  /** The request must be safe to repeat. */
+  send<T>({ head, body, signal = this.#stop, read }: Request<T>): Promise<T> {
+    const attempt = async (): Promise<T> => {
+      const answer = await this.#exchange({ ...head(), signal }, body).catch((error: Error) => {
+        throw new CommandError(
+          'unreachable',
+          `${this.#origin} cannot be reached: ${error.message}`,
+          'Check the address of the target',
+        )
+      })
+      this.#hasAnswered = true
+      return read(answer)
+    }
+    return persistently(attempt, {
+      signal,
+      givesUp: (_, failingMs) => !this.#hasAnswered && failingMs > FIRST_CONTACT_MS,
+    })
+  }
+
+  async #exchange(options: RequestOptions, body: Buffer | undefined): Promise<Answer> {
+    const begin = this.#origin.startsWith('https:') ? httpsRequest : httpRequest
+    const head = await new Promise<IncomingMessage>((resolve, reject) => {
+      const request = begin(this.#origin, { ...options, timeout: SILENT_MS_MAX }, resolve)
+      request
+        .on('error', reject)
+        .on('timeout', () => request.destroy(new Error('it does not answer')))
+      if (body === undefined) request.end()
+      else Readable.from(this.#pace.pieces(body), { highWaterMark: 1 }).pipe(request)
+    })
+    const { remoteAddress, remotePort } = head.socket ?? {}
+    if (remoteAddress && remotePort) this.#pace.peer = { host: remoteAddress, port: remotePort }
+    return { status: head.statusCode ?? 500, headers: head.headers, bytes: await buffer(head) }
+  }
+}

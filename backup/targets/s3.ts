@@ -1,0 +1,136 @@
+/** Backups in an S3 bucket, by path-style requests. It never looks for credentials by itself. */
+
+import { createHash } from 'node:crypto'
+import type { RequestOptions } from 'node:http'
+import aws4 from 'aws4'
+import { CommandError } from '../../base/command-error.ts'
+import { Element } from '../../objects/s3/xml.ts'
+import { bucketAndPrefixOf, type Target } from '../target.ts'
+import { type Answer, HttpRequests, refusal } from './http.ts'
+
+/** These come with a status below 500, but say that the line has failed, not the request. */
+const PASSING = ['RequestTimeout', 'IncompleteBody', 'BadDigest', 'OperationAborted', 'SlowDown']
+
+interface S3Access {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly sessionToken?: string | undefined
+  readonly region: string
+}
+
+interface Sent {
+  readonly body?: Buffer
+  readonly signal?: AbortSignal | undefined
+}
+
+export class S3Target implements Target {
+  readonly #url: URL
+  readonly #access: S3Access
+  readonly #bucket: string
+  readonly #prefix: string
+  readonly #requests: HttpRequests
+
+  constructor(location: string, access: S3Access, stop?: AbortSignal) {
+    this.#url = new URL(location)
+    this.#access = access
+    this.#requests = new HttpRequests(this.#url, stop)
+    ;[this.#bucket, this.#prefix] = bucketAndPrefixOf(location)
+  }
+
+  async read(path: string): Promise<Buffer | null> {
+    return (await this.#send('GET', this.#pathOf(path)))?.bytes ?? null
+  }
+
+  async write(path: string, parts: readonly Uint8Array[]): Promise<void> {
+    await this.#send('PUT', this.#pathOf(path), { body: Buffer.concat(parts) })
+  }
+
+  async remove(path: string, signal?: AbortSignal): Promise<boolean> {
+    const answer = await this.#send('DELETE', this.#pathOf(path), { signal })
+    return answer?.headers['x-amz-delete-marker'] !== 'true'
+  }
+
+  async list(folder: string): Promise<Map<string, number>> {
+    const sizes = new Map<string, number>()
+    const query = `/${this.#bucket}?list-type=2&prefix=${encodeURIComponent(this.#prefix + folder)}`
+    for (let more = ''; ; ) {
+      const xml = (await this.#send('GET', query + more))?.bytes ?? Buffer.alloc(0)
+      const root = await Element.parseInTurns(xml, 'ListBucketResult').catch(
+        ({ message }: Error) => {
+          throw new CommandError('io', `${this.#url} has sent no S3 listing: ${message}`)
+        },
+      )
+      for (const one of root.all('Contents'))
+        sizes.set(one.required('Key').slice(this.#prefix.length), Number(one.text('Size')))
+      if (root.text('IsTruncated') !== 'true') return sizes
+      const token = root.text('NextContinuationToken')
+      if (!token)
+        throw new CommandError(
+          'io',
+          `${this.#url} must support ListObjectsV2, but sent no continuation token`,
+        )
+      more = `&continuation-token=${encodeURIComponent(token)}`
+    }
+  }
+
+  #pathOf(path: string): string {
+    return `/${this.#bucket}/${(this.#prefix + path).split('/').map(encodeURIComponent).join('/')}`
+  }
+
+  /** Returns null for an absent object. */
+  #send(method: string, path: string, { body, signal }: Sent = {}): Promise<Answer | null> {
+    const head = () => this.#signed(method, path, body)
+    const read = (answer: Answer): Answer | null => {
+      // A prune must not decide on an old listing (rule 71).
+      if (answer.headers['raft-stale'] !== undefined)
+        throw this.#failureOf(method, 503, { code: 'Stale', message: 'it has no majority' })
+      if (answer.status < 300) return answer
+      const field = (name: string): string =>
+        new RegExp(`<${name}>([^<]{0,300})`).exec(`${answer.bytes}`)?.[1] ?? ''
+      const code = field('Code')
+      if (code === 'NoSuchKey' && method !== 'PUT') return null
+      throw this.#failureOf(method, answer.status, { code, message: field('Message') })
+    }
+    return this.#requests.send({ head, body, signal, read })
+  }
+
+  #failureOf(
+    method: string,
+    status: number,
+    { code, message }: Record<'code' | 'message', string>,
+  ): CommandError {
+    const what = `${this.#url} has answered ${status} ${code}: ${message.replace(/&quot;|&#34;/g, '"')}`
+    if (code === 'RequestTimeTooSkewed')
+      return refusal(status, what, 'Set the clock of this machine')
+    const hint =
+      method === 'DELETE'
+        ? 'A prune needs S3 keys that may delete'
+        : 'Check the bucket, and AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION'
+    // S3 servers report a full bucket and a failed line with all sorts of statuses.
+    if (status !== 429 && /quota|StorageFull/i.test(code + message)) return refusal(507, what, hint)
+    return refusal(PASSING.includes(code) ? 503 : status, what, hint)
+  }
+
+  #signed(method: string, path: string, body: Buffer | undefined): RequestOptions {
+    const content = body && {
+      body,
+      headers: {
+        'Content-Type': 'application/octet-stream',
+        // A bucket with Object Lock requires it.
+        'Content-MD5': createHash('md5').update(body).digest('base64'),
+      },
+    }
+    const signed = aws4.sign(
+      {
+        host: this.#url.host,
+        method,
+        path,
+        service: 's3',
+        region: this.#access.region,
+        ...content,
+      },
+      { ...this.#access, sessionToken: this.#access.sessionToken ?? '' },
+    )
+    return { method, path: signed.path, headers: signed.headers }
+  }
+}

@@ -2,6 +2,7 @@
  * Describes a failed command by an error code, exit code, message and hint. The command line, the
  * shell and the node's option parser use this file.
  */
+import { keepAdvice, messageIn, plain, plainFields, type Text, textIn } from './pure/advice.ts'
 import { shareClass } from './shared-class.ts'
 
 export const EXIT = {
@@ -26,10 +27,11 @@ export class CommandError extends Error {
   /** What to try next. */
   readonly hint: string | null
 
-  constructor(code: string, message: string, hint: string | null = null) {
-    super(message)
+  constructor(code: string, message: Text, hint: Text | null = null) {
+    super(plain(message))
     this.code = code
-    this.hint = hint
+    this.hint = hint && plain(hint)
+    keepAdvice(this, { message, hint })
   }
 }
 
@@ -37,7 +39,7 @@ export class CommandError extends Error {
 export class UsageError extends CommandError {
   override readonly name = 'UsageError'
 
-  constructor(message: string, hint: string | null = null) {
+  constructor(message: Text, hint: Text | null = null) {
     super('usage', message, hint)
   }
 }
@@ -65,7 +67,7 @@ const AFTER_DAMAGE =
   'Use the data of another member or a backup, or keep the intact part with: raft-p2p recover --salvage'
 
 /** The default hint for each error code, used when the error has no hint of its own. */
-const HINT_OF_CODE: Readonly<Record<string, string>> = {
+const HINT_OF_CODE: Readonly<Record<string, Text>> = {
   'no-leader': 'See which members are missing with: raft-p2p status',
   'not-founded': 'See which nodes are missing with: raft-p2p status',
   timeout: 'See the state of the cluster with: raft-p2p status',
@@ -99,16 +101,33 @@ export type Failure = Readonly<ReturnType<typeof failureOf>>
 export function failureOf(error: unknown) {
   const known = (error ?? {}) as Record<string, unknown>
   const code = error instanceof Error && typeof known.code === 'string' ? known.code : 'internal'
-  const message = error instanceof Error ? error.message : String(error)
-  const usual = NAMES_A_COMMAND.test(message) ? null : (HINT_OF_CODE[code] ?? null)
-  return {
+  const message = messageIn(error)
+  const usual = NAMES_A_COMMAND.test(plain(message)) ? null : (HINT_OF_CODE[code] ?? null)
+  return plainFields({
     code,
     exitCode: known.isUnavailable === true ? EXIT.unavailable : (EXIT_OF_CODE[code] ?? EXIT.error),
     message,
-    hint: typeof known.hint === 'string' ? known.hint : usual,
+    hint: typeof known.hint === 'string' ? textIn(known as { hint: string }, 'hint') : usual,
     retriable: known.retriable === true,
     maybeApplied: known.maybeApplied === true,
-  }
+  })
+}
+
+/** Returns the hint of a thrown value with its commands, to be passed on in another error. */
+export function hintIn(error: unknown): Text | null {
+  return textIn(failureOf(error), 'hint')
+}
+
+/** Gives an error of any class a hint. */
+export function withHint<Thrown extends Error>(error: Thrown, hint: Text): Thrown {
+  return keepAdvice(Object.assign(error, { hint: plain(hint) }), { hint })
+}
+
+/** Returns the failure with its commands as a front end shows them. */
+export function shownFailure(error: unknown, show: (text: Text) => string): Failure {
+  const failure = failureOf(error)
+  const hint = textIn(failure, 'hint')
+  return { ...failure, message: show(textIn(failure, 'message')), hint: hint && show(hint) }
 }
 
 /**

@@ -2,6 +2,7 @@
  * Adds the flags that chose a command's cluster to each command that it advises. Without them, a
  * hint from `--context staging` would act on the default cluster when it is pasted.
  */
+import { plain, plainCommand, render } from '../base/pure/advice.ts'
 import { pastable } from '../options/data-flag.ts'
 import { type Invocation, type Io, textFlag } from './command.ts'
 import { type Entry, nameOf } from './declaration.ts'
@@ -32,26 +33,28 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, table: readonly Ent
     if (value === null) return []
     return ` --${name} ${SECRET.includes(name) ? `<${name}>` : pastable(value)}`
   })
-  if (flags.length === 0) return (text) => text
   return (text, lead = '') =>
-    text.replace(COMMAND, (command, rest: string, at: number) => {
-      const words = rest.trim().split(' ')
-      const spec = routeOf(words, table)?.spec
-      if (spec === undefined || !('context NAME' in spec.flags)) return command
-      const before = lead + text.slice(text.lastIndexOf('\n', at) + 1, at)
-      const isElsewhere = (OF_A_MACHINE.includes(nameOf(spec)) ? ELSEWHERE : ON_A_MEMBER).test(
-        before,
-      )
-      const isWrapped = text[at - 1] === '`' && text[at + command.length] !== '`'
-      if (isElsewhere || isWrapped || words.some((one) => NEEDS_NO_FLAGS.test(one))) return command
-      return command + flags.join('')
-    })
+    typeof text !== 'string'
+      ? render(text, (one) => plainCommand(one) + (one.on === 'cluster' ? flags.join('') : ''))
+      : text.replace(COMMAND, (command, rest: string, at: number) => {
+          const words = rest.trim().split(' ')
+          const spec = routeOf(words, table)?.spec
+          if (spec === undefined || !('context NAME' in spec.flags)) return command
+          const before = lead + text.slice(text.lastIndexOf('\n', at) + 1, at)
+          const isElsewhere = (OF_A_MACHINE.includes(nameOf(spec)) ? ELSEWHERE : ON_A_MEMBER).test(
+            before,
+          )
+          const isWrapped = text[at - 1] === '`' && text[at + command.length] !== '`'
+          if (isElsewhere || isWrapped || words.some((one) => NEEDS_NO_FLAGS.test(one)))
+            return command
+          return command + flags.join('')
+        })
 }
 
 /** Names an archive's command by its path, where the shell or sudo would not find it. */
 export function programAim(env: Io['env'], table: readonly Entry[]): Aim {
   return (text) =>
-    text.replace(PROGRAM, (found, sudo: string | undefined, word: string) => {
+    plain(text).replace(PROGRAM, (found, sudo: string | undefined, word: string) => {
       if (word !== '--help' && !table.some(({ usage }) => usage.split(' ')[0] === word))
         return found
       return (sudo ?? '') + (archiveCommand(sudo ? { ...env, PATH: SUDO_PATH } : env) ?? 'raft-p2p')

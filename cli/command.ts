@@ -3,7 +3,8 @@
  * printed. It must never print a topic, a token or a stack trace by itself.
  */
 
-import { EXIT, type Failure, failureOf, failureText } from '../base/command-error.ts'
+import { EXIT, type Failure, failureOf, failureText, shownFailure } from '../base/command-error.ts'
+import { plain, type Text } from '../base/pure/advice.ts'
 import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
 import type { Aim } from './output/types.ts'
@@ -51,8 +52,11 @@ export function reportFailure(
   where: { readonly io: Io; readonly json: boolean; readonly debug: boolean },
 ): ExitCode {
   const { io, json, debug } = where
-  const { code, message, hint, ...rest } = afterSteps(failureOf(error), io.done ?? [])
-  const failure = { code, message: aimed(io, message), hint: hint && aimed(io, hint), ...rest }
+  const { code, message, hint, ...rest } = afterSteps(
+    shownFailure(error, (text) => aimed(io, text)),
+    io.done ?? [],
+  )
+  const failure = { code, message, hint, ...rest }
   const { exitCode, ...shown } = failure
   if (json) printJson(io, shown)
   else {
@@ -82,15 +86,15 @@ function afterSteps(failure: Failure, done: readonly string[]): Failure & Pick<I
   return { ...failure, message: corrected(failure.message), hint, maybeApplied: true, done }
 }
 
-export function aimed(io: Io, text: string): string {
-  return io.aim?.(text) ?? text
+export function aimed({ aim }: { readonly aim?: Aim | undefined }, text: Text): string {
+  return aim?.(text) ?? plain(text)
 }
 
 /** Prints the result of a successful command: `value` with --json, and otherwise `lines`. */
 export function report(
   invocation: Pick<Invocation, 'io' | 'json'>,
   value: unknown,
-  lines: readonly string[],
+  lines: readonly Text[],
 ): ExitCode {
   return reportData(
     invocation,

@@ -1,10 +1,14 @@
 /** Escapes text from other machines and users before it reaches a terminal. */
+import { mapText, type Text } from '../pure/advice.ts'
 
 /**
  * Replaces control and invisible characters by escapes, so that the text cannot control a terminal.
  * `layout` keeps line breaks and tabs.
  */
-export function escapeControls(text: string, kept: 'none' | 'layout' = 'none'): string {
+export function escapeControls(text: string, kept?: 'none' | 'layout'): string
+export function escapeControls(text: Text, kept?: 'none' | 'layout'): Text
+export function escapeControls(text: Text, kept: 'none' | 'layout' = 'none'): Text {
+  if (typeof text !== 'string') return mapText(text, (piece) => escapeControls(piece, kept))
   return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/gu, (char) =>
     kept === 'layout' && (char === '\n' || char === '\t') ? char : escapeChar(char),
   )

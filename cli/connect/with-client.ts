@@ -2,6 +2,7 @@
  * Connects to the cluster that the command line names, for the duration of one command. It also
  * builds the command's View, through which the command prints and asks for confirmation.
  */
+import type { Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { PATIENT } from '../../client/connection/call.ts'
 import type { ClientRole } from '../../client/node.ts'
@@ -158,7 +159,7 @@ export function viewOf(invocation: Invocation): View {
     // A getter, so that stdin is opened only by commands that ask for confirmation.
     get confirm() {
       if (!isAsked(invocation)) return null
-      return (what: readonly string[]) => confirmOnTerminal(invocation, what).then(() => true)
+      return (what: readonly Text[]) => confirmOnTerminal(invocation, what).then(() => true)
     },
   }
 }

@@ -1,4 +1,5 @@
 /** Asks for confirmation before a command that no other command can undo. */
+import { joined, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import {
   aimed,
@@ -14,7 +15,7 @@ import { IN_SHELL } from '../stdio.ts'
 /** What a command is about to do. */
 export interface Plan {
   /** Sentences that name what goes, such as "This removes the user ada." */
-  readonly what: readonly string[]
+  readonly what: readonly Text[]
   /** The fields that `--dry-run --json` prints beside `dryRun` and `plan`. */
   readonly value?: object
   /**
@@ -60,7 +61,7 @@ export function reportsDryRun(invocation: Invocation, { what, value }: Plan): bo
  */
 export async function confirm(
   invocation: Invocation,
-  { word, what }: { readonly word: string; readonly what: readonly string[] },
+  { word, what }: { readonly word: string; readonly what: readonly Text[] },
 ): Promise<void> {
   const given = textFlag(invocation, 'confirm')
   if (given === word) return
@@ -71,7 +72,7 @@ export async function confirm(
     given === null
       ? 'this needs a confirmation, which cannot be asked for in a script or with --json'
       : `${given} is not the expected value of --confirm`,
-    [...what, `Confirm with: --confirm ${word}`].join('\n'),
+    joined([...what, `Confirm with: --confirm ${word}`], '\n'),
   )
 }
 
@@ -82,12 +83,12 @@ export async function confirm(
  */
 export async function confirmOnTerminal(
   invocation: Invocation,
-  what: readonly string[],
+  what: readonly Text[],
 ): Promise<void> {
   const { io, json } = invocation
   if (!isAsked(invocation)) return
   if (!json) return ask(io, 'yes', what)
-  const hint = [...what, 'Confirm with: --yes'].join('\n')
+  const hint = joined([...what, 'Confirm with: --yes'], '\n')
   throw new CommandError(
     'not-confirmed',
     'this needs a confirmation, which cannot be asked for with --json',
@@ -101,20 +102,20 @@ export function isAsked(invocation: Invocation): boolean {
 }
 
 /** Asks a question to which Enter means yes. Ctrl-C and Ctrl-D throw `not-confirmed`. */
-export async function offer({ io }: Invocation, what: string, question: string): Promise<boolean> {
+export async function offer({ io }: Invocation, what: Text, question: string): Promise<boolean> {
   const typed = await prompt(io, [what], `${question} [Y/n] `)
   if (typed !== null) return !/^no?$/i.test(typed)
   throw new CommandError('not-confirmed', 'the question was not answered, so nothing was changed')
 }
 
 /** Prints `what`, and throws unless the user then types `word`. */
-async function ask(io: Io, word: string, what: readonly string[]): Promise<void> {
+async function ask(io: Io, word: string, what: readonly Text[]): Promise<void> {
   if ((await prompt(io, what, `Type ${word} to go on: `)) === word) return
   throw new CommandError('not-confirmed', `"${word}" was not typed, so nothing was changed`)
 }
 
 /** Returns null after Ctrl-C or Ctrl-D. Uses stderr when stdout is a file or a pipe. */
-async function prompt(io: Io, what: readonly string[], question: string): Promise<string | null> {
+async function prompt(io: Io, what: readonly Text[], question: string): Promise<string | null> {
   if (io.env[IN_SHELL]) {
     process.send?.(
       question.startsWith('Type yes') ? what : [...what, question.replace(' [Y/n] ', '')],

@@ -1,5 +1,6 @@
 /** The types of the shell's options, and of the View through which commands print. */
 
+import type { Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 
 /** A client that commands borrow and must not close. */
@@ -58,13 +59,13 @@ export interface ShellOptions {
  * resolves with false in the shell, and throws `not-confirmed` on the command line. It is null in a
  * script or with `--yes`; the command then proceeds without asking.
  */
-export type Confirm = ((what: readonly string[]) => Promise<boolean>) | null
+export type Confirm = ((what: readonly Text[]) => Promise<boolean>) | null
 
 /**
  * Adds the command's cluster flags to the commands that `text` advises (advice.ts). `lead` is the
  * sentence that introduces the text.
  */
-export type Aim = (text: string, lead?: string) => string
+export type Aim = (text: Text, lead?: string) => string
 
 /**
  * A command's interface to the user: output, confirmation and cancellation. The command line and
@@ -88,7 +89,7 @@ export interface View {
   /** Writes to the output, with backpressure. */
   readonly print: (text: string | Uint8Array) => Promise<void>
   /** Prints a note for the user to stderr, apart from the result. */
-  readonly remark: (line: string) => void
+  readonly remark: (line: Text) => void
   readonly confirm: Confirm
   readonly aim?: Aim | undefined
   readonly cluster?: ShellCluster | undefined

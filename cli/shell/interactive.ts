@@ -1,7 +1,9 @@
 /** The shell on a terminal: history, completion, and a prompt that shows the leader. */
+
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
+import { plain, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { leaderName } from '../cluster/status-screen.ts'
 import type { ShellOptions } from '../output/types.ts'
@@ -50,7 +52,7 @@ class InteractiveShell {
   #prompt = ''
 
   constructor(session: Session, options: ShellOptions, left: (exitCode: number) => void) {
-    const confirm = (what: readonly string[]) => this.#confirm(what)
+    const confirm = (what: readonly Text[]) => this.#confirm(what.map(plain))
     this.#session = { ...session, view: { ...session.view, confirm } }
     this.#options = options
     this.#left = left

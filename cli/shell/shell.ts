@@ -3,7 +3,9 @@
  * Otherwise it runs its input as a script. It knows the cluster only through the client it is
  * given, and never ends the process.
  */
+
 import { EXIT } from '../../base/command-error.ts'
+import { plain, type Text } from '../../base/pure/advice.ts'
 import type { ShellOptions, View } from '../output/types.ts'
 import { loadLineReaders } from './dispatch.ts'
 import { execute, type Session } from './execute.ts'
@@ -28,7 +30,7 @@ export async function runShell(options: ShellOptions): Promise<number> {
     width: () => output.columns ?? WIDTH_DEFAULT,
     color: options.color,
     print: (text) => write(output, text),
-    remark: (line: string) => void options.errorOutput.write(`${line}\n`),
+    remark: (line: Text) => void options.errorOutput.write(`${plain(line)}\n`),
     confirm: null,
     cluster: options.cluster,
   }

@@ -1,16 +1,23 @@
 /** The diagnosis as a table: what n2 knows of a cluster that n1 leads, and what it must say. */
+
+import { readFileSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CommandError, shownFailure } from '../../../base/command-error.ts'
+import { plain } from '../../../base/pure/advice.ts'
+import { aimOf } from '../../../cli/advice.ts'
 import { clusterChecks } from '../../../cli/cluster/doctor.ts'
 import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
+import { TABLE as COMMANDS } from '../../../cli/table.ts'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
 import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
+import { ERROR_CODES } from '../../../protocol/protocol.ts'
 import type {
   DialFailure,
   MemberReport,
@@ -301,6 +308,20 @@ diagnosis('each declared kind arises in some situation, with a declared severity
     assert.ok(specOf(kind).severities.includes(severity), `${kind} ${severity}`)
 })
 
+diagnosis('under --context, findings and default hints advise the recorded commands', () => {
+  const aim = aimOf({ flags: { context: 'prod' } }, COMMANDS)
+  const look = { color: false, isTerminal: false, width: () => 100, aim }
+  const screens = ALL_SITUATIONS.map((one) => statusScreen(statusOf(one), look))
+  const hints = [...ERROR_CODES, 'unreachable', 'locked', 'corrupt-log'].map(
+    (code) => shownFailure(new CommandError(code, ''), aim).hint,
+  )
+  const lines = [...screens, ...hints].join('\n').match(/\S.*raft-p2p [a-z].*|raft-p2p [a-z].*/g)
+  const text = `${[...new Set(lines)].sort().join('\n')}\n`
+  const path = new URL('../../fixtures/advice.txt', import.meta.url)
+  if (process.env.REWRITE) writeFileSync(path, text)
+  assert.fixture(text, readFileSync(path, 'utf8'))
+})
+
 diagnosis('each alarm of another member keeps the leader from saying healthy', () => {
   const quiet = Object.keys(KINDS)
     .filter((kind) => specOf(kind).alarm)
@@ -572,7 +593,10 @@ diagnosis('each screen admits a node by its whole key', async () => {
   assert.is(diagnose(statusOf({ ...OUTSIDE, nodeId })).findings[0]?.steps[0]?.command, command)
   const status = async () => statusOf({ applicants: [{ nodeId, name: 'n4', url: null }] })
   const remarks: string[] = []
-  const view: Partial<View> = { print: async () => {}, remark: (line) => void remarks.push(line) }
+  const view: Partial<View> = {
+    print: async () => {},
+    remark: (line) => void remarks.push(plain(line)),
+  }
   await showMembers({ status } as ShellClient, view as View)
   assert.is(remarks.at(-1)?.trim(), command)
 })

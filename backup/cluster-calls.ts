@@ -1,17 +1,14 @@
 /** The requests of a long backup or undo. They outlast an election, or a lost connection. */
-import { setTimeout as sleep } from 'node:timers/promises'
+
 import { CommandError } from '../base/command-error.ts'
 import type { Client, NodeStatus } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
+import { isTransient, retry } from '../client/retry.ts'
 import { BATCH_MAX } from '../objects/catalog/changes.ts'
 import { ChunkLostError } from '../protocol/errors.ts'
 import { POINTS_LEVEL, RENEW_MS } from '../protocol/points.ts'
 
 const PAUSE_MS = { first: 100, max: 5000 }
-const PASSING = [
-  ...['unreachable', 'timeout', 'no-leader', 'overloaded', 'closing', 'not-founded'],
-  'session-expired',
-]
 /** This outlasts the reboot of a member, a router or a target. */
 const RETRYING_MS = 300_000
 /** A first contact is tried only this long, because a wrong address is the likelier cause. */
@@ -29,29 +26,24 @@ interface Retrying {
   readonly givesUp?: (error: Error, failingMs: number) => boolean
 }
 
-export function isPassing(error: unknown): boolean {
-  return PASSING.includes((error as { code: string }).code)
-}
+export { isTransient as isPassing }
 
 /** Repeats `attempt` for minutes after its first failure, so it must be safe to repeat. */
-export async function persistently<T>(
+export function persistently<T>(
   attempt: () => Promise<T>,
   { signal, givesUp }: Retrying = {},
 ): Promise<T> {
-  let failedMs: number | undefined
-  for (let pauseMs = PAUSE_MS.first; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS.max)) {
-    signal?.throwIfAborted()
-    try {
-      return await attempt()
-    } catch (error) {
-      failedMs ??= performance.now()
-      const failingMs = performance.now() - failedMs
-      if (!isPassing(error) || failingMs > RETRYING_MS || givesUp?.(error as Error, failingMs))
-        throw error
+  return retry(attempt, {
+    signal,
+    // The reason says why the work must end, for example that its lock is lost.
+    abortError: ({ reason }) => reason,
+    pauseMs: PAUSE_MS,
+    failingMsMax: RETRYING_MS,
+    mayPass: (error, failingMs) => isTransient(error) && !givesUp?.(error as Error, failingMs),
+    onFailure(error, failingMs) {
       if (failingMs > PAUSE_MS.max) for (const tell of waitListeners) tell(error as Error)
-    }
-    await sleep(pauseMs, null, { signal })
-  }
+    },
+  })
 }
 
 function isFullDisk({ kind }: { readonly kind: string }): boolean {

@@ -4,6 +4,7 @@
  * opens one, only when it has consumed all earlier answers. So a watch that is not read buffers the
  * answers to one request at most, and delays no other watch.
  */
+
 import { LeaderLostError, RaftError } from '../protocol/errors.ts'
 import {
   type Changes,
@@ -16,8 +17,8 @@ import {
 } from '../protocol/protocol.ts'
 import type { StreamRequest } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
-import { aborted } from './coordination/retry.ts'
 import type { Consumer } from './pull-loop.ts'
+import { aborted } from './retry.ts'
 import { NOT_NEEDED, onAbort } from './signals.ts'
 
 /** The pause before a retry. The dispatcher also retries within each call. */
@@ -61,13 +62,16 @@ export function advance(
   return [all.slice(0, cut), { from, skip, held: all.slice(cut) }]
 }
 
-/**
- * Pauses before a retry, or rethrows an error that a retry cannot fix. Outages of any length are
- * retried, because the watch resumes from its cursor.
- */
-export async function pauseAfter(error: unknown): Promise<void> {
-  if (!(error instanceof RaftError) || !error.retriable) throw error
-  if (error instanceof LeaderLostError) throw error
+/** Outages of any length are retried, because a watch resumes from its cursor. */
+export const WATCH_RETRY = {
+  pauseMs: { first: PAUSE_MS, max: PAUSE_MS },
+  mayPass: (error: unknown): boolean =>
+    error instanceof RaftError && error.retriable && !(error instanceof LeaderLostError),
+}
+
+/** Pauses before a retry, or rethrows an error that a retry cannot fix. */
+async function pauseAfter(error: unknown): Promise<void> {
+  if (!WATCH_RETRY.mayPass(error)) throw error
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
 }
 

@@ -4,6 +4,7 @@
  * only when the loop has taken all changes of the last one, so a slow loop holds up nothing, and
  * its memory is bounded.
  */
+
 import { compareBytes } from '../protocol/bytes.ts'
 import { type BytesLike, copyOf, toBytes } from '../protocol/kv/transaction.ts'
 import {
@@ -26,13 +27,14 @@ import {
 import type { CallOptions, CallResult } from './connection/call.ts'
 import type { Dispatcher } from './connection/dispatcher.ts'
 import { type Consumer, type Producer, pullLoop } from './pull-loop.ts'
+import { retry } from './retry.ts'
 import {
   ANSWER_MS_MAX,
   advance,
   type Position,
-  pauseAfter,
   positionAt,
   Subscriber,
+  WATCH_RETRY,
 } from './watch-feeds.ts'
 
 /** A key prefix, or `{ key }` for a single key. */
@@ -244,7 +246,7 @@ class Source {
     const end = await this.#nextRevision()
     while (this.#position.from < end) {
       const cursor = cursorAt({ ...this.#cursor, isBrief: true }, this.#position)
-      const changes = await persist(() => this.#changes(cursor, ANSWER_MS_MAX))
+      const changes = await retry(() => this.#changes(cursor, ANSWER_MS_MAX), WATCH_RETRY)
       const [events, position] = advance(this.#position, changes)
       this.#position = position
       for (const { type, item } of events) {
@@ -288,15 +290,5 @@ class Source {
     return this.#dispatcher.call({ type: 'watch', cursor }, options, ({ body }) =>
       decodeChanges(body),
     )
-  }
-}
-
-async function persist<T>(ask: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await ask()
-    } catch (error) {
-      await pauseAfter(error)
-    }
   }
 }

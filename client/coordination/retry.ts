@@ -1,16 +1,17 @@
 /**
- * The retry loop of locks, elections, `once` and schedules. It keeps retrying through outages and
+ * The retry policy of locks, elections, `once` and schedules. It keeps retrying through outages and
  * `quota` errors, without a time limit.
  */
+
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
+import { retry } from '../retry.ts'
 import type { Clock } from './clock.ts'
 
 /**
  * The back-off between attempts. It doubles, so that a thousand waiters do not flood a cluster that
  * is at its quota.
  */
-const PAUSE_MS_MIN = 125
-const PAUSE_MS_MAX = 1_000
+const PAUSE_MS = { first: 125, max: 1_000 }
 
 /**
  * These codes are retried although they are not `retriable`: the call can succeed once someone
@@ -39,20 +40,17 @@ export interface Retry {
  * safe to repeat. Fails with `aborted` when the signal aborts, and with an error that time cannot
  * cure, such as `unauthorised` or `too-large`.
  */
-export async function retried<T>(
+export function retried<T>(
   attempt: () => Promise<T>,
   { clock, signal, onFailure }: Retry,
 ): Promise<T> {
-  for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-    if (signal?.aborted) throw aborted(signal)
-    try {
-      return await attempt()
-    } catch (error) {
-      if (!mayPass(error)) throw error
-      onFailure?.(error)
-    }
-    await clock.wait(pauseMs, signal)
-  }
+  return retry(attempt, {
+    clock,
+    signal,
+    mayPass,
+    pauseMs: PAUSE_MS,
+    onFailure: (error) => onFailure?.(error as RaftError),
+  })
 }
 
 function mayPass(error: unknown): error is RaftError {
@@ -65,9 +63,4 @@ function mayPass(error: unknown): error is RaftError {
  */
 export function isUnsupported(error: unknown): boolean {
   return error instanceof RaftError && error.code === 'unsupported'
-}
-
-export function aborted({ reason: cause }: AbortSignal): RaftError {
-  const message = 'the call was aborted by its signal, or by closing the client'
-  return new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
 }

@@ -2,11 +2,13 @@
  * The wait for a lock, an election or a run of `once`. Only `waitMs`, the signal, `close()` or a
  * permanent error makes it fail.
  */
+
 import { RaftError } from '../../protocol/errors.ts'
+import { aborted } from '../retry.ts'
 import { linkedSignal, NOT_NEEDED, onAbort } from '../signals.ts'
 import type { Clock } from './clock.ts'
 import type { LeaseClient } from './lease-client.ts'
-import { aborted, retried } from './retry.ts'
+import { retried } from './retry.ts'
 
 /**
  * The minimum time that the cluster gets to answer, so that even a very short `waitMs` can acquire

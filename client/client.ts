@@ -109,6 +109,8 @@ import { ProcessLeases } from './coordination/process-leases.ts'
 import { queuesUnder } from './coordination/queues.ts'
 import { type ScheduleOptions, schedule, type Tick, type Ticks } from './coordination/schedule.ts'
 import { ticksOf } from './coordination/ticks.ts'
+import type { OwnConnection } from './files/connection-pool.ts'
+import { Files } from './files/files.ts'
 import { type Listing, listing, type Page, type TextItem, textItemOf } from './listing.ts'
 import { CONNECT, checkMethod, METHODS, type Method, type MethodRules } from './options/methods.ts'
 import { checkedTransaction, checkRange, type TransactionInput } from './options/transaction.ts'
@@ -152,6 +154,7 @@ export type { WebSocketConstructor } from './connection/connection.ts'
 export type { Elected, Held, LockOptions, Office } from './coordination/locks.ts'
 export type { OnceOptions } from './coordination/once.ts'
 export type { ScheduleOptions, Tick, Ticks } from './coordination/schedule.ts'
+export type { FileContent, FileEntry, FileStat } from './files/types.ts'
 export type { Listing, Page, TextItem } from './listing.ts'
 export type { TransactionInput } from './options/transaction.ts'
 export type { WatchEvent, WatchOptions, WatchTarget } from './watch.ts'
@@ -297,6 +300,8 @@ CONNECT satisfies Rules<ConnectOptions>
  * `close`.
  */
 export class Client implements OperationMethods {
+  /** The files in the cluster's buckets: `put`, `get`, `stat`, `list` and `delete`. */
+  readonly files: Files
   readonly #dispatcher: Dispatcher
   readonly #sideLine: SideLine
   readonly #signal: AbortSignal | undefined
@@ -335,6 +340,7 @@ export class Client implements OperationMethods {
       readonly provesNodes?: boolean
       readonly source?: AddressSource
     }
+    const timeoutMs = options.timeoutMs ?? TIMEOUT_MS_DEFAULT
     this.#dispatcher = new Dispatcher({
       WebSocket,
       protocols,
@@ -345,11 +351,12 @@ export class Client implements OperationMethods {
       }),
       followLeader,
       clusterId: options.clusterId ?? null,
-      timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT,
+      timeoutMs,
       isPatient: PATIENT in options,
       connected: () => this.#processLeases?.connected(),
     })
     this.#sideLine = new SideLine(this.#dispatcher)
+    this.files = new Files(this, () => openForTransfers(this.#dispatcher), timeoutMs)
     const { pid } = options
     this.#processLeases =
       pid === undefined ? null : new ProcessLeases(pid, (name, json) => this.#tell(name, json))
@@ -811,16 +818,8 @@ export class Client implements OperationMethods {
    */
   async admin(name: string, args: unknown = {}, options: CallOptions = {}): Promise<unknown> {
     checkMethod('admin', options)
-    if (name === FILES_OPERATION && args instanceof Uint8Array) {
-      const request = {
-        type: 'admin',
-        name: toBytes(name),
-        json: args,
-        ofNode: true,
-        isSingle: SINGLE in options,
-      } as const
-      return this.#dispatcher.call(request, options, ({ body }) => body)
-    }
+    if (name === FILES_OPERATION && args instanceof Uint8Array)
+      return sendFileRequest(this.#dispatcher, args, options)
     return this.#adminCall(name, args, options, readJson)
   }
 
@@ -1006,6 +1005,25 @@ export class Client implements OperationMethods {
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+}
+
+function sendFileRequest(
+  dispatcher: Dispatcher,
+  json: Uint8Array,
+  options: CallOptions,
+): Promise<Uint8Array> {
+  const name = toBytes(FILES_OPERATION)
+  const request = { type: 'admin', name, json, ofNode: true, isSingle: SINGLE in options } as const
+  return dispatcher.call(request, options, ({ body }) => body)
+}
+
+/** A transfer is tied to its node, so this connection stays there when the leader changes. */
+function openForTransfers(main: Dispatcher): OwnConnection {
+  const own = main.twin({ followLeader: false })
+  return {
+    admin: (_, message, options) => sendFileRequest(own, message as Uint8Array, options),
+    close: () => own.close(),
   }
 }
 

@@ -1,7 +1,4 @@
-/**
- * Sends the requests for buckets and files, for the command line and the dashboard. Programs use an
- * S3 client instead.
- */
+/** Sends the requests for buckets and files. `client/files/` builds transfers from them. */
 import {
   decodeMessage,
   encodeMessage,
@@ -10,8 +7,12 @@ import {
   type Message,
 } from '../protocol/objects.ts'
 import type { StateRequests } from '../protocol/points.ts'
-import type { CallOptions, Client } from './client.ts'
-import { SINGLE } from './connection/call.ts'
+import { type CallOptions, SINGLE } from './connection/call.ts'
+
+/** A client, or one of its connections for transfers. */
+export interface FileConnection {
+  admin(name: string, args: unknown, options: CallOptions): Promise<unknown>
+}
 
 type Requests = FileRequests & StateRequests
 
@@ -31,7 +32,7 @@ const STEPS: readonly (keyof Requests)[] = [
  * have run is never sent twice.
  */
 export async function askFiles<Type extends keyof Requests>(
-  client: Pick<Client, 'admin'>,
+  client: FileConnection,
   type: Type,
   args: Requests[Type][0],
   { body, ...options }: CallOptions & { readonly body?: Uint8Array } = {},

@@ -155,8 +155,14 @@ export interface FileInfo {
   readonly modifiedMs: number
   /** In a listing, it marks an object that anybody may read. */
   readonly isPublic?: true
-  /** Only a listing with `listsVersions` has it, from 0.6.0 on. It is new after each change. */
+  /** It needs `listsVersions` or `isDetailed`, and a node of 0.6.0. It is new after each change. */
   readonly version?: number
+  /** It needs `isDetailed`, and a node of 0.6.0. */
+  readonly mediaType?: string
+}
+
+interface Lookup extends Path, Reading {
+  readonly isDetailed?: boolean
 }
 
 /** A complete version of a file or database whose newest one has lost a chunk. */
@@ -230,7 +236,7 @@ export interface FileRequests extends PointRequests {
    * in the state of every member.
    */
   where: [
-    Path & Reading,
+    Lookup,
     FileInfo & {
       readonly isInline: boolean
       /** From 0.5.0 on, an object that was uploaded in parts has it. */
@@ -242,21 +248,26 @@ export interface FileRequests extends PointRequests {
   ]
   /**
    * `size` is null if it is not known yet. With `keepsExisting` the upload fails if the key exists;
-   * nodes before 0.5.0 ignore that. From 0.6.0 on, the answer confirms it.
+   * nodes before 0.5.0 ignore that. From 0.6.0 on, the answer confirms it. With `etag` it fails
+   * unless the object has that ETag; a node that obeys this repeats it in its answer.
    */
   create: [
     Path & {
       readonly size: number | null
       readonly mediaType: string
       readonly keepsExisting?: boolean
+      readonly etag?: string | undefined
     },
-    { readonly keepsExisting: true } | null,
+    { readonly keepsExisting?: true; readonly etag?: string } | null,
   ]
   /** The body of the request is the next piece. */
   write: [object, null]
   commit: [{ readonly md5: string }, FileInfo]
-  /** `start` is the offset of the first byte to read, for a download that continues. */
-  open: [Path & Reading & { readonly start?: number }, FileInfo & MaybeStale]
+  /** It reads from the offset `start` to before `end`. Nodes before 0.6.0 ignore `end`. */
+  open: [
+    Lookup & { readonly start?: number; readonly end?: number | undefined },
+    FileInfo & MaybeStale,
+  ]
   /** The body of the answer is the next piece, and is empty at the end. */
   read: [object, null]
   /**

@@ -2,6 +2,7 @@
 
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
+import { versionOf } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
@@ -20,7 +21,7 @@ import { withProgress } from '../output/progress.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
-import { ask, pagesOf, versionOf, withFiles } from './requests.ts'
+import { ask, pagesOf, withFiles } from './requests.ts'
 import { suggestingStale } from './stale.ts'
 
 const RECURSIVE = 'Remove all objects of a bucket or folder with --recursive'

@@ -7,12 +7,11 @@ import { CommandError, failureOf, type Invocation, type Run, UsageError, warn } 
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { unwritable } from '../output/unwritable.ts'
-import { type Download, receive } from './download.ts'
 import { getFolder } from './folders/get-folder.ts'
 import { asFolder, isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, filesAt, withFiles } from './requests.ts'
 import { suggestingStale } from './stale.ts'
-import { stallMsOf } from './transfer.ts'
+import { type OpenedFile, receive, stallMsOf } from './transfer.ts'
 
 /** A grant on `films/door/` does not cover the key `door`, so a refusal may mean a folder too. */
 const NO_OBJECT = ['not-found', 'unauthorised']
@@ -55,7 +54,7 @@ export const get: Run = suggestingStale(async (invocation) => {
 async function getObject(
   invocation: Invocation,
   client: Client,
-  download: Download,
+  download: OpenedFile,
   file: string,
 ): Promise<number> {
   const { path, info } = download

@@ -9,8 +9,7 @@ import { withProgress } from '../output/progress.ts'
 import { putFolder } from './folders/put-folder.ts'
 import { asFolder, isFolder, pathOf, pathText } from './paths.ts'
 import { withFiles } from './requests.ts'
-import { stallMsOf } from './transfer.ts'
-import { send } from './upload.ts'
+import { send, stallMsOf } from './transfer.ts'
 import { openSource } from './upload-source.ts'
 
 export const put: Run = async (invocation) => {
@@ -24,7 +23,7 @@ export const put: Run = async (invocation) => {
     )
   }
   const source = await openSource(invocation.io, file)
-  if (isFolder(given) && !source.isFile) {
+  if (isFolder(given) && !source.isRepeatable) {
     throw new UsageError(
       `${source.name} has no file name, so the path must be BUCKET/KEY, but ${pathText(given)} is a folder`,
     )

@@ -1,10 +1,12 @@
 /** Connects for the commands of this folder, and sends their requests. */
+
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { askRepeatedly, listPages, withoutDoubt } from '../../client/files/requests.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { Target } from '../../locate/find-cluster.ts'
 import type { FileInfo, FileRequests } from '../../protocol/objects.ts'
-import { CommandError, failureOf, type Invocation } from '../command.ts'
+import type { Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 import type { ObjectPath } from './paths.ts'
@@ -12,7 +14,6 @@ import { obeyingStale, withStaleReads } from './stale.ts'
 
 type RequestType = keyof FileRequests
 
-export const ATTEMPTS_MAX = 3
 const CHANGES: readonly RequestType[] = [
   'createBucket',
   'setPublic',
@@ -52,32 +53,15 @@ export async function ask<Type extends RequestType>(
   args: FileRequests[Type][0],
   { isRepeatable = !CHANGES.includes(type) }: { readonly isRepeatable?: boolean } = {},
 ): Promise<FileRequests[Type][1]> {
-  for (let count = 1; ; count++) {
-    try {
-      return await withStaleReads(client, type, async (reading) => {
-        return (await askFiles(client, type, { ...args, ...reading })).head
-      })
-    } catch (error) {
-      const { code, maybeApplied } = failureOf(error)
-      if (isRepeatable && code === 'unreachable' && maybeApplied && count < ATTEMPTS_MAX) continue
-      throw CHANGES.includes(type) ? error : withoutDoubt(error)
-    }
+  try {
+    return await withStaleReads(client, type, async (reading) => {
+      const request = { ...args, ...reading }
+      if (isRepeatable) return askRepeatedly(client, type, request)
+      return (await askFiles(client, type, request)).head
+    })
+  } catch (error) {
+    throw CHANGES.includes(type) ? error : withoutDoubt(error)
   }
-}
-
-/**
- * The client takes each admin operation for a write that "may have been applied". This corrects the
- * error of one that changes nothing.
- */
-export function withoutDoubt(error: unknown): unknown {
-  const { code, message, maybeApplied } = failureOf(error)
-  if (!maybeApplied) return error
-  return new CommandError(code, code === 'timeout' ? 'no answer in time' : message)
-}
-
-/** A node before 0.6.0 lists no versions. The time of the last write then stands in for one. */
-export function versionOf({ version, modifiedMs }: FileInfo): number {
-  return version ?? modifiedMs
 }
 
 export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileInfo[]> {
@@ -90,21 +74,12 @@ export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileI
  * Yields the pages of the objects whose keys begin with the path's key. With the delimiter '', no
  * folders are rolled up.
  */
-export async function* pagesOf(
+export function pagesOf(
   client: Client,
   { bucket, key: prefix }: ObjectPath,
   delimiter: string,
   listsVersions = false,
 ): AsyncGenerator<FileRequests['list'][1]> {
-  for (let after: string | null = ''; after !== null; ) {
-    const page: FileRequests['list'][1] = await ask(client, 'list', {
-      bucket,
-      prefix,
-      delimiter,
-      after,
-      listsVersions,
-    })
-    yield page
-    after = page.next
-  }
+  const query = { bucket, prefix, delimiter, listsVersions }
+  return listPages((page) => ask(client, 'list', page), query)
 }

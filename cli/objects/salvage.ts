@@ -5,6 +5,7 @@
 
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { withoutDoubt } from '../../client/files/requests.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { FALLBACKS_LEVEL } from '../../objects/catalog/changes.ts'
@@ -23,7 +24,7 @@ import {
 import { mayProceed } from '../output/confirm.ts'
 import { safetyPoint } from '../undo/safety-point.ts'
 import { bucketOf, type ObjectPath, pathText } from './paths.ts'
-import { ask, withFiles, withoutDoubt } from './requests.ts'
+import { ask, withFiles } from './requests.ts'
 
 /** The node reads a whole version for one request. */
 const LONG = { timeoutMs: 3_600_000 }

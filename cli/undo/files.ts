@@ -3,13 +3,13 @@
 import { persistently, SLOW } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { listPages, versionOf } from '../../client/files/requests.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
-import { encodeMessage, type FileInfo, type FileRequests } from '../../protocol/objects.ts'
+import { encodeMessage, type FileInfo } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
 import type { ObjectPath } from '../objects/paths.ts'
-import { versionOf } from '../objects/requests.ts'
 import { ABSENT } from '../output/planned.ts'
 import { insist } from './calls.ts'
 import { below, type Entry, merged, type Pass } from './differences.ts'
@@ -191,15 +191,8 @@ async function* present(
   { bucket, key: prefix }: ObjectPath,
   isNeeded: boolean,
 ): AsyncGenerator<Entry<FileInfo>> {
-  for (let after = isNeeded ? '' : null; after !== null; ) {
-    const page: FileRequests['list'][1] = await insist(client, 'list', {
-      bucket,
-      prefix,
-      delimiter: '',
-      after,
-      listsVersions: true,
-    })
-    for (const file of page.files) yield [Buffer.from(file.key.slice(prefix.length)), file]
-    after = page.next
-  }
+  if (!isNeeded) return
+  const query = { bucket, prefix, listsVersions: true }
+  for await (const { files } of listPages((page) => insist(client, 'list', page), query))
+    for (const file of files) yield [Buffer.from(file.key.slice(prefix.length)), file]
 }

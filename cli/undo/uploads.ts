@@ -1,12 +1,13 @@
 /** Sends the data of a backup's objects to the cluster. */
-import { createHash } from 'node:crypto'
+
 import { PARALLEL_CHUNKS, persistently, SLOW } from '../../backup/cluster-calls.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { sourceOf } from '../../client/files/sources.ts'
+import { upload } from '../../client/files/upload.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import { failureOf } from '../command.ts'
 import type { Pass } from './differences.ts'
 
@@ -31,32 +32,28 @@ export async function uploadAll(
 ): Promise<OldFile[]> {
   // A connection carries one upload at a time. Meanwhile the next files' first chunks are read.
   const connection = new Semaphore(1)
-  const upload = async ({ key, row, version }: OldFile): Promise<void> => {
+  const restore = async ({ key, row, version }: OldFile): Promise<void> => {
     const [first = '', ...rest] = chunksOf(row)
     const head = await readChunk(first)
     async function* chunks(): AsyncGenerator<Uint8Array> {
       yield head
       for (const name of rest) yield await readChunk(name)
     }
-    const send = async (): Promise<void> => {
-      const md5 = createHash('md5')
-      await askFiles(client, 'importFile', { bucket, key, isMissingOnly, version }, { body: row })
-      for await (const bytes of chunks()) {
-        md5.update(bytes)
-        for (let at = 0; at < bytes.length; at += FILE_PIECE_BYTES) {
-          const body = bytes.subarray(at, at + FILE_PIECE_BYTES)
-          await askFiles(client, 'write', {}, { ...SLOW, body })
-        }
-      }
-      signal?.throwIfAborted()
-      await askFiles(client, 'commit', { md5: md5.digest('hex') }, SLOW)
-    }
+    const request = { bucket, key, isMissingOnly, version }
+    // The version makes it safe to repeat even the commit, so `persistently` does all the retries.
+    const send = (): Promise<unknown> =>
+      upload(client, {
+        source: sourceOf(chunks()),
+        begin: () => askFiles(client, 'importFile', request, { body: row }),
+        stallMs: SLOW.timeoutMs,
+        signal,
+      }).catch((error) => Promise.reject(signal?.reason ?? error))
     if (planned === null) for (const name of rest) await readChunk(name)
     else await connection.run(() => persistently(send, { signal }))
   }
   const refused: OldFile[] = []
   await inParallel(files, PARALLEL_CHUNKS, (file) =>
-    upload(file).catch((error) => {
+    restore(file).catch((error) => {
       const { code } = failureOf(error)
       if (code === 'bad-file') tally.damaged.push(`${bucket}/${file.key}`)
       else if (code === 'compare-failed') refused.push(file)

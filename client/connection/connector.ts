@@ -69,6 +69,8 @@ export interface ConnectorOptions {
   readonly followLeader: boolean
   /** The id of the cluster to talk to, or null to accept the first one reached. */
   readonly clusterId: string | null
+  /** An address that is known to work. The first round begins with it. */
+  readonly firstUrl?: string | undefined
 }
 
 export class Connector implements ConnectionOwner {
@@ -141,7 +143,7 @@ export class Connector implements ConnectionOwner {
   }
 
   start(): void {
-    this.#startRound()
+    this.#startRound(this.#options.firstUrl)
   }
 
   /**
@@ -301,8 +303,9 @@ export class Connector implements ConnectionOwner {
 
   // --- dialling ----------------------------------------------------------------------------------
 
-  #startRound(): void {
-    this.#round = this.#options.addresses.round(this.#lastUrl)
+  #startRound(firstUrl?: string): void {
+    const urls = this.#options.addresses.round(this.#lastUrl)
+    this.#round = firstUrl === undefined ? urls : [...new Set([firstUrl, ...urls])]
     this.#failures = []
     this.#dialNext()
   }

@@ -141,9 +141,16 @@ export class Dispatcher implements ConnectorEvents {
   }
 
   /** Makes a dispatcher for the same cluster, with a connection and a session of its own. */
-  twin(): Dispatcher {
+  twin(changes: { readonly followLeader?: boolean } = {}): Dispatcher {
     const { clusterId } = this.#connector
-    return new Dispatcher({ ...this.#options, clusterId, connected: () => {} })
+    const firstUrl = this.#connector.sendable?.url
+    return new Dispatcher({
+      ...this.#options,
+      ...changes,
+      clusterId,
+      firstUrl,
+      connected: () => {},
+    })
   }
 
   /** Sends a request, and resolves with its answer as decoded by `read`. */

@@ -2,23 +2,29 @@
  * Reads and writes whole objects over the client protocol. A connection has one transfer at a time,
  * so those of one client take turns.
  */
-import { hash } from 'node:crypto'
-import type { Client } from '../../client/client.ts'
+
+import { type Client, TIMEOUT_MS_DEFAULT } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { FILE_PIECE_BYTES, type FileInfo } from '../../protocol/objects.ts'
+import { Download } from '../../client/files/download.ts'
+import { listPages } from '../../client/files/requests.ts'
+import { sourceOf } from '../../client/files/sources.ts'
+import { upload } from '../../client/files/upload.ts'
+import type { FileInfo } from '../../protocol/objects.ts'
 
 export type Path = Readonly<Record<'bucket' | 'key', string>>
+
+/** A host decides anew what to write after a failure, so a transfer is not repeated for it. */
+const LIMITS = { attemptsMax: 1, stallMs: TIMEOUT_MS_DEFAULT }
 
 const lastTransfers = new WeakMap<Client, Promise<unknown>>()
 
 export function getFile(client: Client, path: Path): Promise<Buffer> {
   return inTurn(client, async () => {
-    await askFiles(client, 'open', path)
-    for (const pieces: Uint8Array[] = []; ; ) {
-      const { body } = await askFiles(client, 'read', {})
-      if (body.length === 0) return Buffer.concat(pieces)
-      pieces.push(new Uint8Array(body))
-    }
+    const open = async (start: number) => (await askFiles(client, 'open', { ...path, start })).head
+    const download = new Download(client, { ...LIMITS, path, info: await open(0), reopen: open })
+    const pieces: Uint8Array[] = []
+    await download.writeTo((piece) => pieces.push(piece))
+    return Buffer.concat(pieces)
   })
 }
 
@@ -32,23 +38,21 @@ export function findFile(client: Client, path: Path): Promise<Buffer | null> {
 
 export function putFile(client: Client, path: Path, bytes: Uint8Array): Promise<void> {
   return inTurn(client, async () => {
-    await askFiles(client, 'create', { ...path, size: bytes.length, mediaType: '' })
-    for (let at = 0; at < bytes.length; at += FILE_PIECE_BYTES) {
-      await askFiles(client, 'write', {}, { body: bytes.subarray(at, at + FILE_PIECE_BYTES) })
-    }
-    await askFiles(client, 'commit', { md5: hash('md5', bytes) })
+    const begin = (size: number | null) =>
+      askFiles(client, 'create', { ...path, size, mediaType: '' })
+    await upload(client, { ...LIMITS, source: sourceOf(bytes), begin })
   })
 }
 
 /** Lists all objects whose keys begin with the path's key. */
 export async function listFiles(client: Client, { bucket, key }: Path): Promise<FileInfo[]> {
   const all: FileInfo[] = []
-  for (let after = ''; ; ) {
-    const { head } = await askFiles(client, 'list', { bucket, prefix: key, delimiter: '', after })
-    all.push(...head.files)
-    if (head.next === null) return all
-    after = head.next
-  }
+  const pages = listPages(async (page) => (await askFiles(client, 'list', page)).head, {
+    bucket,
+    prefix: key,
+  })
+  for await (const { files } of pages) all.push(...files)
+  return all
 }
 
 function inTurn<T>(client: Client, transfer: () => Promise<T>): Promise<T> {

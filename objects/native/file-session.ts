@@ -30,6 +30,7 @@ import {
 } from '../../protocol/objects.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
 import { levelOf, NO_LEVEL } from '../../protocol/schema.ts'
+import type { StoredObject } from '../catalog/catalog.ts'
 import { BATCH_MAX } from '../catalog/changes.ts'
 import { versionCondition } from '../catalog/conditions.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
@@ -91,6 +92,9 @@ const FIELDS = {
     (value: unknown) => typeof value === 'string' && isMediaType(value),
   ],
   start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
+  end: ['a number of bytes', optional(integer(0))],
+  etag: ['an ETag', optional(text(1024))],
+  isDetailed: ['true or false', optional(flag)],
   version: ['a whole number', optional(integer(0))],
   md5: ['an MD5 in hex', hex(32)],
   reason: ['text of 1 to 200 characters', (value: unknown) => text(200)(value) && value !== ''],
@@ -132,11 +136,11 @@ export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof
   deleteBucket: ['bucket'],
   list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions', 'consistency'],
   remove: ['bucket', 'keys', 'versions'],
-  where: ['bucket', 'key', 'consistency'],
-  create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting'],
+  where: ['bucket', 'key', 'isDetailed', 'consistency'],
+  create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting', 'etag'],
   write: [],
   commit: ['md5'],
-  open: ['bucket', 'key', 'start', 'consistency'],
+  open: ['bucket', 'key', 'start', 'end', 'isDetailed', 'consistency'],
   read: [],
   credentials: ['user'],
   check: ['bucket', 'after', 'listsSingle'],
@@ -289,6 +293,7 @@ export class FileSession {
         )
         return {
           ...infoOf(request.key, object),
+          ...(request.isDetailed && detailsOf(object)),
           isInline: object.isInline,
           ...(object.etag.includes('-') && { partSizes: object.extents.map(({ size }) => size) }),
           ...(isUnreadable && { isUnreadable }),
@@ -296,9 +301,12 @@ export class FileSession {
         }
       }
       case 'create': {
-        const { bucket, key, mediaType } = request
+        const { bucket, key, mediaType, keepsExisting, etag } = request
         await store.read(caller, 'write', request, () => {})
-        const condition = request.keepsExisting ? { noneMatch: ['*'] } : {}
+        const condition = {
+          ...(keepsExisting && { noneMatch: ['*'] }),
+          ...(etag !== undefined && { match: [etag] }),
+        }
         const attributes = {
           headers: mediaType === '' ? [] : [['content-type', mediaType] as const],
         }
@@ -307,7 +315,8 @@ export class FileSession {
             store.put(caller, { bucket, key, attributes, condition }, payload),
           ),
         )
-        return request.keepsExisting ? { keepsExisting: true } : null
+        if (!keepsExisting && etag === undefined) return null
+        return { ...(keepsExisting && { keepsExisting }), etag }
       }
       case 'write':
         return this.#current(PiecewiseUpload).write(body)
@@ -319,8 +328,9 @@ export class FileSession {
       }
       case 'open': {
         const open = await store.open(caller, request)
-        this.#begin(new PiecewiseDownload(open, request.start))
-        return { ...infoOf(request.key, open.object), ...stale() }
+        this.#begin(new PiecewiseDownload(open, request.start, request.end))
+        const details = request.isDetailed && detailsOf(open.object)
+        return { ...infoOf(request.key, open.object), ...details, ...stale() }
       }
       case 'read':
         return this.#current(PiecewiseDownload).read()
@@ -410,6 +420,10 @@ function grantsIn(bucket: string, caller: Caller): BucketInfo['grants'] {
       .filter((path) => path.startsWith(root) || root.startsWith(path))
       .map((path) => unpackUtf8(path.slice(root.length)))
   return { read: within(read), write: within(write) }
+}
+
+function detailsOf({ version, attributes }: StoredObject): Partial<FileInfo> {
+  return { version, mediaType: new Map(attributes.headers).get('content-type') ?? '' }
 }
 
 function infoOf(key: string, { size, etag, modifiedMs }: Content): FileInfo {

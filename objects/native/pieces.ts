@@ -65,8 +65,8 @@ export class PiecewiseDownload {
   readonly #open: OpenObject
   readonly #pieces: AsyncGenerator<Uint8Array>
 
-  constructor(open: OpenObject, start = 0) {
-    const end = open.object.size
+  constructor(open: OpenObject, start = 0, endMax = Infinity) {
+    const end = Math.min(endMax, open.object.size)
     this.#open = open
     this.#pieces = (async function* () {
       for await (const bytes of open.read({ start: Math.min(start, end), end })) {

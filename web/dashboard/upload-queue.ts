@@ -1,12 +1,16 @@
 /** The uploads of this tab. They run one after another, and go on in the other views. */
 import { signal } from '@preact/signals'
 import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
-import { type Failure, failureOf, type Upload, uploadFile } from './upload-file.ts'
+import { CANCELLED, type Failure, failureOf } from './upload-failure.ts'
 
 const LOOKUPS_AT_ONCE = 16
 const NOTHING = { files: 0, bytes: 0, sentBytes: 0, stored: 0, skipped: 0, key: '' }
-const CANCELLED: Failure = { text: 'Not stored: the upload was cancelled', endsAll: true }
+
+export interface Upload {
+  readonly bucket: string
+  readonly key: string
+  readonly file: File
+}
 
 type Answer = 'replace' | 'skip' | 'cancel'
 
@@ -66,11 +70,13 @@ export class UploadQueue {
       advance(0)
       if (answer === 'skip' && existing.has(upload)) this.#count('skipped', 1)
       else {
-        const failure = await uploadFile(client, upload, {
-          signal,
-          keepsExisting: !existing.has(upload),
-          advance,
-        })
+        const failure = await client.files
+          .put(upload.bucket, upload.key, upload.file, {
+            signal,
+            ifAbsent: !existing.has(upload),
+            onProgress: ({ bytes }) => advance(bytes),
+          })
+          .then(() => null, failureOf)
         if (failure === null) this.#count('stored', 1)
         else this.#fail([upload], failure)
         if (failure?.endsAll)
@@ -104,11 +110,10 @@ async function existingOf(
 ): Promise<Set<Upload>> {
   const existing = new Set<Upload>()
   const lookUp = (upload: Upload): Promise<unknown> =>
-    askFiles(client, 'where', { bucket: upload.bucket, key: upload.key }, { signal }).then(
-      () => existing.add(upload),
+    client.files.stat(upload.bucket, upload.key, { signal }).then(
+      (found) => found && existing.add(upload),
       // The upload itself reports a key that is refused.
-      (error) =>
-        ['not-found', 'bad-request', 'unauthorised'].includes(error.code) || Promise.reject(error),
+      (error) => ['bad-request', 'unauthorised'].includes(error.code) || Promise.reject(error),
     )
   for (let at = 0; at < uploads.length; at += LOOKUPS_AT_ONCE)
     await Promise.all(uploads.slice(at, at + LOOKUPS_AT_ONCE).map(lookUp))

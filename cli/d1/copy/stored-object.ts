@@ -17,11 +17,9 @@ import {
   snapshotKeyOf,
 } from '../../../objects/databases/format.ts'
 import { CommandError, failureOf, type Invocation } from '../../command.ts'
-import { receive } from '../../objects/download.ts'
 import { type ObjectPath, pathText } from '../../objects/paths.ts'
 import { ask } from '../../objects/requests.ts'
-import { stallMsOf } from '../../objects/transfer.ts'
-import { send } from '../../objects/upload.ts'
+import { receive, send, stallMsOf } from '../../objects/transfer.ts'
 import { openSource } from '../../objects/upload-source.ts'
 import type { Advance } from '../../output/progress.ts'
 import { type LaneFile, Replay } from './replay.ts'

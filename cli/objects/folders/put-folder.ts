@@ -1,14 +1,15 @@
 /** `files put` of a folder. It follows no symbolic link inside it, so it reads nothing outside. */
+
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync } from 'node:fs'
 import { extname } from 'node:path'
 import { lookup } from 'mime-types'
+import { sourceOf } from '../../../client/files/sources.ts'
 import { CommandError } from '../../command.ts'
 import { unreadable } from '../../data/input-stream.ts'
 import { ask, filesAt } from '../requests.ts'
-import { stallMsOf } from '../transfer.ts'
-import { send } from '../upload.ts'
-import { EMPTY_SOURCE, openSource } from '../upload-source.ts'
+import { send, stallMsOf } from '../transfer.ts'
+import { openSource } from '../upload-source.ts'
 import { copyAll, type FolderCopy, type Job } from './copy-all.ts'
 import { hasSameContent } from './same-content.ts'
 
@@ -34,7 +35,7 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
       const old = stored.get(key)
       const upload = { bucket, key, stallMs, mediaType: lookup(extname(key)) || '' }
       if (name.endsWith('/')) {
-        if (!old) await send(client, { ...upload, mediaType: '', source: EMPTY_SOURCE }, advance)
+        if (!old) await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
         return 'folder'
       }
       const isSame = old && (await hasSameContent(client, file, bucket, old))

@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { uploadFile } from '../../../web/dashboard/upload-file.ts'
+import { failureOf } from '../../../web/dashboard/upload-failure.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
 import { CLI, eventually, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin, endpointOf } from '../../support/process/s3-cluster.ts'
@@ -133,11 +133,12 @@ withRelease('a member of 0.4.0 gets no chance to ignore --prune off or keepsExis
   const { cluster } = site
   await cluster.putMany(1)
   const upload = (node: number, key: string) =>
-    asAdmin(cluster.n(node), async (admin) => {
-      const options = { keepsExisting: true, signal: admin.closed, advance() {} }
-      const file = new File(['other'], key)
-      return (await uploadFile(admin, { bucket: 'bucket', key, file }, options))?.text ?? 'stored'
-    })
+    asAdmin(cluster.n(node), ({ files }) =>
+      files.put('bucket', key, 'other', { ifAbsent: true }).then(
+        () => 'stored',
+        (error) => failureOf(error).text,
+      ),
+    )
   assert.match(await upload(2, 'file-0'), 'might replace a file unasked')
   assert.match(await upload(1, 'file-0'), 'has appeared meanwhile')
   assert.is(await upload(1, 'new'), 'stored')

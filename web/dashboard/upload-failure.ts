@@ -1,0 +1,28 @@
+/** Says why an upload has failed, and whether the next file is worth a try. */
+import { RaftError } from '../../client/client.ts'
+
+/** These concern one file, so the next one may succeed. */
+const REFUSALS = ['bad-request', 'unauthorised', 'quota', 'disk-full', 'compare-failed']
+const MAY_REPLACE =
+  'Not stored: this node runs an earlier version, which might replace a file unasked. Upgrade it, or open the dashboard of an upgraded node'
+
+export interface Failure {
+  readonly text: string
+  readonly endsAll: boolean
+}
+
+export const CANCELLED: Failure = { text: 'Not stored: the upload was cancelled', endsAll: true }
+
+export function failureOf(error: unknown): Failure {
+  if (!(error instanceof RaftError))
+    return { text: `Not stored: the browser cannot read the file (${error})`, endsAll: false }
+  const { code, message, maybeApplied } = error
+  if (maybeApplied)
+    return { text: `Stored whole or not at all; check the folder: ${message}`, endsAll: true }
+  if (code === 'aborted') return CANCELLED
+  if (code === 'unsupported') return { text: MAY_REPLACE, endsAll: true }
+  if (!REFUSALS.includes(code))
+    return { text: `Not stored: the upload was interrupted (${message})`, endsAll: true }
+  const why = code === 'compare-failed' ? 'a file of this name has appeared meanwhile' : message
+  return { text: `Not stored: ${why}`, endsAll: false }
+}

@@ -2,10 +2,12 @@
  * Copies the cluster to a repository, as a client. A point holds the chunks while it runs, and only
  * those that the target lacks are sent. So the next run continues an interrupted one.
  */
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../base/command-error.ts'
 import { inParallel } from '../base/in-parallel.ts'
+import { advice, onCluster } from '../base/pure/advice.ts'
 import { RateLimit } from '../base/pure/rate-limit.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
@@ -294,6 +296,6 @@ export function requireWhole({ id, missing, missingCount = missing.length }: Sto
   throw new CommandError(
     'io',
     `backup ${id} is written, but lacks ${missingCount} of its chunks, of which the cluster has no reachable copy`,
-    'List their files with: raft-p2p files check',
+    advice`List their files with: ${onCluster('files check')}`,
   )
 }

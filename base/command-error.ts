@@ -2,7 +2,19 @@
  * Describes a failed command by an error code, exit code, message and hint. The command line, the
  * shell and the node's option parser use this file.
  */
-import { keepAdvice, messageIn, plain, plainFields, type Text, textIn } from './pure/advice.ts'
+import {
+  advice,
+  commandsIn,
+  keepAdvice,
+  locally,
+  messageIn,
+  onCluster,
+  onMachine,
+  plain,
+  plainFields,
+  type Text,
+  textIn,
+} from './pure/advice.ts'
 import { shareClass } from './shared-class.ts'
 
 export const EXIT = {
@@ -63,38 +75,30 @@ const EXIT_OF_CODE: Readonly<Record<string, number>> = {
   'forbidden-origin': EXIT.unauthorised,
 }
 
-const AFTER_DAMAGE =
-  'Use the data of another member or a backup, or keep the intact part with: raft-p2p recover --salvage'
+const AFTER_DAMAGE = advice`Use the data of another member or a backup, or keep the intact part with: ${locally('recover --salvage')}`
 
 /** The default hint for each error code, used when the error has no hint of its own. */
 const HINT_OF_CODE: Readonly<Record<string, Text>> = {
-  'no-leader': 'See which members are missing with: raft-p2p status',
-  'not-founded': 'See which nodes are missing with: raft-p2p status',
-  timeout: 'See the state of the cluster with: raft-p2p status',
-  unreachable: 'Check the address and that a node runs there: raft-p2p status --connect URL',
+  'no-leader': advice`See which members are missing with: ${onCluster('status')}`,
+  'not-founded': advice`See which nodes are missing with: ${onCluster('status')}`,
+  timeout: advice`See the state of the cluster with: ${onCluster('status')}`,
+  unreachable: advice`Check the address and that a node runs there: ${locally('status --connect URL')}`,
   untrusted:
     "Pass the certificate authority, or the node's own certificate, with --tls-ca FILE; on the node's machine the command needs none",
-  unauthorised:
-    'Print a token on a machine that runs a node: raft-p2p token, or raft-p2p token --role admin. For a named user, check there: raft-p2p user list',
-  'forbidden-origin': 'Call the node as 127.0.0.1, or with a token: raft-p2p token',
+  unauthorised: advice`Print a token on a machine that runs a node: ${onMachine('a member', 'token')}, or ${onMachine('a member', 'token --role admin')}. For a named user, check there: ${onMachine('a member', 'user list')}`,
+  'forbidden-origin': advice`Call the node as 127.0.0.1, or with a token: ${onCluster('token')}`,
   closing: 'The node is stopping: try again when another node leads',
   overloaded: 'Try again in a moment',
-  quota: 'Delete keys, or see how to raise the limit with: raft-p2p status',
+  quota: advice`Delete keys, or see how to raise the limit with: ${onCluster('status')}`,
   'too-large': 'Split it, or raise the limit of every node: --max-value, --max-key or --max-steps',
-  locked: 'Stop the node that uses it with: raft-p2p stop',
+  locked: advice`Stop the node that uses it with: ${locally('stop')}`,
   'port-in-use': 'Name another port with --listen, or leave --listen out to take a free one',
   'corrupt-log': AFTER_DAMAGE,
   'corrupt-snapshot': AFTER_DAMAGE,
   'storage-lost': AFTER_DAMAGE,
   'disk-full': 'Make room on the disk, then try again',
-  'wrong-cluster': 'Compare the cluster ids with: raft-p2p status',
+  'wrong-cluster': advice`Compare the cluster ids with: ${onCluster('status')}`,
 }
-
-/**
- * Matches a message that already suggests a command. It gets no default hint, because two pieces of
- * advice would confuse.
- */
-const NAMES_A_COMMAND = /`raft-p2p [a-z]/
 
 export type Failure = Readonly<ReturnType<typeof failureOf>>
 
@@ -102,7 +106,8 @@ export function failureOf(error: unknown) {
   const known = (error ?? {}) as Record<string, unknown>
   const code = error instanceof Error && typeof known.code === 'string' ? known.code : 'internal'
   const message = messageIn(error)
-  const usual = NAMES_A_COMMAND.test(plain(message)) ? null : (HINT_OF_CODE[code] ?? null)
+  // A message that advises a command gets no default hint, because two remedies would confuse.
+  const usual = commandsIn(message).length > 0 ? null : (HINT_OF_CODE[code] ?? null)
   return plainFields({
     code,
     exitCode: known.isUnavailable === true ? EXIT.unavailable : (EXIT_OF_CODE[code] ?? EXIT.error),
@@ -119,7 +124,7 @@ export function hintIn(error: unknown): Text | null {
 }
 
 /** Gives an error of any class a hint. */
-export function withHint<Thrown extends Error>(error: Thrown, hint: Text): Thrown {
+export function addHint<Thrown extends Error>(error: Thrown, hint: Text): Thrown {
   return keepAdvice(Object.assign(error, { hint: plain(hint) }), { hint })
 }
 

@@ -9,6 +9,7 @@ import { hostname } from 'node:os'
 import { type ClientOptions, WebSocket } from 'ws'
 import { loadNativeCode } from '../base/native-code.ts'
 import { ANY, checkOptions, oneOf, type Rules, TEXT } from '../base/options/check.ts'
+import { onNode, plain } from '../base/pure/advice.ts'
 import { bareToken } from '../base/text/token.ts'
 import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
@@ -170,7 +171,7 @@ function sendingIf(isWanted: () => Promise<boolean>): (request: ClientRequest) =
       else
         request.destroy(
           new Error(
-            'no node of this user listens there any more, so its token was not sent: check that the local node still runs, with raft-p2p status',
+            `no node of this user listens there any more, so its token was not sent: check that the local node still runs, with ${plain(onNode('status'))}`,
           ),
         )
     }

@@ -1,4 +1,6 @@
 /** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
+import { advice, locally, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
+import { receivedText } from '../protocol/advice.ts'
 import type { Alarm, NodeStatus } from '../protocol/status.ts'
 import {
   type Finding,
@@ -72,33 +74,43 @@ function findingOf(status: NodeStatus, alarm: Raised): Finding {
   const { name, since } = alarm
   const kind = alarm.kind as AlarmKind
   const detail = /[.>]$/.test(alarm.detail) ? alarm.detail : `${alarm.detail}.`
-  const plain =
+  const text = detailOf({ ...alarm, detail })
+  const usual =
     specOf(kind).alarm === 'cluster'
-      ? { problem: detail }
-      : { problem: `On ${name}: ${detail}`, members: [name] }
-  return finding(kind, { since, ...plain, ...ADVICE.get(kind)?.(status, { ...alarm, detail }) })
+      ? { problem: text }
+      : { problem: advice`On ${name}: ${text}`, members: [name] }
+  return finding(kind, { since, ...usual, ...ADVICE.get(kind)?.(status, { ...alarm, detail }) })
+}
+
+function detailOf({ detail, commands }: Alarm): Text {
+  return receivedText(detail, commands)
 }
 
 export const ADD_VOTER: readonly Step[] = [
-  step('Print an invitation', 'raft-p2p invite'),
+  step('Print an invitation', onCluster('invite')),
   step('On each new machine, run the line that it prints, or without S3 and apps', JOIN_INVITED),
 ]
 
 const ONE_VOTER = step(
   'Or let only the leader vote, so that the other machine may be off',
-  'raft-p2p config set max-voters=1',
+  onCluster('config set max-voters=1'),
 )
 
-type Advised = Partial<Pick<Finding, 'members' | 'problem' | 'steps'>>
-type Advice = (status: NodeStatus, alarm: Raised) => Advised
+type Advised = Partial<Pick<Finding, 'members' | 'steps'> & { problem: Text }>
+type Adviser = (status: NodeStatus, alarm: Raised) => Advised
 
 /** The remedies. An alarm that has none here gives its remedy in its own text. */
-const ADVICE: ReadonlyMap<string, Advice> = new Map(
-  Object.entries<Advice>({
+const ADVICE: ReadonlyMap<string, Adviser> = new Map(
+  Object.entries<Adviser>({
     'no-quorum': (status) => cutOff(status) ?? quorumLost(status),
     'no-leader': (status) =>
       cutOff(status) ?? {
-        steps: [step('Fix the other findings first. Then check each voter', 'raft-p2p doctor')],
+        steps: [
+          step(
+            'Fix the other findings first. Then check each voter',
+            onMachine('a member', 'doctor'),
+          ),
+        ],
       },
     unreachable,
     'link-flapping': (_, { name, detail }) => flappingAdvice(name, detail),
@@ -119,9 +131,9 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
         ),
         step(
           'Stop the clients of the other one. Then back it up, on one of its members',
-          'raft-p2p snapshot save <file>',
+          onCluster('snapshot save <file>'),
         ),
-        step('On a member of the cluster to keep', 'raft-p2p invite'),
+        step('On a member of the cluster to keep', onMachine('a member', 'invite')),
         step('On each machine of the other one', rejoinCommand('--data <its directory>')),
         step('Start each with its usual flags, and the invitation in place of its topic'),
       ],
@@ -148,7 +160,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       steps: [
         step('Remove the cause. The function then recovers, and this finding ends by itself'),
         ...functionsIn(detail).map((name) =>
-          step(`See the errors of ${name}`, `raft-p2p functions logs ${name}`),
+          step(`See the errors of ${name}`, onCluster(`functions logs ${name}`)),
         ),
       ],
     }),
@@ -156,7 +168,7 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
       steps: [
         step(
           'The message is repeated by itself. If the address has changed',
-          'raft-p2p alerts set <url>',
+          onCluster('alerts set <url>'),
         ),
       ],
     }),
@@ -169,7 +181,10 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
             `On ${name ?? 'that member'}, archive the data, and start the node as before`,
             rejoinCommand(words),
           ),
-          step('It enters as a new member. Then see how to replace the old one', 'raft-p2p status'),
+          step(
+            'It enters as a new member. Then see how to replace the old one',
+            onCluster('status'),
+          ),
         ],
       }
     },
@@ -194,11 +209,14 @@ const ADVICE: ReadonlyMap<string, Advice> = new Map(
     }),
     'applicants-waiting': () => ({
       steps: [
-        step('On the machine that you want to admit, print its key', 'raft-p2p key'),
-        step('On a member', 'raft-p2p members add <whole key>'),
+        step(
+          'On the machine that you want to admit, print its key',
+          onMachine('the new machine', 'key'),
+        ),
+        step('On a member', onMachine('a member', 'members add <whole key>')),
       ],
     }),
-  } satisfies Partial<Record<AlarmKind, Advice>>),
+  } satisfies Partial<Record<AlarmKind, Adviser>>),
 )
 
 /** Returns the names in the sentences of functions/host/problems.ts. */
@@ -225,7 +243,10 @@ function copied(status: NodeStatus, { name, detail }: Raised): Advised {
     return {
       problem: `The data directory of ${name} was copied, and this process may be the copy.`,
       steps: [
-        step('Another member tells which process it refuses. Ask there', 'raft-p2p status'),
+        step(
+          'Another member tells which process it refuses. Ask there',
+          onMachine('a member', 'status'),
+        ),
         retireCopy(),
       ],
     }
@@ -249,7 +270,9 @@ function unreachable(status: NodeStatus, alarm: Raised): Advised {
   if (alarm.name !== name && alarm.detail.includes('`')) {
     return {
       problem: alarm.detail.replace(/(relays between them\.).*/, '$1'),
-      steps: [step(`On ${alarm.name}, see the commands for its network`, 'raft-p2p status')],
+      steps: [
+        step(`On ${alarm.name}, see the commands for its network`, onMachine(alarm.name, 'status')),
+      ],
     }
   }
   if (alarm.name !== name || network === undefined || others.length === 0) return {}
@@ -269,7 +292,7 @@ function cutOff(status: NodeStatus): Advised | null {
   return {
     members: [status.name],
     problem: `${leader.name} leads, but ${status.name} does not hear it, and takes no writes.`,
-    steps: [step(`Look at the cluster on ${leader.name}`, 'raft-p2p status')],
+    steps: [step(`Look at the cluster on ${leader.name}`, onMachine(leader.name, 'status'))],
   }
 }
 
@@ -287,7 +310,10 @@ function quorumLost(status: NodeStatus): Advised {
   if (names === '') return {}
   const absence = lost === undefined ? `Missing: ${names}.` : absenceText(lost)
   const problem = `The quorum is lost: ${name} reaches too few voters to write. ${absence}`
-  const ask = step(`If they run, ${name} is cut off. Ask on another machine`, 'raft-p2p status')
+  const ask = step(
+    `If they run, ${name} is cut off. Ask on another machine`,
+    onMachine('a member', 'status'),
+  )
   // These alarms suggest that the missing voters are running but refuse this node. `recover` is not
   // advised, because it would split the cluster.
   if (alarms.some(({ kind }) => ['clone', 'second-cluster', 'version'].includes(kind))) {
@@ -306,7 +332,7 @@ function quorumLost(status: NodeStatus): Advised {
   const recover = step(
     'Only if the missing machines are destroyed: stop all nodes, and make a new cluster from ' +
       'the survivor with the longest log. Writes that only the others had are lost',
-    `raft-p2p recover ${lost?.survivor ? nodeWords(status, lost.survivor) : '<name>'}`,
+    locally(`recover ${lost?.survivor ? nodeWords(status, lost.survivor) : '<name>'}`),
   )
   const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
   const dials = new Set(missing.map((to) => missingLink(status, { from: status, to })?.dial))

@@ -1,4 +1,5 @@
 /** What `status` says about restore points and backups. */
+import { advice, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
 import type { BackupStatus, NodeStatus, PointsStatus } from '../protocol/status.ts'
 import {
   durationText,
@@ -12,12 +13,13 @@ import {
 import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
 
-export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus): string {
+export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus): Text {
   const held =
     newestAgeMs === null
       ? 'no restore point'
       : `${counted(count, 'restore point')}, ${sizeText(bytes)}, the newest ${durationText(newestAgeMs)} old`
-  if (schedule === null) return `${held}; turn them on: raft-p2p config set restore-points=on`
+  if (schedule === null)
+    return advice`${held}; turn them on: ${onCluster('config set restore-points=on')}`
   return `${held}; schedule ${schedule}`
 }
 
@@ -34,13 +36,16 @@ export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): 
 }
 
 /** Without a target or flags, this keeps every setting, and never begins a new target. */
-const AGAIN = 'raft-p2p backup schedule'
+const AGAIN = 'backup schedule'
 
 function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
   const { target, ageMs, failure, pruneFailure, readFailure, damagedFiles } = backup
   const runner = memberOf(status, backup.memberId ?? null)
   const where = target?.startsWith('/') ? ` on ${runner?.name ?? 'a member with that folder'}` : ''
-  const again = step(`To try at once, with the same settings, run${where}`, AGAIN)
+  // A folder exists on one machine only, and a command that reads it must run there.
+  const there = (words: string): Text =>
+    where === '' ? onCluster(words) : onMachine(runner?.name ?? 'a member', words)
+  const again = step(`To try at once, with the same settings, run${where}`, there(AGAIN))
   const findings: Finding[] = []
   const add = (kind: FindingKind, problem: string, ...steps: Step[]): void =>
     void findings.push(finding(kind, { problem, steps }))
@@ -53,7 +58,7 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
       'backup-failed',
       `The backup to ${target} has failed: ${failure}. ${last}`,
       ...(backup.isInherited
-        ? [step(`If the old cluster is gone for good, run${where}`, `${AGAIN} --take-over`)]
+        ? [step(`If the old cluster is gone for good, run${where}`, there(`${AGAIN} --take-over`))]
         : [step('Fix the cause. A failed run is repeated by itself'), again]),
     )
   else if (backup.isLate)
@@ -69,7 +74,7 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
       step('Fix the cause. Each run tries again'),
       step(
         `If the cluster is not meant to delete there, prune from another machine, and run${where}`,
-        `${AGAIN} --prune off`,
+        there(`${AGAIN} --prune off`),
       ),
     )
   if (readFailure)
@@ -83,8 +88,11 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
     add(
       'backup-damaged',
       `${target} has ${counted(damagedFiles, 'damaged file')} that the cluster cannot replace, so some backups are not whole.`,
-      step(`To see what they have lost, run${where}`, 'raft-p2p backup verify'),
-      step('Check that disk. Then back up again, which ends this warning and keeps them', AGAIN),
+      step(`To see what they have lost, run${where}`, there('backup verify')),
+      step(
+        'Check that disk. Then back up again, which ends this warning and keeps them',
+        onCluster(AGAIN),
+      ),
     )
   return findings
 }
@@ -98,9 +106,12 @@ export function backupFindings(status: NodeStatus): Finding[] {
       finding('points-evicted', {
         problem,
         steps: [
-          step('See which are left', 'raft-p2p points'),
+          step('See which are left', onCluster('points')),
           step('So that no more go, add room or raise restore-points-share'),
-          step('End this warning, which otherwise lasts for a day', 'raft-p2p points acknowledge'),
+          step(
+            'End this warning, which otherwise lasts for a day',
+            onCluster('points acknowledge'),
+          ),
         ],
       }),
     )

@@ -2,6 +2,7 @@
  * Findings about members that the leader reaches, and that lack entries which were committed
  * seconds ago.
  */
+import { onCluster } from '../base/pure/advice.ts'
 import type { MemberBehind, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, idOf, sizeText, step } from './finding.ts'
 import { hasFlappingLink } from './flapping.ts'
@@ -37,7 +38,7 @@ export function behindFinding(status: NodeStatus, member: MemberStatus): Finding
       step(`Wait until ${name} has caught up, and stop no other voter meanwhile`),
       step(
         `If it stays behind, write less, or let a machine with a faster ${isLineBusy ? 'line' : 'line and disk'} join, and then`,
-        `raft-p2p members replace ${idOf(status, member)}`,
+        onCluster(`members replace ${idOf(status, member)}`),
       ),
     ],
   })

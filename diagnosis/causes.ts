@@ -2,10 +2,11 @@
  * Relates the findings of one outage, so that an operator reads one cause, what still works, and
  * what to do. The effects stay in the list, because scripts and alert rules match on their kinds.
  */
+import { advice, joined, onCluster, plainFields, type Text, textIn } from '../base/pure/advice.ts'
 import type { NodeStatus } from '../protocol/status.ts'
 import type { Finding } from './finding.ts'
 import type { FindingKind } from './kinds.ts'
-import { CHECK_FILES, objectsOf } from './objects.ts'
+import { objectsOf } from './objects.ts'
 
 /** These end when the absent members are back, and need no remedy of their own until then. */
 const OF_ABSENCE: readonly FindingKind[] = ['copies-missing', 'zone-copies-missing']
@@ -32,7 +33,8 @@ export function withCauses(status: NodeStatus, findings: readonly Finding[]): Fi
   ]
   const works = isOutage ? withoutMajority(status) : withMajority(status, findings)
   return findings.map((one) => {
-    if (one === cause) return { ...one, problem: [one.problem, ...works].join(' ') }
+    if (one === cause)
+      return plainFields({ ...one, problem: joined([textIn(one, 'problem'), ...works], ' ') })
     return effects.includes(one.kind) ? { ...one, causedBy: cause.kind } : one
   })
 }
@@ -52,9 +54,9 @@ function withoutMajority(status: NodeStatus): string[] {
 }
 
 /** A further critical finding says itself what fails. */
-function withMajority(status: NodeStatus, findings: readonly Finding[]): string[] {
+function withMajority(status: NodeStatus, findings: readonly Finding[]): Text[] {
   const listing = objectsOf(status)?.oneCopyBytes
-    ? [`\`${CHECK_FILES} --one-copy\` lists the files with one copy.`]
+    ? [advice`\`${onCluster('files check --one-copy')}\` lists the files with one copy.`]
     : []
   if (status.leaderId === null || findings.some(({ severity }) => severity === 'critical'))
     return listing

@@ -4,6 +4,7 @@
  * hold names from other machines: the caller escapes them.
  */
 
+import { advice, locally, onMachine } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { alarmFindings } from './alarms.ts'
 import { backupFindings } from './backups.ts'
@@ -168,16 +169,16 @@ function startFindings(status: NodeStatus): Finding[] {
     if (hasAlarm(status, 'not-invited')) {
       const problem = needsInvitationText(status)
       const steps = [
-        step('On a member', 'raft-p2p invite'),
+        step('On a member', onMachine('a member', 'invite')),
         step(
           `Stop ${name}, and start it with that in place of the topic`,
-          'raft-p2p join <invitation> <its usual flags>',
+          locally('join <invitation> <its usual flags>'),
         ),
       ]
       return [finding('awaits-admission', { severity: 'warning', members: [name], problem, steps })]
     }
     const text = 'The leader admits it by itself. With --admit approve, run on a member'
-    const steps = [step(text, admitCommand(nodeId))]
+    const steps = [step(text, admitCommand(nodeId, false))]
     const problem = `${name} waits for admission.`
     return [finding('awaits-admission', { members: [name], problem, steps })]
   }
@@ -195,7 +196,7 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
   if (unlinked !== undefined) {
     return finding('not-founded', {
       severity: 'warning',
-      problem: `${problem} ${unlinkedText(unlinked)}`,
+      problem: advice`${problem} ${unlinkedText(unlinked)}`,
       steps: unheardSteps(status),
     })
   }
@@ -221,7 +222,7 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
         ? [
             step(
               'Or stop this node, and begin with this machine alone and a new secret. Add your network flags to',
-              'raft-p2p start',
+              locally('start'),
             ),
           ]
         : []),
@@ -230,7 +231,7 @@ function notFounded(status: NodeStatus, founding: NonNullable<NodeStatus['foundi
         : [
             step(
               'If a founder is destroyed, stop the others, and run on each',
-              'raft-p2p founding abandon',
+              locally('founding abandon'),
             ),
           ]),
     ],

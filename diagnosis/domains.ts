@@ -1,4 +1,5 @@
 /** What `status` says about domains and their certificates. */
+import { onCluster } from '../base/pure/advice.ts'
 import type { DomainStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, shellWord, step } from './finding.ts'
 
@@ -73,7 +74,7 @@ function orphanFindings(
   const problem = `${domainUrl(name, reports)} leads to the ${kind} ${to}, which does not exist.`
   const steps = [
     step(`To keep the domain, ${kind === 'app' ? 'deploy' : 'create'} ${to} again`),
-    step('Or stop serving it', `raft-p2p domain remove ${domainWord(name)}`),
+    step('Or stop serving it', onCluster(`domain remove ${domainWord(name)}`)),
   ]
   return [finding('domain-orphaned', { subject: name, problem, steps })]
 }
@@ -86,11 +87,15 @@ function certificateFindings({
   failure,
   retryInMs = 0,
 }: DomainStatus): Finding[] {
-  const [add, state] = [`raft-p2p domain add ${domainWord(name)}`, validityText(validForMs)]
+  const add = `domain add ${domainWord(name)}`
+  const state = validityText(validForMs)
   if (failure !== undefined) {
     const problem = `The order of a certificate for ${name} has failed: ${failure}. Meanwhile ${state}.`
     const steps = [
-      step(`Fix the cause. The next try is in ${durationText(retryInMs)}, or at once with`, add),
+      step(
+        `Fix the cause. The next try is in ${durationText(retryInMs)}, or at once with`,
+        onCluster(add),
+      ),
     ]
     return [finding('domain-failed', { subject: name, problem, steps })]
   }
@@ -98,7 +103,7 @@ function certificateFindings({
   const steps = [
     isAutomatic
       ? step(`Check the leader's clock${challenge ? ', and that a member has --dns-hook' : ''}`)
-      : step('Give it a new one', `${add} --cert <file> --key <file>`),
+      : step('Give it a new one', onCluster(`${add} --cert <file> --key <file>`)),
   ]
   return [
     finding('domain-expires', {

@@ -1,4 +1,12 @@
 /** What a finding is, and the words and steps that several findings share. */
+import {
+  advice,
+  locally,
+  onCluster,
+  onMachine,
+  plainFields,
+  type Text,
+} from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type FindingKind, type KINDS, type Severity, specOf } from './kinds.ts'
 
@@ -31,28 +39,27 @@ export interface Finding {
 /** Builds a finding. By default it is about the whole cluster, with the kind's usual severity. */
 export function finding<Kind extends FindingKind>(
   kind: Kind,
-  parts: Pick<Finding, 'problem'> &
-    Partial<Omit<Finding, 'kind' | 'severity'>> & {
+  parts: { readonly problem: Text } & Partial<Omit<Finding, 'kind' | 'severity' | 'problem'>> & {
       readonly severity?: (typeof KINDS)[Kind]['severities'][number]
     },
 ): Finding {
-  return {
+  return plainFields({
     kind,
     severity: specOf(kind).severities[0],
     members: [],
     steps: [],
     since: null,
     ...parts,
-  }
+  })
 }
 
-export function step(text: string, command: string | null = null): Step {
-  return { text, command }
+export function step(text: Text, command: Text | null = null): Step {
+  return plainFields({ text, command })
 }
 
-export const JOIN = 'raft-p2p join <topic>'
+export const JOIN = locally('join <topic>')
 /** With the bare topic, new machines that do not reach the cluster could found a second one. */
-export const JOIN_INVITED = 'raft-p2p join <invitation>'
+export const JOIN_INVITED = locally('join <invitation>')
 
 /**
  * Returns the words that select a member's node on its machine. With them a command fails on the
@@ -66,16 +73,18 @@ export function nodeWords(status: NodeStatus, name: string): string {
 }
 
 /** `words` select the node. */
-export function rejoinCommand(words: string): string {
-  return `raft-p2p stop ${words} && raft-p2p rejoin ${words}`
+export function rejoinCommand(words: string): Text {
+  return advice`${locally(`stop ${words}`)} && ${locally(`rejoin ${words}`)}`
 }
 
 /**
  * Returns the command that admits a node. It uses the whole key: a stranger can take any name, and
  * make a key with the same prefix.
  */
-export function admitCommand(nodeId: string): string {
-  return `raft-p2p members add ${shellWord(nodeId, '<whole key>')}`
+export function admitCommand(nodeId: string, isAskedOfMember = true): Text {
+  const words = `members add ${shellWord(nodeId, '<whole key>')}`
+  // The caller's flags would lead back to the node that waits.
+  return isAskedOfMember ? onCluster(words) : onMachine('a member', words)
 }
 
 export function memberOf(status: NodeStatus, memberId: number | null): MemberStatus | undefined {

@@ -1,6 +1,7 @@
 /**
  * Findings about the disk, the clock and the progress of each member whose report is in the status.
  */
+import { locally, onCluster } from '../base/pure/advice.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { backlogOf, behindFinding } from './catch-up.ts'
 import {
@@ -109,7 +110,7 @@ function speedFinding(
       : `The disk of ${name} has not confirmed a write for longer than an election timeout. ` +
         `Until it does, ${name} stores nothing and cannot lead.`
   const steps = [
-    ...(isLeader ? [step('Let another voter lead', 'raft-p2p leader transfer')] : []),
+    ...(isLeader ? [step('Let another voter lead', onCluster('leader transfer'))] : []),
     step(`On ${name}, see how busy the disk is`, 'iostat -x 1'),
     step('Stop what else uses it, or stop the node and move its data to a faster disk'),
   ]
@@ -129,7 +130,7 @@ function stuckFinding(
     steps: [
       step(
         `On ${name}, stop the node, and start it as before`,
-        `raft-p2p stop ${nodeWords(status, name)}`,
+        locally(`stop ${nodeWords(status, name)}`),
       ),
       step(
         'If it stays stuck, archive its data, and start it as a new member',

@@ -1,4 +1,5 @@
 /** Findings about members that are out of reach, and about links that fail between live members. */
+import { advice, locally, onCluster, onMachine } from '../base/pure/advice.ts'
 import type { DialFailure, MemberStatus, MissingLink, NodeStatus } from '../protocol/status.ts'
 import {
   admitCommand,
@@ -123,7 +124,7 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
   const [zone, own] = [old, heir].map(
     ({ memberId }) => status.zones?.find((one) => one.memberIds.includes(memberId))?.name,
   )
-  const rezone = `raft-p2p layout set ${heir.memberId} --zone ${shellWord(zone ?? '', '<zone>')}`
+  const rezone = onCluster(`layout set ${heir.memberId} --zone ${shellWord(zone ?? '', '<zone>')}`)
   // The status does not tell a capacity that was set from the size of a disk.
   const [before, now = 0] = [old, heir].map(
     ({ memberId }) => status.objects?.disks.find((one) => one.memberId === memberId)?.capacityBytes,
@@ -142,13 +143,13 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
       step(`If a volume on ${old.name} is merely unmounted: stop the node, mount it, start it`),
       step(
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
-        `raft-p2p members ${change}`,
+        onCluster(`members ${change}`),
       ),
       ...(zone && !own ? [step('Give the new member the zone of the old one', rezone)] : []),
       ...(before !== undefined && before < 0.9 * now
         ? [
             step(
-              `The old member had a capacity of ${sizeText(before)}. If you had set that, set it again with \`raft-p2p layout set\``,
+              advice`The old member had a capacity of ${sizeText(before)}. If you had set that, set it again with \`${onCluster('layout set')}\``,
             ),
           ]
         : []),
@@ -163,7 +164,7 @@ function diskLostUnadmitted({ name }: MemberStatus, nodeId: string): Finding {
     steps: [
       step(`If a volume on ${name} is merely unmounted: stop the node, mount it, start it`),
       step(
-        `If the data is gone, and \`raft-p2p key\` on ${name} prints this key`,
+        advice`If the data is gone, and \`${locally('key')}\` on ${name} prints this key`,
         admitCommand(nodeId),
       ),
     ],
@@ -188,8 +189,8 @@ function outOfReach(
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = step(
-    `On ${names}, start the node as before: by \`raft-p2p service restart\`, by \`start\`, or with the same topic, flags and data`,
-    `${JOIN} <its usual flags>`,
+    advice`On ${names}, start the node as before: by \`${locally('service restart')}\`, by \`start\`, or with the same topic, flags and data`,
+    advice`${JOIN} <its usual flags>`,
   )
   if (dial === 'silent') {
     // A certificate is too large for one small packet, so such a link never comes up to flap.
@@ -198,13 +199,13 @@ function outOfReach(
     )
     const steps = [
       ...(gone.some(({ url }) => url?.startsWith('wss:')) ? [mtu] : []),
-      step(`On ${names}, find the id of the process`, 'raft-p2p doctor'),
+      step(`On ${names}, find the id of the process`, onMachine(names, 'doctor')),
       step('End it; no acknowledged write is lost', 'kill -9 <pid>'),
       start,
     ]
     return finding('member-stuck', { members, problem, steps })
   }
-  const check = step('If the node runs, check its network there', 'raft-p2p doctor')
+  const check = step('If the node runs, check its network there', onMachine('a member', 'doctor'))
   const { name, network } = status
   const open =
     dial !== null && network?.lan?.firewall?.isActive ? [firewallStep(name, network)] : []
@@ -252,7 +253,7 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
     steps: [
       step(
         `On ${names}, see whether the node runs. If not, it says how to start it`,
-        'raft-p2p doctor',
+        onMachine('a member', 'doctor'),
       ),
       ...replacement(status, gone),
     ],
@@ -268,10 +269,10 @@ function replacement(status: NodeStatus, [first]: readonly MemberStatus[]): Step
   if (leaderId === null || first === undefined) return []
   const id = idOf(status, first)
   const ifGone = `If ${first.name} is gone for good`
-  if (first.role === 'learner') return [step(ifGone, `raft-p2p members remove ${id}`)]
+  if (first.role === 'learner') return [step(ifGone, onCluster(`members remove ${id}`))]
   const hasStandBy = members.some(({ role, link }) => role === 'learner' && link !== 'down')
   const text = hasStandBy ? ifGone : `${ifGone}, let another machine join, and then`
-  return [step(text, `raft-p2p members replace ${id}`)]
+  return [step(text, onCluster(`members replace ${id}`))]
 }
 
 function linkBroken(
@@ -310,7 +311,7 @@ function linkBroken(
   const cutsLeader = ends.some(({ memberId }) => memberId === leaderId)
   if (cutsLeader && hub !== undefined) {
     const text = `For now let ${hub.name} lead, which reaches both sides. On ${hub.name}`
-    steps.unshift(step(text, `raft-p2p leader transfer ${idOf(status, hub)}`))
+    steps.unshift(step(text, onCluster(`leader transfer ${idOf(status, hub)}`)))
   }
   return finding('link-broken', {
     members: ends.map(({ name }) => name),

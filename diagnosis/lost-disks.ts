@@ -2,6 +2,7 @@
  * Texts and steps for members that have come back with empty disks. A node puts the same words into
  * its alarms and errors.
  */
+import { advice, locally, type Text } from '../base/pure/advice.ts'
 import type { LostQuorum, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { listed, nodeWords, type Step, shellWord, step } from './finding.ts'
 
@@ -47,11 +48,11 @@ export function absenceText({ lostDisks, missing, waiting }: LostQuorum): string
 }
 
 /** Returns the problem and the remedy in one text. */
-export function lostQuorumText(lost: LostQuorum): string {
+export function lostQuorumText(lost: LostQuorum): Text {
   const remedy = lost.isFinal
-    ? `Unless the disks come back, stop all nodes and run \`raft-p2p recover\` on ${survivorText(lost)}.`
+    ? advice`Unless the disks come back, stop all nodes and run \`${locally('recover')}\` on ${survivorText(lost)}.`
     : `Bring ${listed(lost.missing)} back.`
-  return `The quorum is lost, so nothing can be written and no node admitted. ${absenceText(lost)} ${remedy}`
+  return advice`The quorum is lost, so nothing can be written and no node admitted. ${absenceText(lost)} ${remedy}`
 }
 
 /** Returns the steps for a quorum that cannot come back. */
@@ -63,13 +64,13 @@ export function recoverSteps(status: NodeStatus, lost: LostQuorum): Step[] {
     ),
     step(
       `Otherwise stop all nodes, and make a new cluster on ${survivorText(lost)}. Writes that only the lost disks had are gone`,
-      `raft-p2p recover ${survivor === null ? '<name>' : nodeWords(status, survivor)}`,
+      locally(`recover ${survivor === null ? '<name>' : nodeWords(status, survivor)}`),
     ),
     step(`Start ${survivor ?? 'that node'} as before`),
     ...[...lostDisks, ...missing].map((name) =>
       step(
         `On ${name}, archive the data, and start the node as this says`,
-        `raft-p2p rejoin ${shellWord(name, '<name>')}`,
+        locally(`rejoin ${shellWord(name, '<name>')}`),
       ),
     ),
     step('Do the same on any further machine'),

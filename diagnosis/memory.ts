@@ -1,4 +1,5 @@
 /** Findings about members with little memory, and the remedies for a full state. */
+import { onCluster } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type Finding, finding, listed, type Step, sizeText, step } from './finding.ts'
 
@@ -44,7 +45,7 @@ export function raiseStateStep({ state, members }: NodeStatus, first: string): S
     ...voters.map((one) => Math.floor(roomOf(one) / MIB)),
   )
   const doubt = voters.every(({ memory }) => memory) ? '' : ' if every member has the memory'
-  return step(`${first}, or raise the limit${doubt}`, `raft-p2p config set max-state=${size}MiB`)
+  return step(`${first}, or raise the limit${doubt}`, onCluster(`config set max-state=${size}MiB`))
 }
 
 /** Whether the automatic limit began above the room, because the state was that large already. */

@@ -2,6 +2,7 @@
  * What the object data survives, and the findings about its copies. A copy counts only on a member
  * that the reporting node reaches.
  */
+import { advice, onCluster } from '../base/pure/advice.ts'
 import type { BucketLimits } from '../protocol/objects.ts'
 import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
 import {
@@ -20,9 +21,9 @@ import {
 import { raiseStateStep, stateLimitText } from './memory.ts'
 import { isMissed } from './often-away.ts'
 
-export const CHECK_FILES = 'raft-p2p files check'
-export const SALVAGE_FILES = 'raft-p2p files salvage'
-export const RESUME_COLLECTION = 'raft-p2p files resume-collection'
+export const CHECK_FILES = onCluster('files check')
+export const SALVAGE_FILES = onCluster('files salvage')
+export const RESUME_COLLECTION = onCluster('files resume-collection')
 
 /**
  * Returns null before the first bucket, and on a node that is no member, which cannot judge the
@@ -197,7 +198,7 @@ function failedDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
         step(`On ${member.name}, mount or repair the disk. The node then uses it again by itself`),
         step(
           'If you have replaced the disk, and the new one is mounted',
-          `raft-p2p layout accept-disk ${idOf(status, member)}`,
+          onCluster(`layout accept-disk ${idOf(status, member)}`),
         ),
       ],
     })
@@ -244,12 +245,12 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       ? step(`Bring ${listed(absent)} back`)
       : step(
           'If a former member still has the folder objects.d, let it join with that data directory',
-          `${JOIN_INVITED} --data <its directory>`,
+          advice`${JOIN_INVITED} --data <its directory>`,
         ),
     step('List the damaged objects', CHECK_FILES),
     step(
       'If you have a backup, it may have the chunks',
-      `raft-p2p backup refill${status.backup?.target ? '' : ' <target> --key-file <file>'}`,
+      onCluster(`backup refill${status.backup?.target ? '' : ' <target> --key-file <file>'}`),
     ),
     step(
       'If their copies are gone for good, go back to their newest complete versions',
@@ -257,7 +258,7 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     ),
     step('Upload the other objects again, or delete them'),
     ...(status.points?.count
-      ? [step('Lost chunks that no object uses go with their restore points', 'raft-p2p points')]
+      ? [step('Lost chunks that no object uses go with their restore points', onCluster('points'))]
       : []),
   ]
   return [finding('objects-unreadable', { problem, steps })]
@@ -275,7 +276,7 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     ? ` ${sizeText(oneCopyBytes)} of files or restore points have only one.`
     : some
   const listing = oneCopyBytes
-    ? [step('List the files that have one copy', `${CHECK_FILES} --one-copy`)]
+    ? [step('List the files that have one copy', onCluster('files check --one-copy'))]
     : []
   const problem = `${counted(count, 'copy of a chunk is', 'copies of chunks are')} missing.${last}`
   if (absent.length === 0) {
@@ -293,11 +294,18 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     step(`Bring ${listed(absent.map(({ name }) => name))} back`),
     ...(canRepair
       ? []
-      : [step('Or give repair another machine, with what `raft-p2p invite` prints', JOIN_INVITED)]),
+      : [
+          step(
+            advice`Or give repair another machine, with what \`${onCluster('invite')}\` prints`,
+            JOIN_INVITED,
+          ),
+        ]),
     ...absent.map((member) =>
       step(
         `Repair replaces the copies of ${member.name} after repair-after, or as soon as it is removed`,
-        `raft-p2p members ${member.role === 'voter' ? 'replace' : 'remove'} ${idOf(status, member)}`,
+        onCluster(
+          `members ${member.role === 'voter' ? 'replace' : 'remove'} ${idOf(status, member)}`,
+        ),
       ),
     ),
     ...listing,
@@ -305,13 +313,16 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   return [finding('copies-missing', { problem, steps })]
 }
 
-const GIVE_ROOM = step('Or give another member room for files', 'raft-p2p layout')
+const GIVE_ROOM = step('Or give another member room for files', onCluster('layout'))
 
 function unmarkingSteps(status: NodeStatus): Step[] {
   return status.members
     .filter(({ isOftenAway }) => isOftenAway)
     .map((one) =>
-      step(`If ${one.name} should count again`, `raft-p2p members away ${idOf(status, one)} --off`),
+      step(
+        `If ${one.name} should count again`,
+        onCluster(`members away ${idOf(status, one)} --off`),
+      ),
     )
 }
 
@@ -326,7 +337,7 @@ function blockedBuckets(status: NodeStatus, { bucketsWithoutZone = [] }: Objects
         ...unmarkingSteps(status),
         step(
           'Or accept new files in one zone',
-          `raft-p2p bucket set ${shellWord(bucket, '<bucket>')} --zones 1`,
+          onCluster(`bucket set ${shellWord(bucket, '<bucket>')} --zones 1`),
         ),
       ],
     }),
@@ -387,7 +398,7 @@ function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
           'If another program has filled that disk, first free 1 MB on it, or delete an object above 256 KiB: small objects give their space back only then',
         ),
         step(
-          'Or give a share to another machine, with what `raft-p2p invite` prints',
+          advice`Or give a share to another machine, with what \`${onCluster('invite')}\` prints`,
           JOIN_INVITED,
         ),
       ],

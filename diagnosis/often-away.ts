@@ -1,4 +1,5 @@
 /** Members that are marked as often away. Their absence is no fault. */
+import { onCluster } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type Finding, idOf, step } from './finding.ts'
 import { linkFindings } from './links.ts'
@@ -26,7 +27,7 @@ export function steadyLinkFindings(status: NodeStatus): Finding[] {
     if (status.network?.isOffline && liesElsewhere(status, member)) return found
     const marking = step(
       `If ${member.name} is often off, as a laptop is, let the cluster do without it`,
-      `raft-p2p members away ${idOf(status, member)}`,
+      onCluster(`members away ${idOf(status, member)}`),
     )
     return { ...found, steps: [...found.steps, marking] }
   })

@@ -1,4 +1,5 @@
 /** What the loss of a machine would cost at the cluster's size, and the next step against that. */
+import { onCluster } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER } from './alarms.ts'
 import {
@@ -91,13 +92,14 @@ function nextStep(status: NodeStatus): Step | null {
   if (cron === undefined || (isBesideData && length === 1))
     return step(
       'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
-      'raft-p2p backup schedule <target> --key-file backup.key',
+      onCluster('backup schedule <target> --key-file backup.key'),
     )
   if (length === 1)
-    return step('Add a second machine, which keeps a copy of everything', 'raft-p2p invite')
-  if (length === 2) return step('Add a third machine, so that any one may fail', 'raft-p2p invite')
+    return step('Add a second machine, which keeps a copy of everything', onCluster('invite'))
+  if (length === 2)
+    return step('Add a third machine, so that any one may fail', onCluster('invite'))
   if (status.alerts !== undefined) return null
-  return step('Get a message when something fails', 'raft-p2p alerts set <url>')
+  return step('Get a message when something fails', onCluster('alerts set <url>'))
 }
 
 export function singleVoterFindings(status: NodeStatus): Finding[] {
@@ -108,7 +110,7 @@ export function singleVoterFindings(status: NodeStatus): Finding[] {
     step(
       'Two stand-bys get votes as soon as both run, have caught up, and have memory for the state',
     ),
-    step('If you have set max-voters below 3', 'raft-p2p config set max-voters=3'),
+    step('If you have set max-voters below 3', onCluster('config set max-voters=3')),
   ]
   const steps = status.isDrill ? [] : steady.length < 3 ? ADD_VOTER : promoting
   return [finding('single-voter', { problem, steps })]

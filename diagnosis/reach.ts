@@ -2,6 +2,7 @@
  * Texts about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words
  * into its alarms and errors.
  */
+import { advice, joined, onMachine, plain, type Text, textIn } from '../base/pure/advice.ts'
 import type {
   MemberStatus,
   NetworkStatus,
@@ -150,37 +151,43 @@ export function lanSteps({ name, network }: Speaker): Step[] {
 }
 
 /** Returns `lanSteps` as sentences, for a log line. */
-export function lanAdvice(speaker: Speaker): string {
+export function lanAdvice(speaker: Speaker): Text {
   return sentencesOf(lanSteps(speaker))
 }
 
 /** Returns the problem and the remedy in one text. */
-export function unreachedText(speaker: Speaker, others: readonly UnreachedStatus[]): string {
-  return `${unreachedProblem(speaker, others)} ${sentencesOf(reachSteps(speaker, others))}`
+export function unreachedText(speaker: Speaker, others: readonly UnreachedStatus[]): Text {
+  return advice`${unreachedProblem(speaker, others)} ${sentencesOf(reachSteps(speaker, others))}`
 }
 
-function sentencesOf(steps: readonly Step[]): string {
-  return steps
-    .map(({ text, command }) =>
-      command === null || command === JOIN ? `${text}.` : `${text}: \`${command}\`.`,
-    )
-    .join(' ')
+function sentencesOf(steps: readonly Step[]): Text {
+  const sentences = steps.map((one) =>
+    one.command === null || one.command === plain(JOIN)
+      ? advice`${textIn(one, 'text')}.`
+      : advice`${textIn(one, 'text')}: \`${textIn(one, 'command')}\`.`,
+  )
+  return joined(sentences, ' ')
 }
 
 /** Returns the steps for nodes that may run, although this one has not heard of them. */
 export function unheardSteps({ name, network }: NodeStatus): Step[] {
   return network?.lan === undefined
-    ? [step('If they run, tell them the address of this one', `${JOIN} --peer ws://<host>:<port>`)]
+    ? [
+        step(
+          'If they run, tell them the address of this one',
+          advice`${JOIN} --peer ws://<host>:<port>`,
+        ),
+      ]
     : lanSteps({ name, network })
 }
 
 /** Describes pairs of founders that this node reaches, but that have no link to each other. */
-export function unlinkedText(pairs: readonly (readonly string[])[]): string {
-  return (
-    `Enough nodes are here, but these cannot connect to each other: ${pairs.map(listed).join('; ')}. ` +
-    'Check firewalls and --advertise, or add one reachable node that relays. ' +
-    'On each of them, `raft-p2p doctor` has the steps for its network.'
-  )
+export function unlinkedText(pairs: readonly (readonly string[])[]): Text {
+  return joined([
+    `Enough nodes are here, but these cannot connect to each other: ${pairs.map(listed).join('; ')}. `,
+    'Check firewalls and --advertise, or add one reachable node that relays. ',
+    advice`On each of them, \`${onMachine('a member', 'doctor')}\` has the steps for its network.`,
+  ])
 }
 
 /**

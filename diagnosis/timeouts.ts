@@ -1,4 +1,5 @@
 /** Compares the election timeout with the measured round trips. */
+import { onCluster } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, step } from './finding.ts'
 
@@ -35,7 +36,7 @@ export function timeoutFindings(status: NodeStatus): Finding[] {
   const steps = [
     step(
       'Raise the timeouts',
-      `raft-p2p config set election=${seconds}s heartbeat=${heartbeatMs}ms`,
+      onCluster(`config set election=${seconds}s heartbeat=${heartbeatMs}ms`),
     ),
     step('Then restart the nodes, one after the other'),
   ]

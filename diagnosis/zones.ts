@@ -1,4 +1,5 @@
 /** What the loss of a zone would mean, and which members seem to need a zone. */
+import { onCluster, type Text } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus, ZoneStatus } from '../protocol/status.ts'
 import {
   type Finding,
@@ -62,7 +63,7 @@ function waiting(status: NodeStatus, { name, waitingBytes }: ZoneStatus): Findin
       steps: [
         canRepair
           ? step('Wait for repair')
-          : step('Another zone needs a running member with room', 'raft-p2p layout'),
+          : step('Another zone needs a running member with room', onCluster('layout')),
       ],
     }),
   ]
@@ -102,6 +103,6 @@ function networkOf(text: string): string {
   return /\b\d{1,3}\.\d{1,3}\.\d{1,3}(?=\.\d)/.exec(text)?.[0] ?? ''
 }
 
-function setCommand(status: NodeStatus, members: readonly MemberStatus[], zone: string): string {
-  return `raft-p2p layout set ${members.map((one) => idOf(status, one)).join(' ')} --zone ${zone}`
+function setCommand(status: NodeStatus, members: readonly MemberStatus[], zone: string): Text {
+  return onCluster(`layout set ${members.map((one) => idOf(status, one)).join(' ')} --zone ${zone}`)
 }

@@ -15,10 +15,12 @@
  * assumes so and removes the socket. There a guard, `<pid>-<id>.held`, is created beside the
  * socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
  */
+
 import { randomBytes } from 'node:crypto'
 import { connect } from 'node:net'
 import { basename, dirname, resolve } from 'node:path'
 import { spareFolders } from '../base/files/spare-folders.ts'
+import { advice, joined, locally } from '../base/pure/advice.ts'
 import type { HostDisk } from './disk.ts'
 import { holderLives, socketTable } from './lock-holder.ts'
 import { type LockSocket, listenAt } from './lock-socket.ts'
@@ -115,8 +117,10 @@ export async function liveLockEntry(disk: HostDisk, directory: string): Promise<
 function locked(dataPath: string): StorageError {
   return new StorageError(
     'locked',
-    `Another live process uses the data directory ${dataPath}. Stop it first (\`raft-p2p stop --data '${dataPath.replaceAll("'", "'\\''")}'\`), or name another directory ` +
+    joined([
+      advice`Another live process uses the data directory ${dataPath}. Stop it first (\`${locally(`stop --data '${dataPath.replaceAll("'", "'\\''")}'`)}\`), or name another directory `,
       'with --data.',
+    ]),
     { path: dataPath },
   )
 }

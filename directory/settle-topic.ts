@@ -5,8 +5,10 @@
  * directory that was made under it, because under the meant reading that node would start blank, in
  * another cluster.
  */
+
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { plainFields } from '../base/pure/advice.ts'
 import { INPUT_BYTES_MAX, readFileBytes } from '../base/text/read.ts'
 import type { Log } from '../options/log.ts'
 import { parseTopic } from '../protocol/secure/topic.ts'
@@ -97,7 +99,7 @@ function topicOfDirectory(path: string): string | null {
 }
 
 export function logReading(log: Log, { reading }: SettledTopic): void {
-  if (reading === 'former') log('warn', 'topic.misread', { detail: FORMER_WARNING })
+  if (reading === 'former') log('warn', 'topic.misread', plainFields({ detail: FORMER_WARNING }))
   if (reading !== 'meant') return
   const detail = 'the text around the topic is left out; version 0.1.0 reads it as another cluster'
   log('info', 'topic.unwrapped', { detail })

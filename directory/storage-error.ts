@@ -1,4 +1,5 @@
 /** The error type for failed operations on a data directory. */
+import { keepAdvice, plain, type Text } from '../base/pure/advice.ts'
 
 export type StorageErrorCode =
   /** The disk is full. The batch was not saved, and the log is unchanged. */
@@ -33,10 +34,11 @@ export class StorageError extends Error {
 
   constructor(
     code: StorageErrorCode,
-    message: string,
+    message: Text,
     details: { path?: string; offset?: number; cause?: unknown } = {},
   ) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause })
+    super(plain(message), details.cause === undefined ? undefined : { cause: details.cause })
+    keepAdvice(this, { message })
     this.code = code
     this.path = details.path ?? null
     this.offset = details.offset ?? null

@@ -6,6 +6,7 @@
 
 import { resolve } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
+import { advice, joined, locally, type Text } from '../base/pure/advice.ts'
 import { toHex } from '../base/pure/hex.ts'
 import { withLineFeeds } from '../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
@@ -159,14 +160,14 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   }
   // This throws if the topic is malformed, which is the more useful error.
   await named.here()
-  throw noneFound('topic', 'Start one with: raft-p2p join <topic>')
+  throw noneFound('topic', advice`Start one with: ${locally('join <topic>')}`)
 }
 
-function noneFound(by: 'topic' | 'token', advice: string): CommandError {
+function noneFound(by: 'topic' | 'token', remedy: Text): CommandError {
   return new CommandError(
     'unreachable',
     `no node of that ${by} was found on this machine, on the local network or in the DHT`,
-    `${advice}, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too`,
+    advice`${remedy}, or name an address with --connect URL. Nodes in a private DHT need --bootstrap here too`,
   )
 }
 
@@ -389,8 +390,10 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     'no node of this user runs on this machine',
     stopped.length > 0
       ? `These nodes are stopped. Start them with the same start, join or service as before:\n  ${pathsOf(stopped)}`
-      : 'Start one with: raft-p2p start, or raft-p2p join <topic>, or name a cluster with --connect URL or --topic T\n' +
+      : joined([
+          advice`Start one with: ${locally('start')}, or ${locally('join <topic>')}, or name a cluster with --connect URL or --topic T\n`,
           'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
+        ]),
   )
 }
 

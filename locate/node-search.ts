@@ -3,6 +3,7 @@
  * node reached by hole punching gets the pseudo-address `ws://KEY.punched.invalid`, which is never
  * looked up in DNS. Addresses are untrusted: each node must prove that it knows the topic.
  */
+import { advice, onMachine, type Text } from '../base/pure/advice.ts'
 import type { NodeFinder } from '../client/connection/node-finder.ts'
 import { bareHost, isOfContainerBridge } from '../discovery/addresses.ts'
 import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
@@ -23,7 +24,7 @@ const MORE_MS = 500
  * guesses ports for 35 s.
  */
 const PATIENCE_MS = 45_000
-const DOCTOR = 'run `raft-p2p doctor` where a node runs'
+const DOCTOR = advice`run \`${onMachine('a member', 'doctor')}\` where a node runs`
 const HINTS_MAX = 256
 const PUNCHED_URL = /^ws:\/\/([0-9a-f]{64})\.punched\.invalid(\/|$)/
 
@@ -137,21 +138,21 @@ export class NodeSearch implements NodeFinder {
     return isBusy && performance.now() < this.#patienceEndMs
   }
 
-  explain(): string {
+  explain(): Text {
     const view = this.#discovery.view()
     const hidden = view.seen.filter(this.#isHidden)
     const tried = [...this.#hints.keys()].slice(0, 6).join(', ')
     if (this.#isTokenRefused)
       return `this token belongs to no user at the nodes that answer (of ${tried}): its user may have been removed or revoked, or the token replaced. Ask an administrator for a new one`
     const found = `nodes of the topic were found, but none could be reached (${tried})`
-    const firewalls = `${found}. Check their firewalls, and ${DOCTOR}`
+    const firewalls = advice`${found}. Check their firewalls, and ${DOCTOR}`
     if (this.#hasHeardLan) return firewalls
     // A record has the node's best address first. That of a host's own bridge comes later.
     const bestUrls = [
       ...new Map([...this.#hints].reverse().map(([url, key]) => [key, url])).values(),
     ]
     if (bestUrls.length > 0 && bestUrls.every((url) => isOfContainerBridge(bareHost(url))))
-      return `${found}. They seem to run in containers: publish the port of one, and name it with --connect ws://<its host>:<port>; ${DOCTOR}`
+      return advice`${found}. They seem to run in containers: publish the port of one, and name it with --connect ws://<its host>:<port>; ${DOCTOR}`
     if (hidden.length === 0) return firewalls
     const answers = hidden.some(({ answeredMsAgo }) => answeredMsAgo !== null)
     const why = (): string => {
@@ -162,7 +163,7 @@ export class NodeSearch implements NodeFinder {
       }
       return answers ? 'no hole could be punched in time' : 'do not answer: they may have stopped'
     }
-    return `${found}. They are behind NAT, and ${why()}. Forward the TCP port of one node on its router, or add a node with a public address; ${DOCTOR}`
+    return advice`${found}. They are behind NAT, and ${why()}. Forward the TCP port of one node on its router, or add a node with a public address; ${DOCTOR}`
   }
 
   /** Adds a holder. Returns false if the search has already closed. */

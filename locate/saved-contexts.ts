@@ -2,9 +2,11 @@
  * A context is a name for the flags that lead to one cluster. All contexts lie in one file that
  * only the user can read, because it holds topics and tokens.
  */
+
 import { dirname, join } from 'node:path'
 import { CommandError, UsageError } from '../base/command-error.ts'
 import { decodeJson } from '../base/json.ts'
+import { advice, locally } from '../base/pure/advice.ts'
 import { type Checked, listOf, objectOf, optional, orNull, text } from '../base/pure/shapes.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../directory/directory.ts'
 import { acquireLock } from '../directory/lock.ts'
@@ -50,7 +52,11 @@ export function loadContexts(env: Env): SavedContexts {
   if (bytes === null) return { current: null, contexts: [] }
   const saved = decodeJson(bytes)
   if (isSaved(saved)) return saved
-  throw new CommandError('io', `${path} is damaged`, 'Remove it, then: raft-p2p context add <name>')
+  throw new CommandError(
+    'io',
+    `${path} is damaged`,
+    advice`Remove it, then: ${locally('context add <name>')}`,
+  )
 }
 
 /**
@@ -87,7 +93,10 @@ export function saveContexts(env: Env, saved: SavedContexts): void {
 export function contextCalled(name: string, { contexts }: SavedContexts): Context {
   const context = contexts.find((one) => one.name === name)
   if (context !== undefined) return context
-  throw new UsageError(`there is no context ${name}`, 'See which there are with: raft-p2p context')
+  throw new UsageError(
+    `there is no context ${name}`,
+    advice`See which there are with: ${locally('context')}`,
+  )
 }
 
 /**

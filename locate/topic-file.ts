@@ -1,10 +1,11 @@
 /** Reads the file that `--topic-file` names. */
 
 import { CommandError } from '../base/command-error.ts'
+import { advice, locally } from '../base/pure/advice.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../base/text/read.ts'
 import { type WrittenTopic, writtenTopic } from '../protocol/secure/written-topic.ts'
 
-const HINT = 'Make one with: raft-p2p topic > FILE'
+const HINT = advice`Make one with: ${locally('topic')} > FILE`
 
 /** Reads a topic file. Call it only once, because the file may be a pipe. Throws CommandError. */
 export function topicInFile(path: string): WrittenTopic {

@@ -10,6 +10,15 @@ import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { keysFingerprint } from '../backup/user-keys.ts'
 import type { MachineMemory } from '../base/machine-memory.ts'
+import {
+  advice,
+  keepAdvice,
+  messageIn,
+  onCluster,
+  plain,
+  plainFields,
+  type Text,
+} from '../base/pure/advice.ts'
 import { fromHex, toHex } from '../base/pure/hex.ts'
 import type { CallOptions, Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
@@ -156,8 +165,14 @@ export async function startNode(
     await node.start()
     return node
   } catch (error) {
-    if (error instanceof StorageError || error instanceof StartError)
-      error.message = withRemedy(error, nodeDisk, directory.path)
+    if (error instanceof StorageError || error instanceof StartError) {
+      const message = withRemedy(
+        { code: error.code, message: messageIn(error) },
+        nodeDisk,
+        directory.path,
+      )
+      keepAdvice(error, { message }).message = plain(message)
+    }
     await directory.lock.release()
     throw error
   }
@@ -481,12 +496,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#resolveStopped(this.#failure ?? { code: 0 })
   }
 
-  #fail(code: string, message: string): void {
+  #fail(code: string, message: Text): void {
     if (this.#failure !== null) return
     if (code === 'left') return this.#leave()
     const reason = withRemedy({ code, message }, nodeDisk, this.directory)
-    this.#failure = { code: 1, reason: `${code}: ${reason}` }
-    this.#log('error', 'node.failed', { code, reason })
+    this.#failure = { code: 1, reason: `${code}: ${plain(reason)}` }
+    this.#log('error', 'node.failed', plainFields({ code, reason }))
     void this.stop()
   }
 
@@ -764,13 +779,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const settings = this.#runtime.settings
     if (settings === null) return false
     for (const text of overruledFlags(this.#options, settings)) {
-      this.#log('warn', 'config.overruled', { text })
+      this.#log('warn', 'config.overruled', plainFields({ text }))
     }
     const { members = [] } = this.#runtime.replica?.committed?.configuration ?? {}
     const own = members.find(({ storageId }) => storageId === this.#identity.record.storageId)
     if (this.#options.away && own?.isOftenAway === false) {
-      const text = `--away is ignored: an operator has ended the mark; set it again with: raft-p2p members away ${own.memberId}`
-      this.#log('warn', 'config.overruled', { text })
+      const text = advice`--away is ignored: an operator has ended the mark; set it again with: ${onCluster(`members away ${own.memberId}`)}`
+      this.#log('warn', 'config.overruled', plainFields({ text }))
     }
     return true
   }

@@ -2,7 +2,9 @@
  * Refuses the files for which there is no room in the replicated state, before they reach the log.
  * So files never stop keys, locks or apps. Deletes and the state of apps are never refused.
  */
+
 import { encodeJson } from '../base/json.ts'
+import { advice, onCluster } from '../base/pure/advice.ts'
 import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import { type Change, FALLBACKS_LEVEL } from './catalog/changes.ts'
@@ -73,7 +75,7 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   if (size <= roomBytes) return
   throw new ObjectError(
     'InsufficientStorage',
-    `the file has ${size} bytes, but the members' capacity leaves at most ${roomBytes}; see \`raft-p2p layout\``,
+    advice`the file has ${size} bytes, but the members' capacity leaves at most ${roomBytes}; see \`${onCluster('layout')}\``,
   )
 }
 
@@ -183,6 +185,6 @@ function requireRoom(host: Host, catalog: Catalog, layout: Layout): number[] {
   if (!isQuorumCramped(layout, cramped)) return cramped
   throw new ObjectError(
     'InsufficientStorage',
-    "the rest of the members' disks is reserved for the log; delete objects, or enlarge the disks that `raft-p2p status` names",
+    advice`the rest of the members' disks is reserved for the log; delete objects, or enlarge the disks that \`${onCluster('status')}\` names`,
   )
 }

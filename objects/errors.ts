@@ -1,4 +1,5 @@
 /** The errors of the object store. They have S3's codes, whichever API the request came through. */
+import { advice, onCluster, plain, type Text } from '../base/pure/advice.ts'
 import { type ErrorBody, type ErrorCode, errorBody } from '../protocol/protocol.ts'
 import type { Outcome } from './catalog/changes.ts'
 import { BUCKETS_MAX } from './catalog/records.ts'
@@ -79,8 +80,8 @@ export class ObjectError extends Error {
   /** Further headers of an S3 answer. */
   readonly headers: Record<string, string> = {}
 
-  constructor(code: ObjectErrorCode, message: string, body?: ErrorBody) {
-    super(message)
+  constructor(code: ObjectErrorCode, message: Text, body?: ErrorBody) {
+    super(plain(message))
     this.code = code
     this.status = STATUS_OF[code]
     this.body = body ?? errorBody(NATIVE_CODES[this.status] ?? 'bad-request', message)
@@ -103,9 +104,8 @@ export function clusterError(body: ErrorBody): ObjectError {
 }
 
 const MESSAGES = {
-  AccessDenied:
-    'the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with `raft-p2p user grant <name> --read-bucket <bucket>`, or --write-bucket',
-  NoSuchBucket: 'the bucket does not exist; create it with `raft-p2p bucket create`',
+  AccessDenied: advice`the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with \`${onCluster('user grant <name> --read-bucket <bucket>')}\`, or --write-bucket`,
+  NoSuchBucket: advice`the bucket does not exist; create it with \`${onCluster('bucket create')}\``,
   NoSuchKey: 'the bucket has no object with this key',
   NoSuchUpload:
     'the upload does not exist: it was completed, aborted or has expired, or its id is wrong',
@@ -126,12 +126,12 @@ export function errorOfOutcome(outcome: Exclude<Outcome, 'done'>): ObjectError {
   if (outcome === 'QuotaExceeded')
     return overQuota(
       outcome,
-      "the write must fit into the bucket's quota, but exceeds it; delete objects or unfinished uploads, or raise the quota with `raft-p2p bucket set`",
+      advice`the write must fit into the bucket's quota, but exceeds it; delete objects or unfinished uploads, or raise the quota with \`${onCluster('bucket set')}\``,
     )
   if (outcome === 'catalog-full')
     return overQuota(
       'InsufficientStorage',
-      'the metadata of files has filled its share of the room that the keys leave in the state (max-state, or the memory of a voter); delete keys or objects, or see how to raise the limit with `raft-p2p status`',
+      advice`the metadata of files has filled its share of the room that the keys leave in the state (max-state, or the memory of a voter); delete keys or objects, or see how to raise the limit with \`${onCluster('status')}\``,
     )
   if (outcome === 'has-quota')
     return new ObjectError(
@@ -151,7 +151,7 @@ export function errorOfOutcome(outcome: Exclude<Outcome, 'done'>): ObjectError {
   return new ObjectError(outcome, MESSAGES[outcome])
 }
 
-function overQuota(code: ObjectErrorCode, message: string): ObjectError {
+function overQuota(code: ObjectErrorCode, message: Text): ObjectError {
   return new ObjectError(code, message, errorBody('quota', message))
 }
 
@@ -171,13 +171,13 @@ export function found<T>(
 /** Makes the error for an argument, with what is required and what was found. */
 export function invalid(
   name: string,
-  required: string,
+  required: Text,
   given: unknown,
   code: ObjectErrorCode = 'InvalidArgument',
 ): ObjectError {
   const shown = JSON.stringify(given) ?? 'missing'
   return new ObjectError(
     code,
-    `${name} must be ${required}, but is ${shown.length > 100 ? `${shown.slice(0, 100)}...` : shown}`,
+    advice`${name} must be ${required}, but is ${shown.length > 100 ? `${shown.slice(0, 100)}...` : shown}`,
   )
 }

@@ -3,6 +3,7 @@
  * zone, so the log entry of a write must reach another zone, just as its chunks do.
  */
 
+import { advice, onCluster } from '../base/pure/advice.ts'
 import { errorBody } from '../protocol/protocol.ts'
 import type { Extent } from './catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
@@ -19,7 +20,7 @@ export function requireZones(layout: Layout, bucket: string): void {
   if (size >= 2) return
   throw new ObjectError(
     'ServiceUnavailable',
-    `the bucket requires two zones, but this node reaches ${size}; bring the other zone back, or run \`raft-p2p bucket set ${bucket} --zones 1\``,
+    advice`the bucket requires two zones, but this node reaches ${size}; bring the other zone back, or run \`${onCluster(`bucket set ${bucket} --zones 1`)}\``,
   )
 }
 

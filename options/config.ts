@@ -6,6 +6,7 @@
  */
 
 import { UsageError } from '../base/command-error.ts'
+import { advice, onCluster, type Text } from '../base/pure/advice.ts'
 import { parseRetention, portableRetention, RETENTION_RULE } from '../base/retention.ts'
 import type { Endpoint } from '../discovery/addresses.ts'
 import { ACCESS_SETTINGS, type AccessSetting } from '../protocol/access-setting.ts'
@@ -820,16 +821,18 @@ export function seedSettings(options: NodeOptions): SeedSettings {
 export function overruledFlags(
   options: NodeOptions,
   settings: Readonly<Record<string, unknown>>,
-): string[] {
+): Text[] {
   return REPLICATED_SETTINGS.flatMap((name) => {
     const flag = flagOf(name)
     const [mine, theirs] = [options[name], settings[name]]
     if (name === 'access' && mine !== null && mine !== 'open' && theirs === undefined)
       return [
-        `--access ${mine} holds only on this node; set it for all: raft-p2p config set access=${mine}`,
+        advice`--access ${mine} holds only on this node; set it for all: ${onCluster(`config set access=${mine}`)}`,
       ]
     if (!options.explicit.has(flag) || theirs === undefined || theirs === mine) return []
-    return [`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; see: raft-p2p config`]
+    return [
+      advice`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; see: ${onCluster('config')}`,
+    ]
   })
 }
 

@@ -3,6 +3,7 @@
  * reach it, unless `--allow-phrase` is given: an attacker that guesses the phrase becomes a member.
  * It checks the node's own addresses. It does not know what a router forwards to them.
  */
+import { advice, joined, locally, type Text } from '../base/pure/advice.ts'
 import { LOOPBACK, urlOf } from '../discovery/addresses.ts'
 import { internetHosts } from '../discovery/internet-hosts.ts'
 import { type NodeOptions, UsageError } from './config.ts'
@@ -18,8 +19,10 @@ export function refuseGuessable(
   const hosts = internetHosts({ host: options.listen.host, advertise: options.advertise })
   if (hosts.length === 0) return
   throw new UsageError(
-    `This topic is a phrase, which can be guessed, and the internet may reach this node at ${hosts.join(', ')}. ` +
-      'Make a random topic with: raft-p2p topic, or name another address with --listen. --allow-phrase starts it as it is.',
+    joined([
+      `This topic is a phrase, which can be guessed, and the internet may reach this node at ${hosts.join(', ')}. `,
+      advice`Make a random topic with: ${locally('topic')}, or name another address with --listen. --allow-phrase starts it as it is.`,
+    ]),
   )
 }
 
@@ -29,11 +32,11 @@ export function refuseGuessable(
  */
 export function whyPhraseMayNotPunch(
   options: Pick<NodeOptions, 'dht' | 'bootstrap' | 'allowPhrase'>,
-): string | null {
+): Text | null {
   const advertise = options.bootstrap.map((node) => urlOf(node))
   const isOnInternet =
     options.dht === 'public' || internetHosts({ host: LOOPBACK, advertise }).length > 0
   return isOnInternet && !options.allowPhrase
-    ? 'no hole punching: the topic is a phrase, which can be guessed, and the DHT is on the internet. Make a random topic with: raft-p2p topic, or give --allow-phrase'
+    ? advice`no hole punching: the topic is a phrase, which can be guessed, and the DHT is on the internet. Make a random topic with: ${locally('topic')}, or give --allow-phrase`
     : null
 }

@@ -2,8 +2,11 @@
  * The errors that client calls throw. Their codes are stable, so programs should branch on the
  * code, never on the message.
  */
+
 import { decodeJsonObject } from '../base/json.ts'
+import { advice, keepAdvice, messageIn } from '../base/pure/advice.ts'
 import { shareClass } from '../base/shared-class.ts'
+import { messageFields, messageText } from './advice.ts'
 import {
   type ErrorBody,
   type ErrorCode,
@@ -51,13 +54,14 @@ export class RaftError extends Error {
   readonly maybeApplied: boolean
 
   constructor(
-    details: Pick<ErrorBody, 'message' | 'retriable' | 'maybeApplied'> & {
+    details: Pick<ErrorBody, 'message' | 'commands' | 'retriable' | 'maybeApplied'> & {
       readonly code: RaftErrorCode
       /** For `aborted`: the reason of the signal. */
       readonly cause?: unknown
     },
   ) {
     super(details.message, details.cause === undefined ? {} : { cause: details.cause })
+    keepAdvice(this, { message: messageText(details) })
     this.code = details.code
     this.retriable = details.retriable
     this.maybeApplied = details.maybeApplied
@@ -99,7 +103,9 @@ export class PutManyError extends RaftError {
     super({
       code: first.code,
       cause: first.cause,
-      message: `${failed.length} of ${results.length} writes failed, the first one with: ${first.message}`,
+      ...messageFields(
+        advice`${failed.length} of ${results.length} writes failed, the first one with: ${messageIn(first)}`,
+      ),
       retriable: failed.every(({ retriable }) => retriable),
       maybeApplied: failed.length < results.length || failed.some((one) => one.maybeApplied),
     })

@@ -39,6 +39,8 @@
  * that sessions react to) that the accepting node had seen. If the command is applied two or more
  * moves later, it is not run, because its key may have been forgotten by then.
  */
+import { advice, onCluster, type Text } from '../base/pure/advice.ts'
+import { type CommandSpan, messageFields, receivedText } from './advice.ts'
 import { ByteReader, ByteWriter, MalformedError, namesByCode, unknownCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
 import {
@@ -131,6 +133,8 @@ export interface ErrorBody {
   readonly message: string
   readonly retriable: boolean
   readonly maybeApplied: boolean
+  /** The commands that `message` advises. */
+  readonly commands?: readonly CommandSpan[]
   readonly leaderUrl?: string | null
   /**
    * The answering node reaches too few voters or, for a watch, has lost the leader. A prompt retry
@@ -160,8 +164,8 @@ const RETRIABLE: ReadonlySet<ErrorCode> = new Set([
  */
 export const UNCHANGED = 'nothing was changed'
 
-export function errorBody(code: ErrorCode, message: string, maybeApplied = false): ErrorBody {
-  return { code, message, retriable: RETRIABLE.has(code), maybeApplied }
+export function errorBody(code: ErrorCode, message: Text, maybeApplied = false): ErrorBody {
+  return { code, ...messageFields(message), retriable: RETRIABLE.has(code), maybeApplied }
 }
 
 /** Reads an untrusted value as an error. Returns null when it has no known code. */
@@ -171,7 +175,9 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
   if (!given || code === undefined) return null
   return {
     code,
-    message: typeof given.message === 'string' ? given.message : code,
+    ...messageFields(
+      typeof given.message === 'string' ? receivedText(given.message, given.commands) : code,
+    ),
     retriable: given.retriable === true,
     // If the field is missing, the safe assumption is that the call may have been applied.
     maybeApplied: given.maybeApplied !== false,
@@ -181,7 +187,7 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
   }
 }
 
-const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, message: string]>> = {
+const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, message: Text]>> = {
   'too-long': [
     'too-large',
     `the value would have more than ${APPENDED_BYTES_MAX} bytes, or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
@@ -198,14 +204,14 @@ const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, messag
   malformed: ['bad-request', 'the state machine does not know this operation'],
   claimed: [
     'bad-request',
-    'this key is the claim of a caller of a lock or an election, and ends only with its lease: see `raft-p2p lock break`',
+    advice`this key is the claim of a caller of a lock or an election, and ends only with its lease: see \`${onCluster('lock break')}\``,
   ],
 }
 
 /** Returns the error for a refusal in a result of the key-value machine. */
 export function errorOfRefusal(refused: ResultRefusal): ErrorBody {
   const [code, message] = REFUSALS[refused]
-  return errorBody(code, `${message}; ${UNCHANGED}`)
+  return errorBody(code, advice`${message}; ${UNCHANGED}`)
 }
 
 /** Returns the error for a watch from a revision that is no longer in the history. */

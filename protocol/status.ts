@@ -1,4 +1,5 @@
 /** What a node tells its clients: its status, its leader, and what a change did. Types only. */
+import type { CommandSpan } from './advice.ts'
 import type { Carrier } from './carriers.ts'
 
 export interface NodeStatus {
@@ -611,6 +612,8 @@ export interface Alarm {
   readonly kind: string
   /** What is wrong, for an operator. */
   readonly detail: string
+  /** @internal The commands that `detail` advises. */
+  readonly commands?: readonly CommandSpan[]
   /** When the alarm was raised, in ISO 8601 and UTC. */
   readonly since: string
 }

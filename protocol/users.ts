@@ -3,6 +3,7 @@
  * envelope in which a user's request reaches the state machine. Only a node's own gateway makes
  * these encodings, and it refuses them from clients. Pure.
  */
+import { advice, onCluster, plain } from '../base/pure/advice.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { type Checked, flag, hex, type Shape, text } from '../base/pure/shapes.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
@@ -33,9 +34,9 @@ export const GRANT_KEY_BYTES_MAX = 4097
 /** Thrown for a query that its user may not ask. The message is the same whatever the keys hold. */
 export class DeniedError extends Error {
   static readonly TEXT =
-    'permission denied: each key, prefix and name must be within the grants of this user, and a lease must be its own; an administrator sees the grants with `raft-p2p user list`'
+    advice`permission denied: each key, prefix and name must be within the grants of this user, and a lease must be its own; an administrator sees the grants with \`${onCluster('user list')}\``
   override readonly name = 'DeniedError'
-  override readonly message = DeniedError.TEXT
+  override readonly message = plain(DeniedError.TEXT)
 }
 
 export const isName: Shape<string> = (value): value is string =>

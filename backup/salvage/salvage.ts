@@ -2,8 +2,10 @@
  * Makes a whole snapshot of what is intact in a backup that has lost both files of a segment or a
  * piece, and says what it lacks (docs/internals/backups.md).
  */
+
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJsonObject } from '../../base/json.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import {
@@ -60,7 +62,7 @@ export interface Salvaged {
   readonly snapshot: () => Iterable<Uint8Array>
   readonly gaps: readonly Gap[]
   /** What else is lost, in whole sentences. */
-  readonly losses: readonly string[]
+  readonly losses: readonly Text[]
 }
 
 /** No member of a lost configuration had this id, so nothing in the catalog is about it. */
@@ -108,7 +110,8 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
   const lines = [
     ...losses,
     found.droppedKeys > 0 && `The leases are lost, and with them ${found.droppedKeys} keys.`,
-    found.mayLackUsers && 'Named users may be lost. Check them with: raft-p2p user list',
+    found.mayLackUsers &&
+      advice`Named users may be lost. Check them with: ${onCluster('user list')}`,
     hasLostRows && 'Unfinished uploads are dropped.',
     reset.length > 0 &&
       `The settings of these buckets are lost, so they are private: ${reset.join(', ')}.`,
@@ -174,7 +177,7 @@ async function headFor(
   repository: Repository,
   backup: StoredBackup,
   file: Patchy,
-): Promise<[Head, losses: string[]]> {
+): Promise<[Head, losses: Text[]]> {
   const own = headOf(file)
   if (own !== null) return [own, []]
   const { id, clusterId, index } = backup
@@ -207,7 +210,7 @@ async function headFor(
   const meta = { clusterId, index, term: 1, configuration: { index, payload } }
   const lines = [
     `${lost}, so set them again. If you have ever rotated the secret, do so again: until then the topic alone admits nodes.`,
-    'Access is strict now. If it was not, run: raft-p2p config set access=open',
+    advice`Access is strict now. If it was not, run: ${onCluster('config set access=open')}`,
   ]
   return [{ meta, logTimeMs: 0 }, lines]
 }

@@ -1,10 +1,12 @@
 /** `backup downgrade`: the way back to 0.4.0. It changes no backup. */
+
 import {
   nullIfDamaged,
   PATHS,
   type Repository,
   type StoredBackup,
 } from '../../backup/repository.ts'
+import { advice, locally } from '../../base/pure/advice.ts'
 import { snapshotVersion } from '../../node/storage/snapshots/snapshot-format.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { CommandError, type Run, report } from '../command.ts'
@@ -19,7 +21,7 @@ export const downgrade: Run = async (invocation) => {
   return report(invocation, { id, atMs }, [
     `0.4.0 opens ${repository.location} until a later version backs up to it again.`,
     `The newest backup that it reads is ${id}, of ${timeText(atMs)}. With 0.4.0, run:`,
-    `  raft-p2p backup restore ${targetWords(invocation)} --at ${id} --data restored`,
+    advice`  ${locally(`backup restore ${targetWords(invocation)} --at ${id} --data restored`)}`,
     'Then give the restored cluster a new target, because 0.4.0 cannot prune later backups.',
     'It says "no manifest" of those, and advises to delete them. They are whole, so keep them.',
   ])

@@ -5,6 +5,7 @@ import { BACKUP_NOTES, isSchedule, isSettings } from '../../backup/schedule.ts'
 import { settingsOn } from '../../backup/settings.ts'
 import { isSameLocation } from '../../backup/target.ts'
 import { addressOf } from '../../backup/targets/kinds.ts'
+import { advice, locally, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { derive } from '../../locate/find-cluster.ts'
@@ -84,7 +85,7 @@ export async function withBackups(
   [repository, backup]: [Repository, StoredBackup],
   old: OldState,
   { path, clusterId }: Readonly<Record<'path' | 'clusterId', string>>,
-): Promise<[OldState, line: string]> {
+): Promise<[OldState, line: Text]> {
   const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
   const { location } = repository
   // A schedule of 0.4.0 names no repository, but only its own backups have a tick.
@@ -94,10 +95,12 @@ export async function withBackups(
       isSameLocation(location, schedule.location) ||
       backup.tickMs !== undefined)
   if (!switchFlag(invocation, 'take-over')) {
-    const command = `raft-p2p backup ${isOfTarget ? 'schedule' : 'init'} ${targetWords(invocation)} --take-over ${dataFlag(path)}`
+    const command = locally(
+      `backup ${isOfTarget ? 'schedule' : 'init'} ${targetWords(invocation)} --take-over ${dataFlag(path)}`,
+    )
     return [
       old,
-      `It makes no backups. If it replaces the old cluster, run once it has started: ${command}`,
+      advice`It makes no backups. If it replaces the old cluster, run once it has started: ${command}`,
     ]
   }
   // The target has the newest settings. Those of an older backup might prune what these keep.
@@ -114,7 +117,7 @@ export async function withBackups(
   if (settings === null)
     return [
       old,
-      `It has taken ${location} over, but not the schedule for ${escapeControls(schedule.location)}. \`raft-p2p status ${dataFlag(path)}\` will say how to resume that.`,
+      advice`It has taken ${location} over, but not the schedule for ${escapeControls(schedule.location)}. \`${locally(`status ${dataFlag(path)}`)}\` will say how to resume that.`,
     ]
   const renewed = {
     ...isSettings.pick(settings),

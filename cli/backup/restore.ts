@@ -14,10 +14,11 @@ import {
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { inParallel } from '../../base/in-parallel.ts'
+import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { runWhole } from '../../base/pure/slices.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { CHECK_FILES, counted, RESUME_COLLECTION } from '../../diagnosis/objects.ts'
+import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -68,7 +69,7 @@ const ALL = Number.POSITIVE_INFINITY
  */
 export const restore: Run = async (given) => {
   let lostCount = 0
-  const lost: string[] = []
+  const lost: Text[] = []
   const code = await restoreFrom(given, async (invocation, destination) => {
     const [repository, backup] = await openBackup(invocation)
     const { io, json } = invocation
@@ -88,7 +89,7 @@ export const restore: Run = async (given) => {
         old.applied.changes?.catalog,
         destination,
       ]
-      const [isStateOnly, lines] = [switchFlag(invocation, 'state-only'), [] as string[]]
+      const [isStateOnly, lines] = [switchFlag(invocation, 'state-only'), [] as Text[]]
       if (catalog) {
         const tokens = backup.tokens.map((one) => FORMER_TOKEN + one)
         setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...tokens])
@@ -124,13 +125,13 @@ export const restore: Run = async (given) => {
         )
       if (resumesCollection && !isDrill && catalog?.store) lines.push(OLD_DISKS)
       const left = [
-        ...(isStateOnly ? [`raft-p2p backup refill ${targetWords(invocation)}`] : []),
-        ...(resumesCollection ? [] : [CHECK_FILES, RESUME_COLLECTION]),
+        ...(isStateOnly ? [`backup refill ${targetWords(invocation)}`] : []),
+        ...(resumesCollection ? [] : ['files check', 'files resume-collection']),
       ]
       if (catalog?.store && left.length > 0)
         lines.push(
           'When all machines have joined, run:',
-          ...left.map((one) => `  ${one} ${dataFlag(path)}`),
+          ...left.map((one) => advice`  ${locally(`${one} ${dataFlag(path)}`)}`),
         )
       const [state, line] = isDrill
         ? silenced(old)
@@ -152,7 +153,7 @@ export const restore: Run = async (given) => {
   if (lostCount > 0)
     warn(
       given.io,
-      `the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`raft-p2p backup verify ${targetWords(given)}\` names the files`,
+      advice`the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`${onCluster(`backup verify ${targetWords(given)}`)}\` names the files`,
     )
   return lostCount > 0 || lost.length > 0 ? EXIT.error : code
 }
@@ -319,7 +320,7 @@ export const refill: Run = (invocation) =>
     report(invocation, counts, [
       `Refilled ${counted(counts.refilled, 'chunk')}.`,
       ...(counts.lost > 0
-        ? [`No backup has ${counted(counts.lost, 'further chunk')}. See: ${CHECK_FILES}`]
+        ? [advice`No backup has ${counted(counts.lost, 'further chunk')}. See: ${CHECK_FILES}`]
         : []),
     ])
     return counts.lost > 0 ? EXIT.error : EXIT.ok

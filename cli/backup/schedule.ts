@@ -12,6 +12,7 @@ import {
 import { storeSettings, tiersOf } from '../../backup/settings.ts'
 import { isSameLocation } from '../../backup/target.ts'
 import { isShared } from '../../backup/targets/kinds.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { joinedRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import { memberOf, sizeText } from '../../diagnosis/finding.ts'
@@ -86,7 +87,7 @@ async function begin(invocation: Invocation, client: Client): Promise<number> {
   return report(invocation, value, [
     ...what,
     ...(before === null ? [KEEP_OUTSIDE] : []),
-    'See the result with: raft-p2p status',
+    advice`See the result with: ${onCluster('status')}`,
   ])
 }
 

@@ -1,5 +1,6 @@
 /** The `access` checks of `doctor`: who gets more than an operator may expect. */
 
+import { onCluster } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { step } from '../../diagnosis/diagnosis.ts'
 import { ACCESS_LEVEL, GAPS, type Gap } from '../../protocol/access-setting.ts'
@@ -12,7 +13,7 @@ export function accessChecks(statuses: readonly NodeStatus[]): Check[] {
 function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
   if (networkUsers.length === 0) return []
   const detail = `${name} admits callers without credentials by --network-user ${networkUsers.join(',')}. Every program in these networks has that user's grants`
-  const look = step('Check that the user exists, and what it may do', 'raft-p2p user list')
+  const look = step('Check that the user exists, and what it may do', onCluster('user list'))
   return [check('access', 'warning', detail, look)]
 }
 
@@ -30,7 +31,7 @@ function gapChecks(statuses: readonly NodeStatus[]): Check[] {
   }
   const close = step(
     `${isMixed ? 'Upgrade all members. Then, i' : 'I'}f no program relies on that, close it all`,
-    'raft-p2p config set access=strict',
+    onCluster('config set access=strict'),
   )
   const texts = [...open].map((gap) => GAPS[gap as Gap] ?? gap)
   return [check('access', 'warning', `access is not strict: ${texts.join('; ')}`, close)]

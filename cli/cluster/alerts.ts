@@ -2,6 +2,7 @@
  * `raft-p2p alerts`. It writes the webhook's note, and the nodes send the alerts (node/alerts/).
  */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { noteValue } from '../../protocol/notes.ts'
@@ -21,7 +22,7 @@ import { mayProceed, needsPlan } from '../output/confirm.ts'
 
 /** A restart or an upgrade takes less than this, and so alerts nobody. */
 const AFTER_MS = 60_000
-const NONE = 'No webhook gets alerts. Set one with: raft-p2p alerts set <url>'
+const NONE = advice`No webhook gets alerts. Set one with: ${onCluster('alerts set <url>')}`
 const TESTED = 'A test message was delivered.'
 
 export const show: Run = (invocation) => withWebhook(invocation, storedWebhook)

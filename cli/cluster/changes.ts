@@ -2,7 +2,8 @@
  * Commands that change the cluster: its members, its leader, and the settings that all nodes share.
  */
 
-import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { addHint, CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import { retentionWarning } from '../../base/retention.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import {
@@ -88,7 +89,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
       'members',
     )
   const before = isForGood ? await client.status({ signal: view.signal }) : null
-  const warningsOf = ({ voters, learners }: ChangeResult): string[] => {
+  const warningsOf = ({ voters, learners }: ChangeResult): Text[] => {
     const running =
       before?.members.filter(({ link }) => link !== 'down').map(({ memberId }) => memberId) ?? []
     const text =
@@ -97,7 +98,9 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
         before,
         running.filter((one) => ![...voters, ...learners].includes(one)),
       )
-    return text ? [`${text} \`raft-p2p layout drain\` moves them before a removal.`] : []
+    return text
+      ? [advice`${text} \`${onCluster('layout drain')}\` moves them before a removal.`]
+      : []
   }
   if (change.operation === 'away' && !change.off && !options.dryRun && view.confirm !== null) {
     const { changes, voters } = await make({ ...options, dryRun: true })
@@ -110,7 +113,9 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
     for (const warning of warningsOf(result)) view.remark(warning)
     const code = await printMemberChange(result, change, view)
     if (change.operation === 'away' && !change.off && !result.dryRun && !view.json)
-      view.remark('If it holds files, leave it on until `raft-p2p status` shows no missing copies.')
+      view.remark(
+        advice`If it holds files, leave it on until \`${onCluster('status')}\` shows no missing copies.`,
+      )
     return code
   }
   // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
@@ -119,7 +124,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   const isAgreed = await view.confirm([
     ...planned.changes,
     ...warningsOf(planned),
-    'A removed member stops for good and loses its vote. It can return only as a new member: raft-p2p rejoin',
+    advice`A removed member stops for good and loses its vote. It can return only as a new member: ${locally('rejoin')}`,
     ...(loseData
       ? ['With --lose-data, objects whose last copy is on this member become unreadable.']
       : []),
@@ -137,7 +142,7 @@ async function printMemberChange(
   const code = await printChange(result, view)
   if (revoke && !result.dryRun && !view.json)
     view.remark(
-      'The secret is revoked. `raft-p2p token` prints the new tokens, and new machines need: raft-p2p invite',
+      advice`The secret is revoked. \`${onCluster('token')}\` prints the new tokens, and new machines need: ${onCluster('invite')}`,
     )
   return code
 }
@@ -179,13 +184,13 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
       if (now.leaderId === null) {
         throw new CommandError(
           'no-leader',
-          'the leader stepped down, and no voter took over. Check that a majority of the voters is up: raft-p2p status',
+          advice`the leader stepped down, and no voter took over. Check that a majority of the voters is up: ${onCluster('status')}`,
         )
       }
       throw new CommandError(
         'timeout',
         `leadership did not move in time: ${leaderName(now)} still leads`,
-        'The member must be a voter that is alive and has caught up: raft-p2p members',
+        advice`The member must be a voter that is alive and has caught up: ${onCluster('members')}`,
       )
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
@@ -208,7 +213,7 @@ export const showSettings: Action<Setting | null> = async (client, setting, view
   if (value === undefined) {
     throw new CommandError(
       'not-found',
-      `${flag} was never set; each node uses its own --${flag}. To set it for the cluster: raft-p2p config set ${flag}=VALUE`,
+      advice`${flag} was never set; each node uses its own --${flag}. To set it for the cluster: ${onCluster(`config set ${flag}=VALUE`)}`,
     )
   }
   const { configIndex } = config
@@ -282,20 +287,19 @@ function countOf(ids: readonly number[], what: string): string {
 
 // --- refusals ------------------------------------------------------------------------------------
 
-const HINTS: Readonly<Record<string, string>> = {
-  'not-found': 'See the members with: raft-p2p members',
-  'compare-failed': 'Look at what has changed with: raft-p2p members, then try again',
-  'bad-request':
-    'See what would be done with --dry-run, and which members are alive with: raft-p2p members',
-  unsafe: 'See which members are alive and have caught up with: raft-p2p members',
+const HINTS: Readonly<Record<string, Text>> = {
+  'not-found': advice`See the members with: ${onCluster('members')}`,
+  'compare-failed': advice`Look at what has changed with: ${onCluster('members')}, then try again`,
+  'bad-request': advice`See what would be done with --dry-run, and which members are alive with: ${onCluster('members')}`,
+  unsafe: advice`See which members are alive and have caught up with: ${onCluster('members')}`,
   overloaded: 'Another change is under way: try again in a moment',
-  unauthorised: 'Use the admin token: raft-p2p token --role admin',
+  unauthorised: advice`Use the admin token: ${onMachine('a member', 'token --role admin')}`,
 }
 const BAD_REQUEST_HINTS = {
   members: HINTS['bad-request'],
-  settings: 'See what is set now with: raft-p2p config get',
+  settings: advice`See what is set now with: ${onCluster('config get')}`,
   // `leader transfer` and `leave` have no --dry-run.
-  leader: 'See which members vote and are alive with: raft-p2p members',
+  leader: advice`See which members vote and are alive with: ${onCluster('members')}`,
 } as const
 
 /** Adds what to try next to the error of a change that the cluster refuses. */
@@ -308,7 +312,7 @@ export async function withHint<T>(
   } catch (error) {
     const { code } = error as { readonly code?: unknown }
     const hint = code === 'bad-request' ? BAD_REQUEST_HINTS[subject] : HINTS[String(code)]
-    throw hint === undefined ? error : Object.assign(error as Error, { hint })
+    throw hint === undefined ? error : addHint(error as Error, hint)
   }
 }
 

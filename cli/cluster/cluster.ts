@@ -2,6 +2,7 @@
  * Parses the arguments of `status`, `members`, `leader` and `config`. The commands themselves are
  * in status.ts and changes.ts.
  */
+import { advice, onMachine } from '../../base/pure/advice.ts'
 import type { ChangeOptions } from '../../client/admin.ts'
 import { settingOf } from '../../options/settings.ts'
 import {
@@ -46,7 +47,7 @@ export const status: Run = async (invocation) => {
     if (failureOf(error).code !== 'timeout') throw error
     // Replace the default hint for a timeout: it suggests `status`, which is the command that has
     // just failed.
-    const hint = "Ask another node, or run this on the node's machine: raft-p2p doctor"
+    const hint = advice`Ask another node, or run this on the node's machine: ${onMachine('a member', 'doctor')}`
     throw new CommandError('timeout', 'the node did not answer in time', hint)
   })
 }

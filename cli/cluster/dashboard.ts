@@ -1,4 +1,5 @@
 /** `raft-p2p dashboard`: prints a link that signs a browser in (docs/guide/dashboard.md). */
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import { findCluster, namesAddresses, type Target } from '../../locate/find-cluster.ts'
@@ -53,7 +54,7 @@ export const dashboard: Run = async (invocation) => {
     throw new CommandError(
       'usage',
       'no node runs on this machine, and the token in the link goes only to an address that you name',
-      'On a terminal this command serves the page itself, and so does `raft-p2p proxy`. Or add --connect URL; `raft-p2p members` shows the addresses',
+      advice`On a terminal this command serves the page itself, and so does \`${onCluster('proxy')}\`. Or add --connect URL; \`${onCluster('members')}\` shows the addresses`,
     )
   }
   const { runProxy } = await import('../proxy/proxy.ts')

@@ -2,6 +2,7 @@
 
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { advice, locally, onMachine, textIn } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
@@ -86,7 +87,7 @@ function checkService(unit: Unit): Check {
   if (missing !== null) {
     const renew = step(
       'Bring it back. If Node or raft-p2p has moved, renew the unit, which keeps its settings',
-      `${commandFor(unit)} install`,
+      advice`${commandFor(unit)} install`,
     )
     return check('service', 'warning', `the service will not start again: ${missing}`, renew)
   }
@@ -119,7 +120,7 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
     if (failureOf(error).exitCode === EXIT.usage) throw error
     const there = step(
       'Check the address and the token. On the machine of the node',
-      'raft-p2p doctor',
+      onMachine('a member', 'doctor'),
     )
     return [{ check: check('node', 'failed', (error as Error).message, there), status: null }]
   }
@@ -131,7 +132,7 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
   if (isPreviewDirectory(nodeDisk, path)) {
     const steps = [
       step('Stop all old nodes, and import the data on one of them', importCommand(path)),
-      step('On each of the others', 'raft-p2p rejoin'),
+      step('On each of the others', locally('rejoin')),
     ]
     const detail = `${name} has data of the preview, which this version must import`
     return { check: check('node', 'failed', detail, ...steps), status: null }
@@ -139,7 +140,7 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
   const service = serviceCommand(invocation.io.env, path)
   const start = step(
     'Start it as before',
-    service ? `${service} restart` : `${joinCommand(path)} <its usual flags>`,
+    service ? advice`${service} restart` : advice`${joinCommand(path)} <its usual flags>`,
   )
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {
@@ -195,14 +196,21 @@ export function clusterChecks(status: NodeStatus): Check[] {
   })
 }
 
-function checkOfFinding(name: string, { severity, problem, steps }: Finding): Check {
-  return check(name, severity === 'notice' ? 'warning' : 'failed', problem, ...steps)
+function checkOfFinding(name: string, found: Finding): Check {
+  const { severity, steps } = found
+  return check(
+    name,
+    severity === 'notice' ? 'warning' : 'failed',
+    textIn(found, 'problem'),
+    ...steps,
+  )
 }
 
-function linesOf({ name, result, detail, steps }: Check, look: Look): string[] {
+function linesOf(one: Check, look: Look): string[] {
+  const { name, result, steps } = one
   const { sign, tone } = MARKS[result]
   const start = `${sign} ${name.padEnd(10)} `
-  const [first = '', ...more] = wrapped(start, detail, look)
+  const [first = '', ...more] = wrapped(start, textIn(one, 'detail'), look)
   const marked = paintOf(look)[tone](start) + first.slice(start.length)
   return [marked, ...more, ...stepLines(' '.repeat(start.length), steps, look)]
 }

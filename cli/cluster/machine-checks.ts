@@ -2,12 +2,14 @@
  * The checks of `doctor` that try something on this machine. No packet leaves the machine, and no
  * file of a node is touched.
  */
+
 import { randomBytes } from 'node:crypto'
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadNativeCode } from '../../base/native-code.ts'
+import { locally, plainFields, type Text } from '../../base/pure/advice.ts'
 import {
   durationText,
   FREE_BYTES_MIN,
@@ -35,17 +37,17 @@ export interface Check {
 export function check(
   name: string,
   result: Check['result'],
-  detail: string,
+  detail: Text,
   ...steps: readonly Step[]
 ): Check {
-  return { name, result, detail, steps }
+  return plainFields({ name, result, detail, steps })
 }
 
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
 const NAME_A_PEER = step(
   'Nodes may not find each other by themselves. Name one of them',
-  'raft-p2p join <topic> --peer ws://<host>:7700',
+  locally('join <topic> --peer ws://<host>:7700'),
 )
 
 /** `runtime` is a result of `runtimeName`, such as `node 24.1.0`. */

@@ -4,6 +4,7 @@
  * on the rest.
  */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
@@ -26,7 +27,7 @@ import type { View } from '../output/types.ts'
  * longer.
  */
 const STAYING = { ...OPERATOR, followLeader: false }
-const REMEDY = 'Give each a new token, and with it new S3 keys: raft-p2p user token NAME'
+const REMEDY = advice`Give each a new token, and with it new S3 keys: ${onCluster('user token NAME')}`
 
 /**
  * Makes a change. With `--revoke` it then lists the users, or with `--replace-keys` renews them.
@@ -44,7 +45,7 @@ export async function withRevocation(
   })
   const { names, code } = await withClient(invocation, 'admin', both, STAYING)
   if (names.length === 0) return code
-  if (!replaces) warn(invocation.io, `${exposedText(names)}. ${REMEDY}`)
+  if (!replaces) warn(invocation.io, advice`${exposedText(names)}. ${REMEDY}`)
   else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)
   return code
 }
@@ -79,7 +80,7 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
     }
     if (!view.json)
       view.remark(
-        'For their new S3 keys, repeat each `raft-p2p bucket access` with the arguments that it had.',
+        advice`For their new S3 keys, repeat each \`${onCluster('bucket access')}\` with the arguments that it had.`,
       )
   }
   await withClient(invocation, 'admin', replace, STAYING).catch((error) => {
@@ -87,7 +88,7 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
     throw new CommandError(
       code,
       `the secret is revoked, but ${exposedText(left)} (${message})`,
-      `${REMEDY}, beside a running member`,
+      advice`${REMEDY}, beside a running member`,
     )
   })
 }

@@ -4,6 +4,7 @@
  */
 
 import { hostname } from 'node:os'
+import { advice, locally, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin.ts'
 import type { Client } from '../../client/client.ts'
@@ -80,12 +81,12 @@ export const invite: Run = async (invocation) => {
   if (clusterId === null) {
     throw new CommandError(
       'not-founded',
-      'the cluster is not founded yet, so it has no id to put in an invite: start its first nodes with raft-p2p join, then try again',
+      advice`the cluster is not founded yet, so it has no id to put in an invite: start its first nodes with ${locally('join')}, then try again`,
     )
   }
   if (key === null && (options.once || options.validMs !== undefined)) {
-    const why = 'they need a running node, and a secret that `raft-p2p token rotate` has renewed'
-    warn(invocation.io, `--once and --valid have no effect on this invite: ${why}`)
+    const why = advice`they need a running node, and a secret that \`${onCluster('token rotate')}\` has renewed`
+    warn(invocation.io, advice`--once and --valid have no effect on this invite: ${why}`)
   }
   // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
   // has just shown which reading this cluster uses.
@@ -198,8 +199,8 @@ export const rotate: Run = async (invocation) => {
     if (!(await mayProceed(invocation, { what, wasUnasked: true }))) return EXIT.ok
     await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
     return report(invocation, { rotated: true, revoke }, [
-      'The secret of the cluster is renewed. `raft-p2p token` prints the new tokens,',
-      'and new machines need an invitation: raft-p2p invite',
+      advice`The secret of the cluster is renewed. \`${onCluster('token')}\` prints the new tokens,`,
+      advice`and new machines need an invitation: ${onCluster('invite')}`,
     ])
   })
 }
@@ -239,7 +240,7 @@ async function newKey(invocation: Invocation): Promise<NodeKey> {
     throw new CommandError(
       'no-data',
       'there is no node on this machine whose key could be shown',
-      'Make a key for a future node with: raft-p2p key --data DIR, or: raft-p2p key --topic <topic>',
+      advice`Make a key for a future node with: ${locally('key --data DIR')}, or: ${locally('key --topic <topic>')}`,
     )
   }
   const discoveryKey =

@@ -2,7 +2,9 @@
  * The screens of `status` and `top`. Text from a node is untrusted, and must go through
  * `escapeControls` before it is coloured.
  */
+
 import colors from 'picocolors'
+import { advice, onCluster, plain, type Text, textIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { backupText, pointsText } from '../../diagnosis/backups.ts'
@@ -81,7 +83,7 @@ export function topScreen(status: NodeStatus, look: Look): string {
   ]
   const titles = causesIn(diagnose(status).findings).map((one) => findingTitle(one, look))
   if (titles.length > 0)
-    titles.push(`What to do: ${paint.cyan(advice('raft-p2p status', look, 'What to do'))}`)
+    titles.push(`What to do: ${paint.cyan(shownText(onCluster('status'), look))}`)
   return screenOf([
     [verdict(status, look), escapeControls(load)],
     table,
@@ -100,8 +102,8 @@ export function paintOf({ color }: Look): ReturnType<typeof colors.createColors>
   return colors.createColors(color)
 }
 
-function advice(text: string, { aim }: Look, lead?: string): string {
-  return escapeControls(aim?.(text, lead) ?? text)
+function shownText(text: Text, { aim }: Look): string {
+  return escapeControls(aim?.(text) ?? plain(text))
 }
 
 function screenOf(blocks: readonly (readonly string[])[]): string {
@@ -158,7 +160,7 @@ function facts(status: NodeStatus, look: Look): string[] {
     (one) => ['domain', domainText(one, status.reports)] as const,
   )
   return [...Object.entries(rows), ...zones, ...domains].map(
-    ([label, text]) => `${dim(label.padEnd(8))} ${advice(text, look)}`,
+    ([label, text]) => `${dim(label.padEnd(8))} ${shownText(text, look)}`,
   )
 }
 
@@ -217,7 +219,7 @@ function findingTitle({ kind, severity, members, since }: Finding, look: Look): 
 }
 
 function findingLines(finding: Finding, look: Look): string[] {
-  const problem = wrapped('  ', finding.problem, look)
+  const problem = wrapped('  ', textIn(finding, 'problem'), look)
   return [findingTitle(finding, look), ...problem, ...stepLines('  ', finding.steps, look)]
 }
 
@@ -226,21 +228,23 @@ function findingLines(finding: Finding, look: Look): string[] {
  * be copied.
  */
 export function stepLines(indent: string, steps: readonly Step[], look: Look): string[] {
-  return steps.flatMap(({ text, command }, at) => {
+  return steps.flatMap((one, at) => {
+    const text = textIn(one, 'text')
+    const command = textIn(one, 'command')
     const start = steps.length > 1 ? `${indent}${at + 1}. ` : indent
-    if (command === null) return wrapped(start, `${text}.`, look)
-    const shown = paintOf(look).cyan(advice(command, look, text))
-    return [...wrapped(start, `${text}:`, look), `${' '.repeat(start.length + 2)}${shown}`]
+    if (command === null) return wrapped(start, advice`${text}.`, look)
+    const shown = paintOf(look).cyan(shownText(command, look))
+    return [...wrapped(start, advice`${text}:`, look), `${' '.repeat(start.length + 2)}${shown}`]
   })
 }
 
 /**
  * Word-wraps `text` after the prefix `start`. Later lines are indented by the length of `start`.
  */
-export function wrapped(start: string, text: string, look: Look): string[] {
+export function wrapped(start: string, text: Text, look: Look): string[] {
   const columns = Math.min(COLUMNS_MAX, (look.isTerminal && look.width()) || COLUMNS_MAX)
   const lines: string[] = []
-  for (const word of advice(text, look).split(' ')) {
+  for (const word of shownText(text, look).split(' ')) {
     const last = lines.at(-1)
     if (last === undefined) lines.push(start + word)
     else if (last.length + 1 + word.length < columns) lines[lines.length - 1] = `${last} ${word}`

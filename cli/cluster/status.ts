@@ -1,6 +1,7 @@
 /** status, members and leader: what the connected node knows of its cluster. */
 
 import { CommandError, EXIT } from '../../base/command-error.ts'
+import { advice, locally, onMachine, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import {
@@ -54,8 +55,10 @@ export async function showMembers(client: ShellClient, view: View): Promise<numb
   const versions = versionsText(status)
   if (versions !== null) view.remark(`Version ${escapeControls(versions)}`)
   for (const { name, nodeId } of status.applicants ?? []) {
-    view.remark(`Admit ${escapeControls(name)} if \`raft-p2p key\` on its machine prints this key:`)
-    view.remark(`  ${admitCommand(nodeId)}`)
+    view.remark(
+      advice`Admit ${escapeControls(name)} if \`${locally('key')}\` on its machine prints this key:`,
+    )
+    view.remark(advice`  ${admitCommand(nodeId)}`)
   }
   return EXIT.ok
 }
@@ -96,13 +99,14 @@ function refuseOutsider(status: NodeStatus): void {
   throw new CommandError('not-founded', waitingText(status), hint)
 }
 
-function waitingText(status: NodeStatus): string {
+function waitingText(status: NodeStatus): Text {
   const { name, nodeId, lostQuorum } = status
   if (!awaitsAdmission(status)) return `${name} has not loaded the state yet`
   if (hasAlarm(status, 'not-invited'))
-    return `${needsInvitationText(status)} On a member, run: raft-p2p invite`
-  if (lostQuorum !== undefined) return `${name} waits for admission. ${lostQuorumText(lostQuorum)}`
-  return `${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId)}`
+    return advice`${needsInvitationText(status)} On a member, run: ${onMachine('a member', 'invite')}`
+  if (lostQuorum !== undefined)
+    return advice`${name} waits for admission. ${lostQuorumText(lostQuorum)}`
+  return advice`${name} waits for admission: the leader admits it by itself, or an operator does on a member: ${admitCommand(nodeId, false)}`
 }
 
 function membersText({ members, applicants = [] }: NodeStatus, view: View): string {

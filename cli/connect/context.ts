@@ -4,6 +4,7 @@
  */
 
 import { resolve } from 'node:path'
+import { advice, locally } from '../../base/pure/advice.ts'
 import { bareToken } from '../../base/text/token.ts'
 import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
 import { namedTopic } from '../../locate/named-topic.ts'
@@ -26,7 +27,7 @@ import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
 const NAME = /^\w[\w.-]{0,63}$/
-const HELP = 'See: raft-p2p context add --help'
+const HELP = advice`See: ${locally('context add --help')}`
 
 export const add: Run = changing(addContext)
 export const use: Run = changing(useContext)
@@ -82,7 +83,7 @@ async function addContext(
   saveContexts(invocation.io.env, { ...saved, contexts: [...others, { name, flags }] })
   if (dropped.length > 0)
     warn(invocation.io, `${name} no longer has its earlier ${flagsText(dropped)}`)
-  const line = `Saved ${name}. Give --context ${name}, or choose it: raft-p2p context use ${name}`
+  const line = advice`Saved ${name}. Give --context ${name}, or choose it: ${locally(`context use ${name}`)}`
   return report(invocation, { added: name }, [line])
 }
 

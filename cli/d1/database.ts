@@ -1,5 +1,6 @@
 /** Finds the database that a command means, and sends it requests. */
 
+import { advice, joined, onCluster } from '../../base/pure/advice.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
@@ -157,15 +158,18 @@ async function lookUp(
   throw new CommandError(
     'not-found',
     `no deployed function ${owner === null ? '' : `named ${owner} `}has the database ${wanted}`,
-    [
-      ...(all.length === 0
-        ? []
-        : [
-            `There is: ${[...new Set(all.map(({ name, database }) => `${database} of ${name}`))].join(', ')}`,
-          ]),
-      'Deploy the project first, which creates its databases. Then run this again:',
-      `  raft-p2p deploy ${project}`,
-      `  raft-p2p ${command}`,
-    ].join('\n'),
+    joined(
+      [
+        ...(all.length === 0
+          ? []
+          : [
+              `There is: ${[...new Set(all.map(({ name, database }) => `${database} of ${name}`))].join(', ')}`,
+            ]),
+        'Deploy the project first, which creates its databases. Then run this again:',
+        advice`  ${onCluster(`deploy ${project}`)}`,
+        advice`  ${onCluster(command)}`,
+      ],
+      '\n',
+    ),
   )
 }

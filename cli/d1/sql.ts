@@ -1,6 +1,7 @@
 /** `d1 execute`. */
 
 import { decodeJson } from '../../base/json.ts'
+import { onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
 import { pastable } from '../../options/data-flag.ts'
@@ -65,7 +66,7 @@ async function run(
       throw new CommandError(
         'command-failed',
         'VACUUM cannot run in a transaction, and has a command of its own',
-        `raft-p2p d1 vacuum ${pastable(found.database)} --function ${found.name}`,
+        onCluster(`d1 vacuum ${pastable(found.database)} --function ${found.name}`),
       )
     const isDryRun = switchFlag(invocation, 'dry-run')
     return decodeJson(await found.ask({ type: 'execute', sql: input, isDryRun })) as Result

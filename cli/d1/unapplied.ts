@@ -1,6 +1,8 @@
 /** Names the migrations that a deployed project still needs. It never fails, nor waits for long. */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { decodeJson } from '../../base/json.ts'
+import { advice, onCluster, plain, type Text } from '../../base/pure/advice.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { Config } from '../../functions/build/project/config.ts'
 import { namesModule } from '../../functions/build/project/entry.ts'
@@ -25,9 +27,9 @@ export async function migrationWarnings(
   { config, path }: Plan,
   record: FunctionRecord,
   flags: Readonly<Record<string, string | null>>,
-): Promise<string[]> {
+): Promise<Text[]> {
   if (config === null) return []
-  const warningOf = async (declared: Declared): Promise<string[]> => {
+  const warningOf = async (declared: Declared): Promise<Text[]> => {
     const { database } = declared
     const names = migrationNames(declared)
     const applied = await inTime((end) => appliedIn(access, record, declared, end))
@@ -37,24 +39,24 @@ export async function migrationWarnings(
       ...flags,
     }).flatMap(([flag, value]) => (value === null ? [] : [`--${flag}`, value]))
     const project = namesModule(path) ? config.file : path
-    const command = `raft-p2p d1 migrate ${[project, ...words].map(pastable).join(' ')}`
+    const command = `d1 migrate ${[project, ...words].map(pastable).join(' ')}`
     if (applied === null)
       return [
-        `the database ${database} has not answered yet. To see whether it lacks migrations:\n  ${command} --dry-run`,
+        advice`the database ${database} has not answered yet. To see whether it lacks migrations:\n  ${onCluster(`${command} --dry-run`)}`,
       ]
     const missing = names.filter((name) => !applied.includes(name))
     // Databases without `migrations_dir` all get the same folder, which is usually meant for one.
     const isAmbiguous = config.databases.some((other) => sharesMigrations(declared, other))
     if (missing.length === 0) return []
     const more = missing.length > NAMES_MAX ? ` and ${missing.length - NAMES_MAX} more` : ''
-    const advice = isAmbiguous ? 'If they are meant for this database, run' : 'Apply them with'
+    const remedy = isAmbiguous ? 'If they are meant for this database, run' : 'Apply them with'
     return [
-      `the database ${database} has unapplied migrations: ${missing.slice(0, NAMES_MAX).join(', ')}${more}. ${advice}:\n  ${command}`,
+      advice`the database ${database} has unapplied migrations: ${missing.slice(0, NAMES_MAX).join(', ')}${more}. ${remedy}:\n  ${onCluster(command)}`,
     ]
   }
   // `migrationNames` throws for a database without migrations.
   const all = await Promise.all(config.databases.map((one) => warningOf(one).catch(() => [])))
-  return [...new Set(all.flat())]
+  return [...new Map(all.flat().map((text) => [plain(text), text])).values()]
 }
 
 /** Returns null if the work fails or is late. */

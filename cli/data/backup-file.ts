@@ -2,7 +2,9 @@
  * Reads the snapshot file of `snapshot restore`: parses its header, and copies it into a snapshot
  * folder with verification.
  */
+
 import { createHash } from 'node:crypto'
+import { advice, locally } from '../../base/pure/advice.ts'
 import type { Disk } from '../../directory/disk.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { levelOfConfiguration, refuseNewerData } from '../../node/storage/data-level.ts'
@@ -129,7 +131,7 @@ function headerBytesOf(head: Uint8Array, name: string): number {
   if (typeof length === 'number') return length
   const what = `${name} is not a snapshot: ${length}`
   if (head[0] !== 0x1f || head[1] !== 0x8b) throw damaged(what)
-  const hint = 'It is compressed: gunzip < FILE | raft-p2p snapshot restore - --data DIR'
+  const hint = advice`It is compressed: gunzip < FILE | ${locally('snapshot restore - --data DIR')}`
   throw new CommandError('corrupt-snapshot', what, hint)
 }
 

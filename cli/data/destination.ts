@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import {
   dataRoot,
@@ -164,13 +165,13 @@ export function requireEmpty(path: string): void {
     throw new CommandError(
       'not-empty',
       `there is a node in ${path} already`,
-      `Name another directory with --data DIR, or archive what is there with: raft-p2p rejoin ${dataFlag(path)}`,
+      advice`Name another directory with --data DIR, or archive what is there with: ${locally(`rejoin ${dataFlag(path)}`)}`,
     )
   if (isReseedOpen(nodeDisk, path))
     throw new CommandError(
       'not-empty',
       `an earlier restore was cut short in ${path}`,
-      `Name another directory with --data DIR, or finish it with: raft-p2p recover ${dataFlag(path)}`,
+      advice`Name another directory with --data DIR, or finish it with: ${locally(`recover ${dataFlag(path)}`)}`,
     )
   const [name] = foreignNames(nodeDisk, path, [
     RESEEDING_FOLDER,
@@ -222,7 +223,7 @@ export function startLines(
   invocation: Invocation,
   destination: Destination,
   clusterId: string,
-): string[] {
+): Text[] {
   const [{ path, objectsDir, isDrill, invites }, { env }] = [destination, invocation.io]
   const given: Invocation['flags'] = {
     ...invocation.flags,
@@ -235,18 +236,17 @@ export function startLines(
   if (isDrill)
     return [
       'Start it, with --functions 127.0.0.1:0 for its apps:',
-      `  ${drillCommand(path)}${flags}`,
+      advice`  ${drillCommand(path)}${flags}`,
       `Commands reach it only with ${dataFlag(path)}. At the end, stop it and delete that directory.`,
     ]
   const service = serviceCommand(env, path)
-  const oldData =
-    'A machine with old data keeps its directory, and first stops its node and runs `raft-p2p rejoin`.'
+  const oldData = advice`A machine with old data keeps its directory, and first stops its node and runs \`${locally('rejoin')}\`.`
   if (!invites)
     return [
       service === null
-        ? `Start it with its usual flags: raft-p2p join <topic> ${dataFlag(path)}${flags}`
-        : `Start it with: ${service} install${flags}`,
-      `On other machines: raft-p2p join <topic>.${clusterId}`,
+        ? advice`Start it with its usual flags: ${locally(`join <topic> ${dataFlag(path)}${flags}`)}`
+        : advice`Start it with: ${service} install${flags}`,
+      advice`On other machines: ${locally(`join <topic>.${clusterId}`)}`,
       AFTER_ROTATION,
       oldData,
     ]
@@ -254,14 +254,14 @@ export function startLines(
   const authorities = env.NODE_EXTRA_CA_CERTS
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
     : ''
-  const fresh = `sudo ${authorities}raft-p2p service`
+  const fresh = advice`sudo ${authorities}${afterSudo('service')}`
   const owner =
     service === null && env.SUDO_USER && statSync(path).uid === 0 ? ' --run-as root' : ''
   return [
     'Start this node. Add its usual flags, such as --s3, --functions and --https; `join` takes the same:',
-    `  ${service ?? fresh} install --topic-file ${pastable(join(path, INVITATION_FILE))} ${dataFlag(path)}${flags}${owner}`,
+    advice`  ${service ?? fresh} install --topic-file ${pastable(join(path, INVITATION_FILE))} ${dataFlag(path)}${flags}${owner}`,
     `Copy that ${INVITATION_FILE} to each other machine, and run there, with its usual flags:`,
-    `  ${fresh} install --topic-file ${INVITATION_FILE}`,
+    advice`  ${fresh} install --topic-file ${INVITATION_FILE}`,
     oldData,
   ]
 }

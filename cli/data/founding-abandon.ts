@@ -4,6 +4,7 @@
  * one more lost disk.
  */
 
+import { advice, locally } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { archive } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -23,7 +24,7 @@ export const abandon: Run = (invocation) =>
       throw new CommandError(
         'founded',
         what,
-        `To keep its data, start it as before. To join as a new node without its data: raft-p2p rejoin ${dataFlag(path)}`,
+        advice`To keep its data, start it as before. To join as a new node without its data: ${locally(`rejoin ${dataFlag(path)}`)}`,
       )
     }
     if (pledge === null) throw noPledge(path)

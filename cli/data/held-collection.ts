@@ -2,6 +2,7 @@
  * What `snapshot restore` and `recover` say about objects: the new cluster has their metadata, and
  * deletes no chunk until the operator agrees.
  */
+import { advice, type Text } from '../../base/pure/advice.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted, RESUME_COLLECTION, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
@@ -13,14 +14,14 @@ export function hasObjects({ applied }: OldState): boolean {
 }
 
 /** Offers the earlier versions of what had only one copy when this node last heard of it. */
-export function fallbackLines({ applied }: OldState): string[] {
+export function fallbackLines({ applied }: OldState): Text[] {
   const catalog = applied.changes?.catalog
   const all = catalog ? [...fallbacksAfter(catalog)] : []
   if (all.length === 0) return []
   const oldestMs = all.reduce((least, one) => Math.min(least, one.modifiedMs), Date.now())
   return [
     `The newest version of ${counted(all.length, 'file or database', 'files or databases')} may be only on a lost machine. Earlier complete versions were kept; the oldest was written ${durationText(Date.now() - oldestMs)} ago.`,
-    `Once the node runs, list them with their ages, and go back to them, with: ${SALVAGE_FILES}`,
+    advice`Once the node runs, list them with their ages, and go back to them, with: ${SALVAGE_FILES}`,
   ]
 }
 
@@ -30,14 +31,14 @@ export function fallbackLines({ applied }: OldState): string[] {
  */
 export function heldCollection(isHeld: boolean): {
   readonly fields: { readonly isCollectionHeld?: true }
-  readonly lines: readonly string[]
+  readonly lines: readonly Text[]
 } {
   if (!isHeld) return { fields: {}, lines: [] }
   const lines = [
     `The data of objects is in the folder ${OBJECTS_FOLDER} of each old data directory, or in its --objects-dir. Join with those directories, and the chunks are found again.`,
     'Garbage collection is held: no chunk is deleted until you agree.',
-    `When all machines have joined, list the damaged objects with: ${CHECK_FILES}`,
-    `Then let it go on with: ${RESUME_COLLECTION}`,
+    advice`When all machines have joined, list the damaged objects with: ${CHECK_FILES}`,
+    advice`Then let it go on with: ${RESUME_COLLECTION}`,
   ]
   return { fields: { isCollectionHeld: true }, lines }
 }

@@ -3,6 +3,7 @@
  * only one on this machine that fits.
  */
 
+import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { holdsNode, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
@@ -45,7 +46,7 @@ export async function theDirectory(
     throw new CommandError(
       'no-data',
       `there is no ${kind} on this machine`,
-      'Name its data directory with --data DIR, or start a node with: raft-p2p join <topic>',
+      advice`Name its data directory with --data DIR, or start a node with: ${locally('join <topic>')}`,
     )
   }
   if (others.length > 0) {
@@ -95,7 +96,7 @@ export async function inStoppedNode<T>(
 /** Returns the error for a directory that the user named and the command cannot use. */
 function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
   if (!live) return new CommandError('no-data', `there is no ${kind} in ${path}`)
-  const hint = `Stop it first with: raft-p2p stop ${dataFlag(path)}`
+  const hint = advice`Stop it first with: ${locally(`stop ${dataFlag(path)}`)}`
   return new CommandError('locked', `the node of ${path} is running`, hint)
 }
 
@@ -103,9 +104,9 @@ function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
  * Returns the command that restarts the node of this directory. `join` finds a directory in the
  * default location by the topic; others need `--data`.
  */
-export function joinCommand(path: string, topic = '<topic>'): string {
+export function joinCommand(path: string, topic = '<topic>'): Text {
   const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
-  return `raft-p2p join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`
+  return locally(`join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`)
 }
 
 /**
@@ -154,5 +155,4 @@ export async function topicOf(invocation: Invocation): Promise<string> {
 }
 
 /** It follows the advice for the other machines. */
-export const AFTER_ROTATION =
-  'If the secret was ever rotated, they need what `raft-p2p invite` prints here once this node runs.'
+export const AFTER_ROTATION = advice`If the secret was ever rotated, they need what \`${onCluster('invite')}\` prints here once this node runs.`

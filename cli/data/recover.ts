@@ -5,6 +5,7 @@
  * deleted.
  */
 
+import { advice, locally, type Text } from '../../base/pure/advice.ts'
 import {
   LOG_FOLDER,
   OBJECTS_FOLDER,
@@ -49,12 +50,12 @@ const DIGITS = 8
 const WARNING = [
   'If a majority of them can still run, start them instead: nothing is lost then.',
   'Otherwise this node becomes a new cluster with all that its log holds. What only the others had is lost. None of them may',
-  'continue with its old data: run `raft-p2p rejoin` there.',
+  advice`continue with its old data: run \`${locally('rejoin')}\` there.`,
 ]
 const IMPORT_WARNING = [
   'This is data of the preview. It is imported into a new cluster, with all that the log of this node holds.',
   'Stop all old nodes, and import on one only: the one that shows the highest term here, then the highest index.',
-  'On the others run `raft-p2p rejoin`.',
+  advice`On the others run \`${locally('rejoin')}\`.`,
 ]
 
 export const recover: Run = (invocation) =>
@@ -168,8 +169,7 @@ async function importedStateOf(
       ['corrupt-log', 'corrupt-snapshot', 'storage-lost'].includes(error.code)
     if (!isDamaged) throw error
     // The default hint for these codes suggests --salvage, which cannot read the preview's data.
-    const hint =
-      'Run recover on another node of the old cluster, or restore a snapshot with: raft-p2p snapshot restore <file> --data <new directory>'
+    const hint = advice`Run recover on another node of the old cluster, or restore a snapshot with: ${locally('snapshot restore <file> --data <new directory>')}`
     throw new CommandError(error.code, error.message, hint)
   }
 }
@@ -190,7 +190,7 @@ function reportNew(
     index,
     isHeld,
   }: { readonly clusterId: string; readonly index: number | null; readonly isHeld: boolean },
-  layout: readonly string[] = [],
+  layout: readonly Text[] = [],
 ): number {
   const service = serviceCommand(invocation.io.env, path)
   const held = heldCollection(isHeld)
@@ -198,8 +198,8 @@ function reportNew(
     `The data of ${path} is now cluster ${clusterId}.`,
     service === null
       ? 'Start its node with the same command as before.'
-      : `Start it with: ${service} restart`,
-    'Stop the nodes of all other machines first. Then run `raft-p2p rejoin` on each, which says how to start it.',
+      : advice`Start it with: ${service} restart`,
+    advice`Stop the nodes of all other machines first. Then run \`${locally('rejoin')}\` on each, which says how to start it.`,
     AFTER_ROTATION,
     ...layout,
     ...held.lines,

@@ -4,6 +4,7 @@
  */
 
 import { hostname } from 'node:os'
+import type { Text } from '../../base/pure/advice.ts'
 import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -23,7 +24,7 @@ export interface Salvaged {
   /** The stored identity, or a new one if that is lost. */
   readonly identity: IdentityRecord
   /** Sentences that tell the operator what is lost. */
-  readonly loss: readonly string[]
+  readonly loss: readonly Text[]
 }
 
 export async function salvage(invocation: Invocation, path: string): Promise<Salvaged> {

@@ -5,6 +5,7 @@
  */
 
 import { hostname } from 'node:os'
+import type { Text } from '../../base/pure/advice.ts'
 import { archive, holdsNode, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -53,7 +54,7 @@ import { floorOf, warnOfClock } from './new-revisions.ts'
 export interface RestoreSource {
   readonly snapshot: InputStream | BackupFile
   /** Further sentences for `--dry-run` and for the question. */
-  readonly what?: readonly string[]
+  readonly what?: readonly Text[]
   /** Further fields for `--json`. */
   readonly fields?: object
   /** Adds to the state and to the directory before they become a node. */
@@ -66,7 +67,7 @@ export interface RestoreSource {
 export interface Completed {
   readonly state: OldState
   readonly resumesCollection: boolean
-  readonly lines: readonly string[]
+  readonly lines: readonly Text[]
 }
 
 export const restore: Run = (given) =>
@@ -82,7 +83,7 @@ export async function restoreFrom(
   const [invocation, destination] = [withNodeSettings(given), await destinationOf(given)]
   const [{ path, isDrill }, floor] = [destination, floorOf(invocation)]
   const { snapshot: source, complete, what = [], fields } = await open(invocation, destination)
-  const planFor = (offer: BackupFile['offer'] | null): string[] => [
+  const planFor = (offer: BackupFile['offer'] | null): Text[] => [
     `${path} becomes the first node of a new cluster, with the data of ${offer ? `cluster ${offer.clusterId} at index ${offer.index}` : source.name}.`,
     'What the old cluster has written since is not in it, and the two never merge.',
     ...what,

@@ -3,7 +3,9 @@
  * file, while writes continue. The file gets its final name only when it is complete and its
  * checksum matches. `-` is stdout.
  */
+
 import { createHash } from 'node:crypto'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Snapshot } from '../../client/client.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import { CommandError, type Invocation, type Run, UsageError, warn } from '../command.ts'
@@ -13,8 +15,7 @@ import { withProgress } from '../output/progress.ts'
 import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
-const METADATA_ONLY =
-  'This snapshot holds only the metadata of objects. `raft-p2p backup` also holds their data.'
+const METADATA_ONLY = advice`This snapshot holds only the metadata of objects. \`${onCluster('backup')}\` also holds their data.`
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args
@@ -54,7 +55,7 @@ async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> 
   try {
     return ((await client.status()).objects?.buckets ?? 0) > 0
   } catch {
-    warn(io, `the node did not say whether the cluster has buckets. ${METADATA_ONLY}`)
+    warn(io, advice`the node did not say whether the cluster has buckets. ${METADATA_ONLY}`)
     return false
   }
 }

@@ -1,5 +1,7 @@
 /** What the flags of `domain add` choose: where the domain leads, and whose certificate it has. */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { onCluster } from '../../base/pure/advice.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
@@ -34,7 +36,7 @@ export async function targetOf(
     if (found.isPublic || found.publicPrefixes) return { kind: 'bucket', to: bucket }
     throw new UsageError(
       `a domain shows only public files, but ${bucket} has none`,
-      `raft-p2p bucket public ${bucket}`,
+      onCluster(`bucket public ${bucket}`),
     )
   }
   if (app === null && before !== null) return { kind: before.kind, to: before.to }

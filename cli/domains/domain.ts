@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { domainText, domainWord, HOOK_ADVICE } from '../../diagnosis/domains.ts'
@@ -152,14 +153,14 @@ async function untilCertified(
       throw new CommandError(
         'certificate',
         `${name} has got no certificate: ${found.failure}`,
-        `The cluster keeps trying. To try at once: raft-p2p domain add ${domainWord(name)}`,
+        advice`The cluster keeps trying. To try at once: ${onCluster(`domain add ${domainWord(name)}`)}`,
       )
     if (found?.isPending === false) return found
   }
   throw new CommandError(
     'timeout',
     `${name} has no certificate yet`,
-    'The order goes on. See: raft-p2p domain list',
+    advice`The order goes on. See: ${onCluster('domain list')}`,
   )
 }
 

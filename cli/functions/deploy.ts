@@ -1,6 +1,7 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
 
 import { existsSync } from 'node:fs'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { checkName } from '../../functions/build/names.ts'
@@ -65,8 +66,7 @@ const FOR_NEW_CODE = [
   'no-keep-running',
 ]
 
-const ALL_KEYS =
-  'on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: raft-p2p config set access=strict'
+const ALL_KEYS = advice`on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: ${onCluster('config set access=strict')}`
 const NO_ADDRESS = 'For other machines, deploy it again with --port 8080, or give it a domain.'
 const KEPT_ONCE = 'keeps running, once in the cluster'
 const KEPT_ON_EACH = 'keeps running on every machine. For work that must run once, use --cron.'
@@ -155,7 +155,7 @@ export const deploy: Run = async (invocation) => {
       recognised: plan.recognised,
     })
     const unapplied = await migrationWarnings(access, plan, record, { env: environment })
-    printWarnings(invocation, { warnings: unapplied.map((text) => aimed(invocation.io, text)) })
+    printWarnings(invocation, { warnings: unapplied })
     return exitCode
   })
 }
@@ -182,7 +182,7 @@ export function recognisedNote({ recognised }: Plan): string[] {
 
 export function printWarnings({ io }: Invocation, { warnings }: Pick<Project, 'warnings'>): void {
   for (const text of warnings)
-    io.stderr.write(`raft-p2p: warning: ${escapeControls(text, 'layout')}\n`)
+    io.stderr.write(`raft-p2p: warning: ${escapeControls(aimed(io, text), 'layout')}\n`)
 }
 
 /** Parses the flags `--cron`, `--watch` and `--retries`. */

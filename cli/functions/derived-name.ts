@@ -3,6 +3,7 @@
  * function. For example, `deploy public` in the project of a Worker gets that Worker's name.
  */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
@@ -22,6 +23,6 @@ export function checkDerivedName(plan: Plan, { version, bindings }: FunctionReco
   const { name, path } = plan
   throw new UsageError(
     `${path} needs a name, because ${name} is deployed from another kind of project`,
-    `Give ${name} to replace that, or a new name: raft-p2p deploy <name> ${pastable(path)}`,
+    advice`Give ${name} to replace that, or a new name: ${onCluster(`deploy <name> ${pastable(path)}`)}`,
   )
 }

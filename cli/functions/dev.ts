@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { dirname } from 'node:path'
 import { failureText } from '../../base/command-error.ts'
+import { advice, joined, locally } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { localVariables } from '../../functions/build/project/local-variables.ts'
@@ -20,6 +21,7 @@ import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import {
+  aimed,
   CommandError,
   EXIT,
   failureOf,
@@ -89,7 +91,10 @@ export const dev: Run = async (invocation) => {
     const access = await startHost(invocation, node, settings, closers)
     const state = { name: null, port, fingerprint: '', data: node.directory }
     invocation.io.stdout.write(
-      `Its keys last until Ctrl-C: raft-p2p list --data ${node.directory}\n`,
+      aimed(
+        invocation.io,
+        advice`Its keys last until Ctrl-C: ${locally(`list --data ${node.directory}`)}\n`,
+      ),
     )
     await deployAlways({ invocation, path, access, triggers, engineFlag, ...state }, stop.signal)
   }
@@ -192,7 +197,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const first = session.fingerprint === '' ? [...engineNote(record), ...recognisedNote(plan)] : []
   session.fingerprint = fingerprint
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
-  invocation.io.stdout.write([ready, ...first, ...notes, ''].join('\n'))
+  invocation.io.stdout.write(aimed(invocation.io, joined([ready, ...first, ...notes, ''], '\n')))
   const flags = { env: environment, data: session.data }
   printWarnings(invocation, { warnings: await migrationWarnings(access, plan, record, flags) })
   return true

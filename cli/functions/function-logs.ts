@@ -1,6 +1,7 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
 import type { LogLine } from '../../base/files/log-file.ts'
+import { advice, onMachine } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { followLogs, type WantedLines } from '../../functions/host/logs.ts'
@@ -8,6 +9,7 @@ import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import { STORED_LOG_OPERATION } from '../../protocol/host-ports.ts'
 import {
+  aimed,
   EXIT,
   type Invocation,
   reportData,
@@ -20,8 +22,7 @@ import { timeoutOf } from '../connect/with-client.ts'
 import { MOMENT_RULE, momentOf } from '../output/moment.ts'
 import { onEndingSignal } from '../signals.ts'
 
-export const NO_HOST =
-  'No machine runs functions. Start a node with --functions, or run beside one: raft-p2p serve'
+export const NO_HOST = advice`No machine runs functions. Start a node with --functions, or run beside one: ${onMachine('a member', 'serve')}`
 
 type NodeLine = LogLine & { readonly node: string }
 
@@ -33,7 +34,7 @@ export async function printLogs(
   const { stderr } = invocation.io
   const wanted = wantedOf(invocation, name)
   const silent = new Set((await hostsOf(access)).map(({ node }) => node))
-  if (silent.size === 0) stderr.write(`${NO_HOST}\n`)
+  if (silent.size === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
   const all: NodeLine[] = []
   const end = new AbortController()

@@ -3,6 +3,7 @@
  * (functions/).
  */
 
+import { advice, joined, type Text } from '../../base/pure/advice.ts'
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import { HYPERDRIVE, hyperdriveOf } from '../../functions/bindings/hyperdrive.ts'
 import { checkName } from '../../functions/build/names.ts'
@@ -201,7 +202,7 @@ function setLimit(
     const dropped = allowed.filter((one) => change.allowed?.includes(one) === false)
     if (dropped.length > 0)
       warn(invocation.io, `the list replaces the earlier one, which drops ${dropped.join(', ')}`)
-    return served(invocation, access, record, [`${name}  ${summaryOf(record)}`])
+    return served(invocation, access, record, [advice`${name}  ${summaryOf(record)}`])
   }
 }
 
@@ -279,16 +280,16 @@ function noVariable(name: string, key: string): CommandError {
 
 async function listAll(invocation: Invocation, access: Access): Promise<number> {
   const records: unknown[] = []
-  const lines: string[] = []
+  const lines: Text[] = []
   for (const name of await functionNames(access)) {
     const record = await recordAt(access, name)
     records.push(record === null ? { name, version: null } : shown(record))
-    lines.push(`${name}  ${summaryOf(record)}`)
+    lines.push(advice`${name}  ${summaryOf(record)}`)
   }
   return report(invocation, records, lines)
 }
 
-function summaryOf(record: FunctionRecord | null): string {
+function summaryOf(record: FunctionRecord | null): Text {
   if (record === null) return 'not signed by an administrator: deploy it again'
   const { version, crons, watch, port, hosts, settings, secrets } = record
   const parts = [
@@ -309,7 +310,10 @@ function summaryOf(record: FunctionRecord | null): string {
     ...engineNote(record),
     record.stopped && stoppedText(record.name, record.stopped),
   ]
-  return parts.filter(Boolean).join('  ')
+  return joined(
+    parts.flatMap((one) => one || []),
+    '  ',
+  )
 }
 
 async function removeFunction(
@@ -323,7 +327,7 @@ async function removeFunction(
   if (planned) {
     const what = [
       `This removes ${name} with all its versions, settings and secrets. Its stored data stays.`,
-      `  ${summaryOf(planned)}`,
+      advice`  ${summaryOf(planned)}`,
     ]
     if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
   }
@@ -363,7 +367,7 @@ async function served(
   invocation: Invocation,
   access: Access,
   record: FunctionRecord,
-  lines: readonly string[],
+  lines: readonly Text[],
 ): Promise<number> {
   markDone(invocation, `version ${record.version} of ${record.name} is stored`)
   const nodes = record.version === 0 ? [] : await rollout(access, record)

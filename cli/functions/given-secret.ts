@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { declaredEncoding, decodeSource, encodingOf } from '../../base/text/decode.ts'
 import { withoutLastLineEnd } from '../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, readStreamBytes } from '../../base/text/read.ts'
@@ -18,7 +19,9 @@ export async function givenSecret(invocation: Invocation): Promise<string | Uint
     : await readStreamBytes(stdin, 'the secret', INPUT_BYTES_MAX.secret)
   const secret = switchFlag(invocation, 'bytes') ? bytes : secretIn(bytes)
   if (secret.length > 0) return secret
-  throw new UsageError('give the secret on stdin: raft-p2p functions secret <name> <KEY> < FILE')
+  throw new UsageError(
+    advice`give the secret on stdin: ${onCluster('functions secret <name> <KEY>')} < FILE`,
+  )
 }
 
 /**

@@ -2,6 +2,7 @@
  * Decides at a deploy which function keeps each D1 database and R2 bucket of the new version. No
  * binding changes its data unless the user asks for that.
  */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { Project } from '../../functions/build/project/project.ts'
 import type { Access } from '../../functions/host/access.ts'
@@ -32,14 +33,14 @@ export interface Situation {
 }
 
 /** Returns the bindings to store, and adds to `notes` what the user should know. */
-export async function withKeepers(situation: Situation, notes: Set<string>): Promise<Bindings> {
+export async function withKeepers(situation: Situation, notes: Set<Text>): Promise<Bindings> {
   const { project, wanted, others } = situation
   const { bindings } = project.stored
   const stores = keptStores(bindings.workerd)
   if (wanted && !stores.some((store) => offersOf(store, others, wanted).length > 0)) {
     throw new UsageError(
       `--share-with must name another deployed function with a database or bucket of ${project.name}, but names ${wanted}`,
-      'See them with: raft-p2p functions',
+      advice`See them with: ${onCluster('functions')}`,
     )
   }
   if (stores.length === 0) return bindings
@@ -53,7 +54,7 @@ export async function withKeepers(situation: Situation, notes: Set<string>): Pro
 async function choose(
   store: Store,
   situation: Situation,
-  notes: Set<string>,
+  notes: Set<Text>,
 ): Promise<SharedStore | null> {
   const { access, present, others, wanted } = situation
   const text = storeText(store)

@@ -1,5 +1,6 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
 
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import {
   HYPERDRIVE,
   hyperdrivesOf,
@@ -91,11 +92,11 @@ type Planned = Omit<FunctionRecord, 'codeOf'>
 
 interface Checked {
   readonly next: (present: FunctionRecord) => Promise<Planned>
-  readonly notes: string[]
+  readonly notes: Text[]
   /** The notes of the last call of `next`, on databases and buckets. */
   readonly sharing: ReadonlySet<string>
   readonly hasNewStores: boolean
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Text[]
 }
 
 /** Runs the checks of a release, and changes nothing. */
@@ -147,14 +148,14 @@ function checkVariables({ name, config }: Project, { settings, secrets, bindings
   if (missing.length > 0) {
     throw new UsageError(
       `"secrets.required" lists secrets that are not set: ${missing.join(', ')}`,
-      `raft-p2p functions secret ${name} ${missing[0]} < FILE; for dev, a line in .dev.vars`,
+      advice`${onCluster(`functions secret ${name} ${missing[0]}`)} < FILE; for dev, a line in .dev.vars`,
     )
   }
   const hidden = given.find((key) => isBinding(bindings, key))
   if (hidden === undefined) return
   throw new UsageError(
     `${hidden} is both a binding in the wrangler file and a setting or secret: rename the binding, or remove the other`,
-    `raft-p2p functions unset ${name} ${hidden}`,
+    onCluster(`functions unset ${name} ${hidden}`),
   )
 }
 

@@ -2,7 +2,9 @@
  * Waits until the hosts (the `serve` processes, which run functions beside a node) serve a new
  * version, and reports those that do not.
  */
+
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
@@ -111,7 +113,7 @@ export function reportVersion(
   invocation: Invocation,
   record: FunctionRecord,
   nodes: readonly HostOutcome[],
-  lines: readonly string[],
+  lines: readonly Text[],
   fields: object = {},
 ): number {
   const urls = nodes.flatMap((one) => one.urls)

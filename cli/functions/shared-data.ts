@@ -2,6 +2,7 @@
  * What functions have in common. A queue has one consumer. A D1 database or an R2 bucket is stored
  * with one function, its keeper, through which the others reach it.
  */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { Access } from '../../functions/host/access.ts'
 import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
@@ -40,9 +41,9 @@ export function usesOf(
 export function missingKeeperNote(
   { kept, keeper }: SharedStore,
   others: readonly Version[],
-): string | null {
+): Text | null {
   if (others.some(({ name }) => name === keeper)) return null
-  return `Calls to the ${storeText(kept)} fail, because its keeper is removed. Deploy ${keeper} again, or run: raft-p2p undo app ${keeper}`
+  return advice`Calls to the ${storeText(kept)} fail, because its keeper is removed. Deploy ${keeper} again, or run: ${onCluster(`undo app ${keeper}`)}`
 }
 
 /** Throws UsageError if a queue would get a second consumer. */

@@ -1,6 +1,8 @@
 /** Stops a function on all machines, so that a command can change the files in its bucket. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
+import { advice, onCluster, plain } from '../../base/pure/advice.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import {
@@ -30,8 +32,14 @@ export async function whilePaused<T>(
   name: string,
   work: (confirm: () => Promise<void>, paused: FunctionRecord) => Promise<T>,
 ): Promise<T> {
-  const command = `raft-p2p functions start ${name}`
-  const pause = { is: 'restoring', point: 0, command, isWhole: true, isPause: true } as const
+  const command = onCluster(`functions start ${name}`)
+  const pause = {
+    is: 'restoring',
+    point: 0,
+    command: plain(command),
+    isWhole: true,
+    isPause: true,
+  } as const
   const pausing = setStopped(access, name, ({ stopped }) => {
     if (stopped?.is === 'copy') return stopped
     if (stopped && !isPaused(stopped)) throw new CommandError('unsafe', stoppedText(name, stopped))
@@ -66,7 +74,7 @@ export async function whilePaused<T>(
     } catch (error) {
       const { code, message } = failureOf(error)
       if (code !== 'compare-failed')
-        warn(io, `${name} may still be stopped (${message}). Start it with: ${command}`)
+        warn(io, advice`${name} may still be stopped (${message}). Start it with: ${command}`)
     }
     forget()
   }

@@ -2,6 +2,7 @@
 
 import { UsageError } from '../../base/command-error.ts'
 import { distance } from '../../base/options/nearest.ts'
+import { advice, locally } from '../../base/pure/advice.ts'
 import { type Entry, nameOf, wordOf } from '../declaration.ts'
 
 /**
@@ -19,7 +20,7 @@ export function unknownCommand(word: string, table: readonly Entry[]): UsageErro
   const meant = word === 'keys' ? 'list' : word
   return new UsageError(
     `there is no command ${word}${suggestion(meant, table)}`,
-    'See: raft-p2p --help',
+    advice`See: ${locally('--help')}`,
   )
 }
 
@@ -29,7 +30,7 @@ export function unknownAction(word: string, entry: Entry): UsageError {
   const name = wordOf(entry)
   return new UsageError(
     `there is no command ${name} ${word}${suggestion(word, entry.actions ?? [])}`,
-    `The actions are ${actionsText(entry)}. See: raft-p2p ${name} --help`,
+    advice`The actions are ${actionsText(entry)}. See: ${locally(`${name} --help`)}`,
   )
 }
 
@@ -37,7 +38,7 @@ export function missingAction(entry: Entry): UsageError {
   const name = wordOf(entry)
   return new UsageError(
     `${name} takes one of the actions ${actionsText(entry)}, but none of them was given`,
-    `See: raft-p2p ${name} --help`,
+    advice`See: ${locally(`${name} --help`)}`,
   )
 }
 

@@ -1,5 +1,7 @@
 /** Reads the arguments and flags of the commands for keys, on the command line. */
+
 import { parseDurationMs } from '../../base/duration.ts'
+import { advice, locally, onCluster } from '../../base/pure/advice.ts'
 import { INPUT_BYTES_MAX, readTextStream } from '../../base/text/read.ts'
 import { KEY_TTL_MS_MAX } from '../../protocol/protocol.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -9,8 +11,8 @@ import type { CasValues } from './keys.ts'
 export async function transactionText({ io: { stdin } }: Invocation): Promise<string> {
   if (stdin.isTTY)
     throw new UsageError(
-      'txn reads the transaction from stdin, which is a terminal; use: raft-p2p txn < FILE',
-      'See: raft-p2p txn --help',
+      advice`txn reads the transaction from stdin, which is a terminal; use: ${onCluster('txn')} < FILE`,
+      advice`See: ${locally('txn --help')}`,
     )
   return readTextStream(stdin, 'the transaction', INPUT_BYTES_MAX.transaction)
 }

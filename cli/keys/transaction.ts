@@ -1,6 +1,7 @@
 /** The command txn: changes several keys together or not at all. */
 
 import { EXIT, UsageError } from '../../base/command-error.ts'
+import { advice, locally } from '../../base/pure/advice.ts'
 import { parseJsonText } from '../../base/text/json-text.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
@@ -34,4 +35,4 @@ function transactionIn(text: string): ReturnType<typeof parseTransaction> {
   }
 }
 
-const HINT = 'See its form with: raft-p2p txn --help'
+const HINT = advice`See its form with: ${locally('txn --help')}`

@@ -2,6 +2,7 @@
  * `raft-p2p lock` and `raft-p2p elect`: hold a lock or a leadership while another command runs, or
  * without a command until a signal arrives.
  */
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
@@ -61,7 +62,8 @@ export const elect: Run = async (invocation) => {
     const show = isWatched ? watchElected : showElected
     return withClient(invocation, 'read', (client, view) => show(client, name, view))
   }
-  if (isWatched) throw new UsageError('--watch takes a name only: raft-p2p elect NAME --watch')
+  if (isWatched)
+    throw new UsageError(advice`--watch takes a name only: ${onCluster('elect NAME --watch')}`)
   const options = optionsOf(invocation)
   const { ttlMs, signal } = options
   const tokenVariable = 'RAFT_P2P_ELECT_TOKEN'

@@ -1,6 +1,7 @@
 /** `lock list` and `lock break`, for the command line and the shell. */
 
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Claimant, Queue } from '../../client/client.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -87,7 +88,7 @@ async function claimantOf(
     throw new CommandError(
       'not-found',
       `${shown} has no ${what}`,
-      'See the holders and their tokens with: raft-p2p lock list',
+      advice`See the holders and their tokens with: ${onCluster('lock list')}`,
     )
   }
   if (others.length > 0) {

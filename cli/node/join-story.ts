@@ -2,7 +2,9 @@
  * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and
  * then the changes of leader and members. It never drops a warning or an error.
  */
+
 import pc from 'picocolors'
+import { advice, isAdvice, joined, plain, type Text, textIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
@@ -54,7 +56,7 @@ export class JoinStory {
    * Prints the "ready" message. `next` suggests a first command, and `flags` are the flags that a
    * command needs to reach this node.
    */
-  ready(status: () => NodeStatus, next: string, flags: string): void {
+  ready(status: () => NodeStatus, next: Text, flags: string): void {
     this.#status = status
     const now = status()
     this.#told.set('leader', leaderText(now))
@@ -63,7 +65,7 @@ export class JoinStory {
     // Print the command and not the link, because the link contains a token and this output may be
     // saved or shared.
     this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
-    this.#say(`${now.name} is ready. ${next}`, this.#colors.green)
+    this.#say(advice`${now.name} is ready. ${next}`, this.#colors.green)
   }
 
   /**
@@ -124,11 +126,14 @@ export class JoinStory {
   }
 
   /** Prints a warning or an error as a sentence. Returns false if the event has no text for one. */
-  #warn(level: string, { detail, text = detail, reason, advice }: LogFields): boolean {
-    if (typeof text !== 'string') return false
-    const all = [reason, text, advice].filter((part) => typeof part === 'string').join('; ')
-    if (level === 'error') this.#say(`Error: ${all}`, this.#colors.red)
-    else this.#say(`Warning: ${all}`, this.#colors.yellow)
+  #warn(level: string, fields: LogFields): boolean {
+    const [reason, detail, text = detail, remedy] = ['reason', 'detail', 'text', 'advice'].map(
+      (name) => textIn(fields, name),
+    )
+    if (!isText(text)) return false
+    const all = joined([reason, text, remedy].filter(isText), '; ')
+    if (level === 'error') this.#say(advice`Error: ${all}`, this.#colors.red)
+    else this.#say(advice`Warning: ${all}`, this.#colors.yellow)
     return true
   }
 
@@ -142,10 +147,16 @@ export class JoinStory {
    * Prints a sentence with the time. Control characters are escaped, because names come from other
    * machines.
    */
-  #say(sentence: string, paint = (text: string) => text): void {
+  #say(sentence: Text, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
-    this.#parts.write(`${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? sentence))}\n`)
+    this.#parts.write(
+      `${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? plain(sentence)))}\n`,
+    )
   }
+}
+
+function isText(value: unknown): value is Text {
+  return typeof value === 'string' || isAdvice(value)
 }
 
 function waitingText({ have, need, missing }: LogFields): string {

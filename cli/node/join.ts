@@ -6,6 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
+import { advice, locally, plainFields } from '../../base/pure/advice.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { logReading, type SettledTopic, settleTopic } from '../../directory/settle-topic.ts'
 import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
@@ -55,7 +56,7 @@ export const join: Run = async (invocation) => {
   const settled = await givenTopic(invocation, given)
   if (settled === null) {
     throw new UsageError(
-      'join needs a topic: raft-p2p join <topic>, RAFT_P2P_TOPIC or --topic-file. Make a random one with: raft-p2p topic',
+      advice`join needs a topic: ${locally('join <topic>')}, RAFT_P2P_TOPIC or --topic-file. Make a random one with: ${locally('topic')}`,
     )
   }
   return launch(invocation, { options: optionsOf(invocation, given, settled.topic), settled })
@@ -167,7 +168,14 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {
     const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
-    log('warn', 'topic.phrase', { detail, advice: 'make a random topic with: raft-p2p topic' })
+    log(
+      'warn',
+      'topic.phrase',
+      plainFields({
+        detail,
+        advice: advice`make a random topic with: ${locally('topic')}`,
+      }),
+    )
   }
   await loadNativeCode()
   const { startNode } = await import('../../node/local-node.ts')
@@ -192,10 +200,14 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   node.once('ready', async () => {
     if (story !== null) {
       const flags = await flagsToReach(node.directory, invocation.io)
-      const command = `raft-p2p put hello world${flags}`
-      const next = options.repl ? 'Try: PUT hello world' : `In another terminal: ${command}`
+      const command = locally(`put hello world${flags}`)
+      const next = options.repl ? 'Try: PUT hello world' : advice`In another terminal: ${command}`
       const hasKeys = options.machine === null && options.machineExec === null
-      story.ready(() => node.status(), hasKeys ? next : 'See: raft-p2p call --help', flags)
+      story.ready(
+        () => node.status(),
+        hasKeys ? next : advice`See: ${locally('call --help')}`,
+        flags,
+      )
     }
     await prepared.onReady?.(node, log)
   })

@@ -1,4 +1,5 @@
 /** `leave` offers one voter and a stand-by where it would leave two voters. */
+import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
 import { ONE_VOTER_LEVEL } from '../../node/members/change-request.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { CommandError, type Invocation, switchFlag } from '../command.ts'
@@ -7,7 +8,7 @@ import { needsPlan, offer } from '../output/confirm.ts'
 export interface VotesAfterLeaving {
   readonly oneVoter: boolean
   /** What the user must know of the members that stay. */
-  readonly lines: readonly string[]
+  readonly lines: readonly Text[]
 }
 
 /** A script is never asked, and keeps both votes unless it has `--one-voter`. */
@@ -39,6 +40,6 @@ export async function votesAfterLeaving(
   const oneVoter =
     isWanted ||
     (mayAsk && (await offer(invocation, `${both} The alternative: ${one}`, 'Keep one voter?')))
-  const later = 'To let only one vote, run on a member: raft-p2p config set max-voters=1'
+  const later = advice`To let only one vote, run on a member: ${onMachine('a member', 'config set max-voters=1')}`
   return { oneVoter, lines: oneVoter ? [one] : [both, later] }
 }

@@ -3,6 +3,7 @@
  * never deleted.
  */
 
+import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
@@ -81,7 +82,7 @@ export async function stopNode(node: NodeDirectory): Promise<void> {
 async function waitUntilStopped(
   { path }: NodeDirectory,
   timeoutMs: number,
-  hint: string,
+  hint: Text,
 ): Promise<void> {
   const endMs = performance.now() + timeoutMs
   while (await isLocked(nodeDisk, path)) {
@@ -103,7 +104,7 @@ export const leave: Run = async (invocation) => {
   const votes = await votesAfterLeaving(invocation, await statusOf(node, timeoutOf(invocation)))
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
-    `To stop it and keep it a member: raft-p2p stop ${dataFlag(path)}`,
+    advice`To stop it and keep it a member: ${locally(`stop ${dataFlag(path)}`)}`,
     ...votes.lines,
     ...(switchFlag(invocation, 'dry-run') ? await tryLeaving(invocation, node) : []),
   ]
@@ -111,7 +112,7 @@ export const leave: Run = async (invocation) => {
   const client = await openNode(node, timeoutOf(invocation))
   await drainBeforeLeaving(invocation, client).finally(() => client.close())
   await askToLeave(node, timeoutOf(invocation), votes.oneVoter)
-  const hint = 'It may have left. See whether it is a member with: raft-p2p members'
+  const hint = advice`It may have left. See whether it is a member with: ${onCluster('members')}`
   await waitUntilStopped(node, LEAVE_MS_MAX, hint)
   const clusterId = identityOf(path)?.clusterId ?? null
   const archived = await archiveLeft(node)
@@ -164,7 +165,7 @@ async function askToLeave(
       throw new CommandError(
         'no-leader',
         `the node of ${node.path} cannot leave while its cluster has no leader; it may leave later, when there is one`,
-        'See which members are missing with: raft-p2p status',
+        advice`See which members are missing with: ${onCluster('status')}`,
       )
     }
   } finally {
@@ -213,15 +214,15 @@ export const rejoin: Run = (invocation) =>
     if (isPreview) {
       return report(invocation, { data: path, archived, clusterId }, [
         `The data of ${path}, written by the preview, now lies in ${archived}.`,
-        `Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
-        `If no node has imported it yet: ${importCommand(archived)}`,
+        advice`Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
+        advice`If no node has imported it yet: ${importCommand(archived)}`,
       ])
     }
     if (isLastCopy) {
-      warn(invocation.io, `${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
+      warn(invocation.io, advice`${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
       return report(invocation, { data: path, archived, clusterId }, [
         `The data of ${path} now lies in ${archived}.`,
-        `Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
+        advice`Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
       ])
     }
     return report(invocation, { data: path, archived, clusterId }, [
@@ -238,7 +239,7 @@ function inviteAgain(
   { io }: Invocation,
   { path, archived }: Readonly<Record<'path' | 'archived', string>>,
   clusterId: string | null,
-): string[] {
+): Text[] {
   const [topic, service] = [readTopic(nodeDisk, path), serviceCommand(io.env, path)]
   let file: string | null = null
   try {
@@ -248,15 +249,15 @@ function inviteAgain(
   }
   if (file === null)
     return [
-      'To enter a cluster, start the node with its usual flags and what `raft-p2p invite` prints on a member.',
+      advice`To enter a cluster, start the node with its usual flags and what \`${onMachine('a member', 'invite')}\` prints on a member.`,
     ]
   const flag = `--topic-file ${pastable(file)}`
   return [
     service === null
       ? `Start the node with its usual flags, and in place of its topic: ${flag}`
-      : `Start it with: ${service} install ${flag}`,
+      : advice`Start it with: ${service} install ${flag}`,
     'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
-    'For another cluster or topic, or if the secret was rotated, use what `raft-p2p invite` prints on a member.',
+    advice`For another cluster or topic, or if the secret was rotated, use what \`${onMachine('a member', 'invite')}\` prints on a member.`,
   ]
 }
 
@@ -264,6 +265,6 @@ function nothingArchived(path: string): CommandError {
   return new CommandError(
     'no-data',
     `there is no data of a node in ${path}: nothing was archived`,
-    'Its next start is blank: raft-p2p join <topic>; or name another directory with --data DIR',
+    advice`Its next start is blank: ${locally('join <topic>')}; or name another directory with --data DIR`,
   )
 }

@@ -2,8 +2,10 @@
  * `raft-p2p ready`: asks `/readyz` of the nodes of this machine or container, at whatever port and
  * scheme they listen. For health checks.
  */
+
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
 import { localNodes } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
@@ -48,5 +50,9 @@ async function askReadiness(url: string, timeoutMs: number): Promise<void> {
 }
 
 function notReady(reason: string): CommandError {
-  return new CommandError('not-ready', `not ready: ${reason}`, 'See why with: raft-p2p status')
+  return new CommandError(
+    'not-ready',
+    `not ready: ${reason}`,
+    advice`See why with: ${onCluster('status')}`,
+  )
 }

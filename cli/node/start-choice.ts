@@ -2,7 +2,9 @@
  * Decides which node `start` runs. It changes nothing. A blank node founds alone, so it must never
  * get the bare topic of a cluster that this machine has known: it gets an invitation instead.
  */
+
 import { resolve } from 'node:path'
+import { advice, joined, locally, onMachine, type Text } from '../../base/pure/advice.ts'
 import {
   archivesIn,
   dataRoot,
@@ -26,7 +28,7 @@ export interface Wish {
   readonly isNew: boolean
   readonly env: Io['env']
   /** The caller's command without topic and `--data`, for hints. */
-  readonly command: string
+  readonly command: Text
 }
 
 export interface Choice {
@@ -96,7 +98,7 @@ function memberIn({ path }: NodeDirectory, wish: Wish): Choice {
   if (topic === null)
     throw new UsageError(
       `the node in ${path} has no stored topic, because ${topicPath(path)} is missing or damaged: give it with --topic-file FILE`,
-      'On another member, this prints it: raft-p2p invite',
+      advice`On another member, this prints it: ${onMachine('a member', 'invite')}`,
     )
   return { kind: 'member', topic, data: path }
 }
@@ -139,16 +141,16 @@ function refuseBeside(all: readonly NodeDirectory[], wish: Wish): void {
 function otherNodes(nodes: readonly NodeDirectory[], wish: Wish): CommandError {
   const ways = nodes.map(({ path, live }) =>
     live
-      ? `To stop a running one: raft-p2p stop ${dataFlag(path)}`
-      : `To run a stopped one, add its usual flags to: ${wish.command} ${dataFlag(path)}`,
+      ? advice`To stop a running one: ${locally(`stop ${dataFlag(path)}`)}`
+      : advice`To run a stopped one, add its usual flags to: ${wish.command} ${dataFlag(path)}`,
   )
   return new CommandError(
     'wrong-cluster',
     `this machine already has ${nodes.length === 1 ? 'a node' : `${nodes.length} nodes`}, so nothing was started`,
-    [...ways, anewHint(wish)].join('\n'),
+    joined([...ways, anewHint(wish)], '\n'),
   )
 }
 
-export function anewHint({ command, data }: Wish): string {
-  return `To begin a separate, empty cluster: ${command} --new${data === null ? '' : ` ${dataFlag(data)}`}`
+export function anewHint({ command, data }: Wish): Text {
+  return advice`To begin a separate, empty cluster: ${command} --new${data === null ? '' : ` ${dataFlag(data)}`}`
 }

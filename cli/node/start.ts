@@ -2,7 +2,9 @@
  * `raft-p2p start`: `join` for a cluster that begins with one machine. It makes and keeps the
  * secret, serves files and apps, and prints the next steps.
  */
+
 import { resolve } from 'node:path'
+import { advice, joined, locally, plainFields } from '../../base/pure/advice.ts'
 import {
   archive,
   dataRoot,
@@ -43,7 +45,7 @@ export const start: Run = async (invocation) => {
     data: given.get('data')?.text ?? null,
     isNew: switchFlag(invocation, 'new'),
     env,
-    command: ['raft-p2p start', ...flags].join(' '),
+    command: joined([locally('start'), ...flags], ' '),
   }
   const choice = await chooseNode(wish)
   const { kind, topic, data } = choice
@@ -97,8 +99,8 @@ export const start: Run = async (invocation) => {
           text: `Kept from the last start: ${keptWords.join(' ')}. --without FLAG drops one.`,
         })
       if (kind !== 'former') return
-      const detail = `this node has no data of cluster ${invited}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
-      log('warn', 'node.returning', { detail })
+      const detail = advice`this node has no data of cluster ${invited}, which this machine has belonged to. It waits for a member, and enters as a new one. If none is left, stop it and restore a backup. ${anewHint(wish)}`
+      log('warn', 'node.returning', plainFields({ detail }))
     },
     async onReady(node, log) {
       keep(node, log)
@@ -128,7 +130,7 @@ async function prepareDirectory({ kind, data }: Choice): Promise<void> {
     throw new CommandError(
       'locked',
       `the node of ${data} already runs`,
-      `See it with: raft-p2p status ${dataFlag(data)}\nA second node on this machine needs an invitation and its own --data DIR`,
+      advice`See it with: ${locally(`status ${dataFlag(data)}`)}\nA second node on this machine needs an invitation and its own --data DIR`,
     )
   if (kind !== 'new' || !holdsNode(nodeDisk, data)) return
   // A node that is no member, such as that of a lone `join`, ties the directory to its topic.

@@ -5,6 +5,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
@@ -85,7 +86,7 @@ export const access: Run = async (invocation) => {
       throw new CommandError(
         'no-s3',
         'an S3 client needs a node that runs with --s3, but no reachable node does',
-        `Restart a node with --s3 added to its join, and repeat this command; \`raft-p2p files\` works without it\n${granted}`,
+        advice`Restart a node with --s3 added to its join, and repeat this command; \`${onCluster('files')}\` works without it\n${granted}`,
       )
     }
     const keys = { endpoint, accessKey, secretKey }
@@ -103,7 +104,9 @@ export const access: Run = async (invocation) => {
       config.usage(s3, shellWord(`${bucket}/${prefix}`, `${bucket}/PREFIX`)),
       ...(given === null && endpoint === direct ? endpointRemarks(endpoint, endpoints) : []),
       ...(given === null && (own || hasProxy)
-        ? [`From any network, the endpoint ${PROXY_ENDPOINT} works while this runs: raft-p2p proxy`]
+        ? [
+            advice`From any network, the endpoint ${PROXY_ENDPOINT} works while this runs: ${onCluster('proxy')}`,
+          ]
         : []),
     ]
     for (const remark of remarks) view.remark(escapeControls(remark))
@@ -155,7 +158,7 @@ async function grant(
     throw new CommandError(
       'bad-request',
       `S3 keys need a user with a token or a password, but ${name} ${user.isRevoked ? 'is revoked' : 'has neither'}`,
-      `Give it a new token with: raft-p2p user token ${shellWord(name, 'NAME')}`,
+      advice`Give it a new token with: ${onCluster(`user token ${shellWord(name, 'NAME')}`)}`,
     )
   }
   await client.admin(user === undefined ? 'users.add' : 'users.grant', {

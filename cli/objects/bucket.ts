@@ -1,5 +1,6 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
@@ -28,8 +29,8 @@ export const create: Run = async (invocation) => {
       `The ${isPublic ? 'public ' : ''}bucket ${bucket} is created.`,
     ])
     if (view.isTerminal && !view.json) {
-      view.remark(`  Store a file:        raft-p2p files put FILE ${bucket}`)
-      view.remark(`  Set up an S3 client: raft-p2p bucket access ${bucket}`)
+      view.remark(advice`  Store a file:        ${onCluster(`files put FILE ${bucket}`)}`)
+      view.remark(advice`  Set up an S3 client: ${onCluster(`bucket access ${bucket}`)}`)
     }
     return code
   })
@@ -57,7 +58,9 @@ export const list: Run = (invocation) =>
       invocation,
       { buckets },
       rows.length === 0
-        ? ['There are no buckets that you may read. Create one with: raft-p2p bucket create NAME']
+        ? [
+            advice`There are no buckets that you may read. Create one with: ${onCluster('bucket create NAME')}`,
+          ]
         : alignedLines(
             ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])],
             rows,
@@ -120,7 +123,7 @@ async function closeObjects(client: Client, path: ObjectPath): Promise<number> {
 
 export const remove: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
-  const hint = `See what emptying it would remove: raft-p2p files rm --recursive ${bucket} --dry-run`
+  const hint = advice`See what emptying it would remove: ${onCluster(`files rm --recursive ${bucket} --dry-run`)}`
   return withFiles(invocation, 'write', async (client) => {
     if (needsPlan(invocation)) {
       const { files } = await ask(client, 'list', { bucket, prefix: '', delimiter: '', after: '' })

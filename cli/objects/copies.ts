@@ -2,6 +2,7 @@
  * `files where` and `files check`: which members hold the chunks of objects, according to the
  * catalog.
  */
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted, SALVAGE_FILES } from '../../diagnosis/objects.ts'
@@ -102,7 +103,7 @@ export const check: Run = async (invocation) => {
     report(invocation, result, [
       ...ofSingle,
       ...alignedLines(['MISSING CHUNKS', 'HELD BY', 'OBJECT'], rows),
-      `${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks. If none has, \`raft-p2p status\` shows how to get them back, and \`${SALVAGE_FILES}\` offers earlier versions.`,
+      advice`${summary}: ${damaged.length} cannot be read. Start the machines that have their chunks. If none has, \`${onCluster('status')}\` shows how to get them back, and \`${SALVAGE_FILES}\` offers earlier versions.`,
     ])
     return EXIT.error
   })

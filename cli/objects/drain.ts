@@ -1,6 +1,7 @@
 /** Plans a change of the layout, and follows a drain, for `layout` and `leave`. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { advice, locally, onCluster } from '../../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { listed, sizeText } from '../../diagnosis/finding.ts'
 import { diskState } from '../../diagnosis/objects.ts'
@@ -73,7 +74,7 @@ function requireWayOut(
   throw new CommandError(
     'unsafe',
     `the drain is stuck with ${sizeText(left)} left: ${listed(causes)}`,
-    'It goes on in the background when it can. Follow it with: raft-p2p layout',
+    advice`It goes on in the background when it can. Follow it with: ${onCluster('layout')}`,
   )
 }
 
@@ -92,7 +93,10 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
     if (refusal !== null)
       return warn(invocation.io, `${warning} It cannot be drained: ${refusal.message}`)
     if (!isAsked(invocation))
-      return warn(invocation.io, `${warning} \`raft-p2p leave --drain\` moves them first.`)
+      return warn(
+        invocation.io,
+        advice`${warning} \`${locally('leave --drain')}\` moves them first.`,
+      )
     if (!(await offer(invocation, warning, 'Move them to the other members first?'))) return
   }
   await ask(client, 'setLayout', change)

@@ -1,5 +1,6 @@
 /** `layout`: shows and changes the members' zones and capacities. */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { listed, namesOf, sizeText } from '../../diagnosis/finding.ts'
@@ -82,7 +83,7 @@ async function show(invocation: Invocation, client: Client): Promise<number> {
     ...zones.map((one) => `Zone ${zoneText(status, one)}`),
     ...(objects?.isWeighted === false
       ? [
-          `All members get equal shares, as before the upgrade. To go by their capacities: raft-p2p layout set ${status.memberId} --capacity disk`,
+          advice`All members get equal shares, as before the upgrade. To go by their capacities: ${onCluster(`layout set ${status.memberId} --capacity disk`)}`,
         ]
       : []),
   ]
@@ -128,8 +129,8 @@ async function change(
   if (wanted.settings.isDraining) await untilDrained(invocation, client, memberIds)
   return report(invocation, { ...plan, dryRun }, [
     wanted.settings.isDraining
-      ? `No chunks are left on ${names}, and none go there until: raft-p2p layout undrain ${memberIds.join(' ')}`
-      : `The layout of ${names} is changed. See it with: raft-p2p layout`,
+      ? advice`No chunks are left on ${names}, and none go there until: ${onCluster(`layout undrain ${memberIds.join(' ')}`)}`
+      : advice`The layout of ${names} is changed. See it with: ${onCluster('layout')}`,
   ])
 }
 

@@ -2,6 +2,7 @@
  * Reads and prints the names of buckets and objects. A key is never normalised, so `a/../b` and
  * `a//b` stay as they are.
  */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { BUCKET_NAME_RULE, isBucketName } from '../../protocol/objects.ts'
 import { UsageError } from '../command.ts'
@@ -34,7 +35,7 @@ export function pathOf(text = ''): ObjectPath {
 /** Like `pathOf`, but requires a key. */
 export function objectOf(
   text = '',
-  hint = 'List the keys with: raft-p2p files ls BUCKET',
+  hint: Text = advice`List the keys with: ${onCluster('files ls BUCKET')}`,
 ): ObjectPath {
   const path = pathOf(text)
   if (path.key !== '') return path

@@ -3,6 +3,7 @@
  * a chunk.
  */
 
+import { advice } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { withoutDoubt } from '../../client/files/requests.ts'
@@ -54,7 +55,9 @@ export const salvage: Run = (invocation) => {
     const rest =
       lost.length === 0
         ? []
-        : [`No earlier version helps with ${counted(lost.length, 'other')}. See: ${CHECK_FILES}`]
+        : [
+            advice`No earlier version helps with ${counted(lost.length, 'other')}. See: ${CHECK_FILES}`,
+          ]
     if (offers.length === 0) {
       report(invocation, { salvaged: [], changed: [], lost }, [
         'There is nothing to salvage.',

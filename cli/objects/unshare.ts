@@ -1,5 +1,6 @@
 /** `files unshare`: revokes one link to a file, as the dashboard makes them. */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { holderOfTicket } from '../../node/gateway/access/tickets.ts'
 import { Refusal } from '../../node/gateway/requests/refusal.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
@@ -50,6 +51,6 @@ function withLink(text: string, link: string): string {
   throw new CommandError(
     'too-large',
     `${kept.length} links are revoked and have not expired, which is the limit`,
-    'End all links and tokens instead: raft-p2p token rotate --revoke',
+    advice`End all links and tokens instead: ${onCluster('token rotate --revoke')}`,
   )
 }

@@ -2,7 +2,9 @@
  * The output file of a command, or stdout for `-`. A file gets its final name only when the command
  * has succeeded.
  */
+
 import { AtomicFile, type AtomicFileOptions } from '../../base/files/atomic-file.ts'
+import type { Text } from '../../base/pure/advice.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 import { unwritable } from './unwritable.ts'
@@ -55,9 +57,9 @@ export function reportOutput(
   { io, json }: Invocation,
   file: string,
   value: unknown,
-  lines: readonly string[],
+  lines: readonly Text[],
 ): ExitCode {
-  const { stdout, stderr, env } = io
-  const beside = { stdout: isStdout(file) ? stderr : stdout, stderr, env }
+  const { stdout, stderr, env, aim } = io
+  const beside = { stdout: isStdout(file) ? stderr : stdout, stderr, env, aim }
   return report({ io: beside as Invocation['io'], json }, value, lines)
 }

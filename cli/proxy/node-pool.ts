@@ -1,6 +1,8 @@
 /** Keeps a link to each node in reach, and opens each connection at the best of them. */
+
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Text } from '../../base/pure/advice.ts'
 import { namedUrl } from '../../client/connection/addresses.ts'
 import type { Socket, WebSocketConstructor } from '../../client/connection/connection.ts'
 import type { NodeFinder } from '../../client/connection/node-finder.ts'
@@ -65,7 +67,7 @@ export class NodePool {
   }
 
   /** Says why there is no link. */
-  get problem(): string {
+  get problem(): Text {
     const { reason = 'no node answers', refusal } = this.failure ?? {}
     return refusal || !this.#finder?.urls().length ? reason : this.#finder.explain()
   }

@@ -1,14 +1,17 @@
 /** `raft-p2p proxy`: serves the cluster's ports on this machine's loopback address. */
+
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
+import { advice, onCluster, plain } from '../../base/pure/advice.ts'
 import { splice } from '../../base/streams.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { findCluster, type Target } from '../../locate/find-cluster.ts'
 import { PROXY_PORTS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import {
+  aimed,
   CommandError,
   EXIT,
   type Invocation,
@@ -23,8 +26,7 @@ import type { NodePool } from './node-pool.ts'
 
 type Ports = Partial<Record<ProxyService, number>>
 
-const MAKE_A_TOKEN =
-  'An administrator makes a roaming token with `raft-p2p user add NAME --roaming`'
+const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onCluster('user add NAME --roaming')}\``
 const HINTS = {
   unauthorised: MAKE_A_TOKEN,
   unsupported: 'Upgrade the nodes first',
@@ -126,7 +128,7 @@ async function follow(
     const line = node
       ? `using the node ${node.name}${node.isReady ? '' : ', which is not ready'}`
       : pool.failure?.refusal
-        ? `refused: ${pool.problem}`
+        ? `refused: ${aimed(invocation.io, pool.problem)}`
         : 'no node is in reach; searching'
     if (line !== said) invocation.io.stderr.write(`${escapeControls(line)}\n`)
     said = line
@@ -174,7 +176,7 @@ async function serve(
     return splice(socket, stream)
   }
   const refusal = `no node takes this connection${service === 'apps' ? ': apps need a node with --functions' : ''}`
-  const text = `raft-p2p proxy: ${pool.links.length > 0 ? refusal : pool.failure?.refusal ? pool.problem : 'no node is in reach'}\n`
+  const text = `raft-p2p proxy: ${pool.links.length > 0 ? refusal : pool.failure?.refusal ? plain(pool.problem) : 'no node is in reach'}\n`
   const head = `HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${Buffer.byteLength(text)}`
   socket.resume().end(`${head}\r\n\r\n${text}`)
   setTimeout(() => socket.destroy(), LINGER_MS).unref()

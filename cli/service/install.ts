@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
+import { advice, afterSudo, joined, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
@@ -90,7 +91,7 @@ export const install: Run = async (invocation) => {
     `  data  ${data}`,
     `  with  ${settings}`,
     `  log   ${systemd.logCommand}`,
-    `${clusterId === null ? 'It looks for the other nodes. ' : ''}As ${user}, see: raft-p2p status`,
+    advice`${clusterId === null ? 'It looks for the other nodes. ' : ''}As ${user}, see: ${onCluster('status')}`,
   ])
 }
 
@@ -99,11 +100,19 @@ export const uninstall: Run = async (invocation) => {
   const { data, user } = systemd.require()
   const words = [...settingsOf(unitIn(textAt(systemd.unitPath) ?? '') as Unit).values()]
   const [env, flags] = [false, true].map((is) => words.filter((one) => one.startsWith('--') === is))
-  const commandOf = (action: string): string =>
-    [env, `raft-p2p ${action} --topic-file ${pastable(systemd.topicPath)}`, dataFlag(data), flags]
-      .flat()
-      .join(' ')
-  const again = `To install it again: ${systemd.isSystem ? `sudo ${commandOf('service install')} --run-as ${pastable(user)}` : commandOf('service install')}`
+  const commandOf = (action: string): Text =>
+    joined(
+      [
+        ...(env ?? []),
+        (systemd.isSystem && action !== 'join' ? afterSudo : locally)(
+          `${action} --topic-file ${pastable(systemd.topicPath)}`,
+        ),
+        dataFlag(data),
+        ...(flags ?? []),
+      ],
+      ' ',
+    )
+  const again = advice`To install it again: ${systemd.isSystem ? advice`sudo ${commandOf('service install')} --run-as ${pastable(user)}` : commandOf('service install')}`
   const what = [
     `This stops the node of ${data}, and removes ${systemd.unitPath}. The data stays.`,
     again,
@@ -116,7 +125,7 @@ export const uninstall: Run = async (invocation) => {
     return report(invocation, { data }, ['The service is removed. Its node had left the cluster.'])
   return report(invocation, { data }, [
     'The service is removed. The node has stopped, and keeps its data and its membership.',
-    `To start it by hand as ${user}: ${commandOf('join')}`,
+    advice`To start it by hand as ${user}: ${commandOf('join')}`,
     again,
   ])
 }

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { type UserInfo, userInfo } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import type { Owner } from '../../base/files/owner.ts'
+import { advice, locally } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import { dataRoot, hasLeft, holdsNode, slotsFolder } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
@@ -174,12 +175,12 @@ async function nodeOf(
   if (data === null || topic === null)
     throw new UsageError(
       'a new node needs a topic: give it with --topic-file FILE',
-      'Make a random one with: raft-p2p topic',
+      advice`Make a random one with: ${locally('topic')}`,
     )
   if (before !== null && before.data !== data)
     throw new UsageError(
       `the service must keep its data in ${before.data}, but --data is ${data}`,
-      'To replace it, first run: raft-p2p service uninstall',
+      advice`To replace it, first run: ${locally('service uninstall')}`,
     )
   try {
     checkTopic(data, topic)

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../diagnosis/diagnosis.ts'
@@ -42,7 +43,7 @@ export const restart: Run = async (invocation) => {
     throw new CommandError(
       'service',
       `the service would not start again, so nothing was changed: ${problem}`,
-      `Repair that. If Node or raft-p2p has moved, this renews the unit and keeps its settings: ${commandFor(unit)} install`,
+      advice`Repair that. If Node or raft-p2p has moved, this renews the unit and keeps its settings: ${commandFor(unit)} install`,
     )
   const service = new Service(invocation, systemd, data)
   await service.takeTurn()
@@ -51,7 +52,7 @@ export const restart: Run = async (invocation) => {
   if (version !== VERSION)
     warn(
       invocation.io,
-      `the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`${commandFor(unit)} install\`, which keeps its settings`,
+      advice`the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`${commandFor(unit)} install\`, which keeps its settings`,
     )
   return report(invocation, { name, version }, [
     `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`,
@@ -154,7 +155,7 @@ export class Service {
     let wanted: number | undefined
     await this.#until(
       'the node has not caught up',
-      'It runs. See: raft-p2p status',
+      advice`It runs. See: ${onCluster('status')}`,
       async (client, { leaderId, reports, appliedIndex }) => {
         wanted ??= reports?.find(({ memberId }) => memberId === leaderId)?.appliedIndex
         if (leaderId === null || wanted === undefined) return 'it knows no leader'
@@ -173,7 +174,7 @@ export class Service {
   /** Repeats `check` until it has no reason left to wait. A reason that lasts is printed once. */
   async #until(
     what: string,
-    hint: string,
+    hint: Text,
     check: (client: Client, status: NodeStatus) => Promise<string | null>,
   ): Promise<void> {
     for (let [polls, shown] = [0, '']; ; await pause(POLL_MS)) {

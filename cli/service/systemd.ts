@@ -1,8 +1,10 @@
 /** The service manager of the caller: the system's for root, and otherwise the user's own. */
+
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { homeFolder } from '../../base/files/home.ts'
+import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
 import { CommandError, type Io } from '../command.ts'
 import { type Installed, installedIn, type Unit, unitIn } from './unit.ts'
 
@@ -40,12 +42,12 @@ export function installedServices(env: Io['env']): Unit[] {
   })
 }
 
-export function commandFor({ isSystem }: Pick<Unit, 'isSystem'>): string {
-  return `${isSystem ? 'sudo ' : ''}raft-p2p service`
+export function commandFor({ isSystem }: Pick<Unit, 'isSystem'>): Text {
+  return isSystem ? advice`sudo ${afterSudo('service')}` : locally('service')
 }
 
 /** Returns the first words of a command for the service that has this data, or null if none has. */
-export function serviceCommand(env: Io['env'], data: string): string | null {
+export function serviceCommand(env: Io['env'], data: string): Text | null {
   const unit = installedServices(env).find((one) => one.data === data)
   return unit === undefined ? null : commandFor(unit)
 }
@@ -115,7 +117,7 @@ export class Systemd {
     throw new CommandError(
       'service',
       `${path} already runs this node`,
-      `Remove that first: ${this.isSystem ? '' : 'sudo '}raft-p2p service uninstall`,
+      advice`Remove that first: ${commandFor({ isSystem: !this.isSystem })} uninstall`,
     )
   }
 

@@ -3,7 +3,7 @@
 import { createInterface, type Interface } from 'node:readline'
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
-import { plain, type Text } from '../../base/pure/advice.ts'
+import { advice, plain, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { leaderName } from '../cluster/status-screen.ts'
 import type { ShellOptions } from '../output/types.ts'
@@ -124,7 +124,7 @@ class InteractiveShell {
     for (let line = this.#typedAhead.shift(); line !== undefined; line = this.#typedAhead.shift()) {
       const running = new AbortController()
       this.#running = running
-      if (line.warning !== undefined) this.#session.view.remark(`warning: ${line.warning}`)
+      if (line.warning !== undefined) this.#session.view.remark(advice`warning: ${line.warning}`)
       const { leave } = await execute(this.#session, line.text, running.signal)
       this.#running = null
       if (this.#closed) return

@@ -3,6 +3,7 @@
  * brackets tell where it ends, because not every terminal marks a paste, and one paste may hold
  * several commands. Scripts keep to one command per line.
  */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { wordFor } from '../output/words.ts'
 import { commandOf, findCommand } from './dispatch.ts'
 import type { Session } from './execute.ts'
@@ -10,12 +11,11 @@ import type { Session } from './execute.ts'
 /** A command to run, with a warning to print before it. */
 export interface Entered {
   readonly text: string
-  readonly warning?: string
+  readonly warning?: Text
 }
 
 const UNCLOSED = 'the value ends without its closing bracket or quote'
-const ONE_LINE =
-  'the value above has ended with its line. For text of several lines: raft-p2p put KEY < FILE'
+const ONE_LINE = advice`the value above has ended with its line. For text of several lines: ${onCluster('put KEY')} < FILE`
 
 export class LongValues {
   readonly #session: Session

@@ -4,6 +4,7 @@
  */
 
 import { persistently } from '../../backup/cluster-calls.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
@@ -59,7 +60,7 @@ type Steps = readonly [
 
 export class AppUndo {
   /** What the user should know before agreeing. */
-  readonly notes: string[] = []
+  readonly notes: Text[] = []
   /** Whether `run` may have left the function stopped. */
   mayBeStopped = false
   #isWritten = false
@@ -94,7 +95,7 @@ export class AppUndo {
     undo.notes.push(
       from === to
         ? `${to} gets the code of version ${undo.#old.codeOf}. It stops meanwhile, and its requests wait.`
-        : `${to} does not run until: raft-p2p functions start ${to}`,
+        : advice`${to} does not run until: ${onCluster(`functions start ${to}`)}`,
     )
     for (const other of from === to ? await functionNames(access) : []) {
       for (const id of other === to
@@ -271,7 +272,7 @@ async function recordIn(source: Source, access: Access, name: string): Promise<F
     throw new CommandError(
       'not-found',
       `${noun} ${id} has no function ${name}`,
-      `Choose an earlier one with --at${noun === 'point' ? ': raft-p2p points' : ''}`,
+      advice`Choose an earlier one with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
     )
   const { epoch } = (await access.client.admin('token')) as { readonly epoch: number }
   const { retired, trusted } = await earlierTokensOf(access)

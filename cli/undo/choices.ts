@@ -2,6 +2,7 @@
  * Judges the default of `--at`. A delete is often noticed after the next scheduled point, and an
  * undo to that point would then only destroy newer work.
  */
+import { advice, type Text } from '../../base/pure/advice.ts'
 import { failureOf } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -17,7 +18,7 @@ export interface Choices {
   /** Whether the undo must change nothing. */
   readonly isRefused: boolean
   /** The sources with what each brings back, and the commands to go on with. */
-  readonly lines: readonly string[]
+  readonly lines: readonly Text[]
 }
 
 /**
@@ -35,7 +36,7 @@ export async function choicesOf(
   compare: (source: Source) => Promise<Counts>,
 ): Promise<Choices> {
   const { noun } = source
-  const [rows, notes] = [[rowOf(source, own)], [] as string[]]
+  const [rows, notes] = [[rowOf(source, own)], [] as Text[]]
   const endMs = performance.now() + LISTING_MS
   let better: Source | undefined
   let isUnsure = false
@@ -54,10 +55,12 @@ export async function choicesOf(
   const head = [noun.toUpperCase(), 'TAKEN', 'BRINGS BACK', 'CHANGES', 'REMOVES', 'NOTE']
   if (better === undefined) notes.push(`None of these ${noun}s brings anything back.`)
   else if (wanted.kind === 'app')
-    notes.push(`To see what would return: ${wanted.commandAt(better.id)} --dry-run`)
+    notes.push(
+      advice`To see what would return: ${wanted.commandAt(better.id, { 'dry-run': true })}`,
+    )
   else
     notes.push(
-      `To bring back what was deleted, and touch nothing else: ${wanted.commandAt(better.id, { 'missing-only': true })}`,
+      advice`To bring back what was deleted, and touch nothing else: ${wanted.commandAt(better.id, { 'missing-only': true })}`,
     )
   return {
     isRefused:
@@ -71,7 +74,7 @@ export async function choicesOf(
 }
 
 /** No comparison can tell whether the default was taken before the mistake, so the user must. */
-export async function earlierLines(wanted: Wanted, source: Source): Promise<string[]> {
+export async function earlierLines(wanted: Wanted, source: Source): Promise<Text[]> {
   const { noun } = source
   const earlier: Source[] = []
   for await (const one of source.earlier()) if (earlier.unshift(one) === EARLIER_MAX) break
@@ -81,7 +84,7 @@ export async function earlierLines(wanted: Wanted, source: Source): Promise<stri
   return [
     `If the mistake is older than ${noun} ${source.id}, this undo keeps it, and only drops newer work.`,
     ...alignedLines([noun.toUpperCase(), 'TAKEN', 'NOTE'], rows).map((line) => `  ${line}`),
-    `To compare an earlier one: ${wanted.commandAt(before.id, { 'dry-run': true })}`,
+    advice`To compare an earlier one: ${wanted.commandAt(before.id, { 'dry-run': true })}`,
   ]
 }
 

@@ -1,6 +1,7 @@
 /** `points`: lists, takes and removes restore points. */
 
 import { persistently } from '../../backup/cluster-calls.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
@@ -84,7 +85,7 @@ export const remove: Run = (invocation) =>
       throw new CommandError(
         'not-found',
         `there is no restore point ${unknown}`,
-        'List them with: raft-p2p points',
+        advice`List them with: ${onCluster('points')}`,
       )
     if (allHolds === null && words.includes('all'))
       warn(
@@ -108,7 +109,11 @@ export const remove: Run = (invocation) =>
       await insist(client, 'removePoint', { blob }).catch((error) => {
         const { code, message } = failureOf(error)
         const text = `the removal of ${count} has stopped after ${done}: ${message}`
-        const failure = new CommandError(code, text, 'See which are left with: raft-p2p points')
+        const failure = new CommandError(
+          code,
+          text,
+          advice`See which are left with: ${onCluster('points')}`,
+        )
         throw Object.assign(failure, { maybeApplied: true })
       })
     return report(invocation, value, [`Removed ${count}.`])

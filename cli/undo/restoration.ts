@@ -1,6 +1,8 @@
 /** One undo from one source: it compares, takes a point, and writes the differences. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
+import { advice, joined, plain, type Text } from '../../base/pure/advice.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
@@ -78,11 +80,17 @@ export class Restoration {
       this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
     let isRunning = true
     const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
-    const advice = (): string => `${this.wayBack} Finish it with: ${command}`.trim()
+    const afterWayBack = (text: Text): Text => joined([this.wayBack, text].filter(Boolean), ' ')
+    const remedy = (): Text => afterWayBack(advice`Finish it with: ${command}`)
     const forget = atAnyEnd(() => {
-      if (isRunning && hasBegun()) warn(invocation.io, `the restore is not finished. ${advice()}`)
+      if (isRunning && hasBegun())
+        warn(invocation.io, advice`the restore is not finished. ${remedy()}`)
     })
-    const restoring = { is: 'restoring', point: noun === 'point' ? id : NO_POINT, command } as const
+    const restoring = {
+      is: 'restoring',
+      point: noun === 'point' ? id : NO_POINT,
+      command: plain(command),
+    } as const
     let isPlanFinal = false
     // The app has stopped. If no one has confirmed the plan, what it wrote until then goes back
     // too.
@@ -99,8 +107,7 @@ export class Restoration {
       .catch((error) => {
         if (!hasBegun()) throw error
         const { code, message } = failureOf(error)
-        const hint =
-          code === 'bad-file' && app === null ? `${this.wayBack} ${OTHER_BACKUP}`.trim() : advice()
+        const hint = code === 'bad-file' && app === null ? afterWayBack(OTHER_BACKUP) : remedy()
         const failure = new CommandError(code, `the restore is not finished: ${message}`, hint)
         throw Object.assign(failure, { maybeApplied: true })
       })
@@ -128,13 +135,13 @@ export class Restoration {
   }
 
   /** A database goes back only as a whole, so the rows that are newer than the plan cannot stay. */
-  async #requireSameDatabases(command: string): Promise<void> {
+  async #requireSameDatabases(command: Text): Promise<void> {
     const files = [...(await this.#compare()).databases.values()]
     if (!files.some((one) => this.plan.lacks(one))) return
     throw new CommandError(
       'compare-failed',
       `${this.#job.wanted.to} has used its databases since the plan, so nothing was changed`,
-      `To go back all the same, with what it writes until it stops: ${command}`,
+      advice`To go back all the same, with what it writes until it stops: ${command}`,
     )
   }
 

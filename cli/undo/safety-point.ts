@@ -1,6 +1,7 @@
 /** The restore points that are taken before a step that destroys data. */
 
 import { persistently } from '../../backup/cluster-calls.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { PointInfo } from '../../protocol/points.ts'
@@ -46,8 +47,8 @@ export async function safetyPoint(client: Client, reason: string): Promise<numbe
 }
 
 /** Takes a point if the cluster has them turned on, and returns what to tell the user. */
-export async function pointBefore(client: Client, what: string, app: string): Promise<string[]> {
+export async function pointBefore(client: Client, what: string, app: string): Promise<Text[]> {
   if (((await client.status()).points?.schedule ?? 'off') === 'off') return []
   const id = await safetyPoint(client, `before ${what}`)
-  return [`To go back to before ${what}: raft-p2p undo app ${app} --at ${id}`]
+  return [advice`To go back to before ${what}: ${onCluster(`undo app ${app} --at ${id}`)}`]
 }

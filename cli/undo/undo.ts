@@ -1,6 +1,7 @@
 /** `undo`: chooses a restore point or a backup, compares it with the present, and asks. */
 
 import { persistently, whileRenewing } from '../../backup/cluster-calls.ts'
+import { advice, joined, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
@@ -57,7 +58,7 @@ async function refuseAppState(access: Access, path: string): Promise<void> {
   throw new CommandError(
     'unsafe',
     `${bucket} holds the state of the function ${name}, which must be restored whole`,
-    `Use: raft-p2p undo app ${name}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
+    advice`Use: ${onCluster(`undo app ${name}`)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
   )
 }
 
@@ -100,8 +101,8 @@ async function choosePoint(
     'not-found',
     `there is no restore point${which}`,
     meant === null
-      ? 'The first is taken an hour after they are turned on, or by: raft-p2p points take'
-      : 'List them with: raft-p2p points',
+      ? advice`The first is taken an hour after they are turned on, or by: ${onCluster('points take')}`
+      : advice`List them with: ${onCluster('points')}`,
   )
 }
 
@@ -117,7 +118,7 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
     const { code, message } = failureOf(error)
     const choices =
       code === 'not-found' && (await choose({ added: 0, changed: 0, removed: 0, same: 0 }))
-    throw choices ? new CommandError(code, message, choices.lines.join('\n')) : error
+    throw choices ? new CommandError(code, message, joined(choices.lines, '\n')) : error
   })
   const { app } = restoration
   const { total, counts, visible, examples, isOpaque, databases, publicCount } = restoration.plan
@@ -125,15 +126,15 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
     isOpaque || (invocation.json && total > 0 && total === counts.same)
       ? null
       : await choose(visible)
-  const advice = choices?.lines ?? [
-    `Choose an earlier ${noun} with --at${noun === 'point' ? ': raft-p2p points' : ''}`,
+  const remedy = choices?.lines ?? [
+    advice`Choose an earlier ${noun} with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
   ]
   const title = `${noun} ${id} of ${timeText(source.atMs)} (${source.reason})`
   if (app === null && total === counts.removed)
     throw new CommandError(
       'not-found',
       `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
-      ['Check the spelling.', ...advice].join('\n'),
+      joined(['Check the spelling.', ...remedy], '\n'),
     )
   const plan = [
     `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
@@ -146,12 +147,12 @@ async function undoFrom(job: Job, source: Source): Promise<number> {
   const dryRun = switchFlag(invocation, 'dry-run')
   const result = { [noun]: id, ...counts, dryRun, pointBefore: null }
   if (app === null && total === counts.same)
-    return report(invocation, result, [...plan, 'Nothing differs.', ...advice])
+    return report(invocation, result, [...plan, 'Nothing differs.', ...remedy])
   if (choices?.isRefused) {
     const why = `${title} brings nothing back, and would remove ${visible.removed} and change ${visible.changed}`
     if (!dryRun)
-      throw new CommandError('not-found', `${why}, so nothing was changed`, advice.join('\n'))
-    plan.push('Without --at this undo is refused, because it brings nothing back.', ...advice)
+      throw new CommandError('not-found', `${why}, so nothing was changed`, joined(remedy, '\n'))
+    plan.push('Without --at this undo is refused, because it brings nothing back.', ...remedy)
   }
   if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
     plan.push(...(await earlierLines(wanted, source)))

@@ -1,5 +1,6 @@
 /** Reads what `undo` is to restore from the command line, and writes that command again. */
 
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { checkName } from '../../functions/build/names.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { pastable } from '../../options/data-flag.ts'
@@ -21,7 +22,7 @@ export interface Wanted {
   /** The value of `--from`. */
   readonly target: string | null
   /** Returns the same command for the point or backup of this number. */
-  commandAt(id: number, moreFlags?: Invocation['flags']): string
+  commandAt(id: number, moreFlags?: Invocation['flags']): Text
 }
 
 export function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
@@ -41,7 +42,9 @@ export function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
       return ` --${flag}${value.startsWith('-') ? '=' : ' '}${pastable(value)}`
     })
     const [name, rest] = [pastable(from), `--at ${id}${flags.join('')}`]
-    return `raft-p2p undo ${kind} ${from.startsWith('-') ? `${rest} -- ${name}` : `${name} ${rest}`}`
+    return from.startsWith('-')
+      ? advice`${onCluster(`undo ${kind} ${rest}`)} -- ${name}`
+      : onCluster(`undo ${kind} ${name} ${rest}`)
   }
   const isMissingOnly = switchFlag(invocation, 'missing-only')
   return { kind, from, to, isMissingOnly, when: whenOf(invocation), target, commandAt }

@@ -3,6 +3,7 @@
  * that a script can capture it.
  */
 
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
@@ -138,9 +139,11 @@ function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write
   ]
 }
 
-function tableOf(users: readonly UserInfo[]): string[] {
+function tableOf(users: readonly UserInfo[]): Text[] {
   if (users.length === 0)
-    return ['There are no users. Add one with: raft-p2p user add <name> --write <prefix>']
+    return [
+      advice`There are no users. Add one with: ${onCluster('user add <name> --write <prefix>')}`,
+    ]
   const rows = users.flatMap((one) => {
     const [first = 'none', ...more] = one.roles.includes(ROOT_ROLE)
       ? ['everything (role root)']

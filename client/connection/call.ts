@@ -1,4 +1,6 @@
 /** One call of the user (or of the client itself) on its way to an answer. */
+import type { Text } from '../../base/pure/advice.ts'
+import { messageFields } from '../../protocol/advice.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { DisksFullError, RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type {
@@ -234,7 +236,7 @@ export class ClientCall {
 
   fail(
     code: RaftErrorCode,
-    message: string,
+    message: Text,
     flags: {
       readonly retriable: boolean
       readonly maybeApplied?: boolean
@@ -245,7 +247,7 @@ export class ClientCall {
     if (!this.#settle()) return
     const { retriable, cause } = flags
     const Failure = code === 'no-leader' && this.refusal?.diskFull ? DisksFullError : RaftError
-    this.#reject(new Failure({ code, message, retriable, maybeApplied, cause }))
+    this.#reject(new Failure({ code, ...messageFields(message), retriable, maybeApplied, cause }))
   }
 
   reject(error: RaftError): void {

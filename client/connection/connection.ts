@@ -5,7 +5,9 @@
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { LOOK_UP_MS_MAX, NAME_SERVER_MS, needsLookUp } from '../../base/pure/look-up.ts'
+import { messageText } from '../../protocol/advice.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
 import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
@@ -124,7 +126,7 @@ export type Introduction = Readonly<ReturnType<typeof readIntroduction>>
 /** Why a connection ended. If `refused` is true, dialling the same node again will not help. */
 export interface ConnectionFailure {
   readonly code: RaftErrorCode
-  readonly message: string
+  readonly message: Text
   readonly refused: boolean
   /** The node closed because a message was larger than it accepts. */
   readonly tooBig: boolean
@@ -439,7 +441,7 @@ export class Connection {
     this.#stopTimer()
     const refusal = answer.type === 'error' ? readErrorBody(answer.json) : null
     if (refusal !== null && !refusal.retriable) {
-      this.#end({ code: refusal.code, message: refusal.message, refused: true, tooBig: false })
+      this.#end({ code: refusal.code, message: messageText(refusal), refused: true, tooBig: false })
       return
     }
     const introduction = readIntroduction(
@@ -629,14 +631,14 @@ function failureOf(
   // is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
-    const message = `${url} refused this client: its token is missing, wrong or revoked. \`raft-p2p token\` prints the token of a role, and \`raft-p2p user token <name>\` a new one for a user`
+    const message = advice`${url} refused this client: its token is missing, wrong or revoked. \`${onCluster('token')}\` prints the token of a role, and \`${onCluster('user token <name>')}\` a new one for a user`
     return { code, message, refused: true, tooBig: false }
   }
   // A node that uses TLS resets a plaintext connection.
   const inClear = url.startsWith('ws:') && /socket hang up|ECONNRESET/.test(problem)
-  const advice = inClear ? '; if the node uses TLS, connect with wss://' : ''
+  const remedy = inClear ? '; if the node uses TLS, connect with wss://' : ''
   const detail =
-    [problem + advice, event.reason].find((text) => text !== '') ?? `closed with ${event.code}`
+    [problem + remedy, event.reason].find((text) => text !== '') ?? `closed with ${event.code}`
   if (code !== undefined)
     return { code, message: `${url}: ${detail}`, refused: true, tooBig: false }
   return { ...notReached(`${url}: ${detail}`), tooBig: event.code === CLOSE_TOO_BIG }

@@ -4,6 +4,8 @@
  * up at the deadline. A write is retried only with the same session and sequence, so that it runs
  * once, however often it is sent (thesis 6.3).
  */
+import { advice, mapText } from '../../base/pure/advice.ts'
+import { messageText } from '../../protocol/advice.ts'
 import type { ByteWriter } from '../../protocol/bytes.ts'
 import {
   ChunkLostError,
@@ -275,7 +277,9 @@ export class Dispatcher implements ConnectorEvents {
       } else if (call.repeatable) {
         again.push(call)
       } else {
-        call.fail('unreachable', `the connection was lost: ${failure.message}`, { retriable: true })
+        call.fail('unreachable', advice`the connection was lost: ${failure.message}`, {
+          retriable: true,
+        })
       }
     }
     this.#putBack(again)
@@ -352,7 +356,7 @@ export class Dispatcher implements ConnectorEvents {
       return
     }
     if (!PASSING.has(error.code) || !call.repeatable) {
-      call.fail(error.code, error.message, { retriable: error.retriable })
+      call.fail(error.code, messageText(error), { retriable: error.retriable })
       return
     }
     if (error.leaderLost === true && this.#wasSearched(connection, call)) {
@@ -362,9 +366,10 @@ export class Dispatcher implements ConnectorEvents {
     if (error.quorumLost === true && !call.mustGoOn && this.#isCutOff(connection, call)) {
       // The node's "nothing was changed" is true only of this attempt. An earlier one may have
       // reached a leader.
-      const { code, message } = error
+      const { code } = error
+      const message = messageText(error)
       const told = call.maybeApplied
-        ? message.replace(UNCHANGED, 'it may have been applied')
+        ? mapText(message, (piece) => piece.replace(UNCHANGED, 'it may have been applied'))
         : message
       call.fail(code, told, { retriable: true })
       return
@@ -412,11 +417,11 @@ export class Dispatcher implements ConnectorEvents {
     // never sent itself.
     const refusal = call.refusal ?? (call.session === null ? this.#openingRefusal(call) : null)
     if (call.maybeApplied) {
-      const reason = waitedFor === null ? '' : ` (${waitedFor.message})`
-      const message = `no answer in time: the write may have been applied, or may still be${reason}`
+      const reason = waitedFor === null ? '' : advice` (${waitedFor.message})`
+      const message = advice`no answer in time: the write may have been applied, or may still be${reason}`
       call.fail('timeout', message, { retriable: true })
     } else if (refusal !== null && refusal.code !== 'timeout') {
-      call.fail(refusal.code, refusal.message, { retriable: true })
+      call.fail(refusal.code, messageText(refusal), { retriable: true })
     } else if (waitedFor !== null) {
       call.fail(waitedFor.code, waitedFor.message, { retriable: !waitedFor.refused })
     } else if (call.sentMs === 0 && this.#sendWindow.size < WINDOW_MAX) {
@@ -622,7 +627,7 @@ export class Dispatcher implements ConnectorEvents {
   #failUnsent(error: RaftError): void {
     for (const call of this.#writes.all()) {
       if (call.session !== null) continue
-      call.fail(error.code, error.message, { retriable: error.retriable })
+      call.fail(error.code, messageText(error), { retriable: error.retriable })
     }
   }
 

@@ -2,6 +2,7 @@
  * The interface through which a client without addresses uses discovery. This file has only types,
  * because discovery needs native code, which the client library loads lazily.
  */
+import type { Text } from '../../base/pure/advice.ts'
 import type { AddressSource } from './addresses.ts'
 
 export interface NodeFinder extends AddressSource {
@@ -25,7 +26,7 @@ export interface NodeFinder extends AddressSource {
   /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
   needsMoreTime(): boolean
   /** Returns a message that says why no node was reached, and what to do. */
-  explain(): string
+  explain(): Text
   /** Frees the finder. It is called once, when the client is closed. */
   release(): void
 }

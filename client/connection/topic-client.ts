@@ -1,6 +1,8 @@
 /** Connects a client that knows the topic. It is imported lazily, because it loads native code. */
 
 import { warn } from '../../base/options/warn.ts'
+import { plain } from '../../base/pure/advice.ts'
+import { messageFields } from '../../protocol/advice.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { CAPABILITY_BYTES } from '../../protocol/secure/client-hello.ts'
 import { linkCapabilityOf, parseTopic, rootKeyOf } from '../../protocol/secure/topic.ts'
@@ -27,7 +29,7 @@ export function connectByTopic<Client>(
   const written = writtenTopic(topic)
   return underEitherReading(written, async (reading) => {
     const client = await prove(linkCapabilityOf(await rootKeyOf(parseTopic(reading), null)))
-    if (reading === written.former) warn(FORMER_WARNING)
+    if (reading === written.former) warn(plain(FORMER_WARNING))
     return client
   })
 }
@@ -49,7 +51,12 @@ export async function connectByFinder<Client extends { readonly ended: AbortSign
       const isUnreachable =
         cause instanceof RaftError && ['unreachable', 'timeout'].includes(cause.code)
       if (isUnreachable && finder.needsMoreTime()) continue
-      const failure = { message: finder.explain(), retriable: true, maybeApplied: false, cause }
+      const failure = {
+        ...messageFields(finder.explain()),
+        retriable: true,
+        maybeApplied: false,
+        cause,
+      }
       finder.release()
       throw isUnreachable ? new RaftError({ code: 'unreachable', ...failure }) : cause
     }

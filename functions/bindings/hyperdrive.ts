@@ -2,6 +2,7 @@
  * A Hyperdrive binding takes its connection string from the secret or setting of the same name. The
  * driver then connects to the database itself, without a pool or cache.
  */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 
 export const HYPERDRIVE = 'Hyperdrive'
 
@@ -53,6 +54,6 @@ export function hyperdrivesOf({
   return Object.fromEntries(entries.filter(([, one]) => one !== null))
 }
 
-export function missingStringText(binding: string, name = '<name>'): string {
-  return `env.${binding} needs its connection string as a secret: raft-p2p functions secret ${name} ${binding} < FILE`
+export function missingStringText(binding: string, name = '<name>'): Text {
+  return advice`env.${binding} needs its connection string as a secret: ${onCluster(`functions secret ${name} ${binding}`)} < FILE`
 }

@@ -1,4 +1,5 @@
 /** The stand-in for a binding to a service that exists only at Cloudflare. Both engines use it. */
+import { plain } from '../../base/pure/advice.ts'
 import { HYPERDRIVE, missingStringText } from './hyperdrive.ts'
 
 /**
@@ -18,7 +19,7 @@ export function unavailable({
       get(target, key) {
         if (typeof key === 'symbol' || key in target || PROBED.includes(key))
           return Reflect.get(target, key)
-        if (product === HYPERDRIVE) throw new Error(missingStringText(name))
+        if (product === HYPERDRIVE) throw new Error(plain(missingStringText(name)))
         throw new Error(`env.${name} is a binding to ${product}, which raft-p2p does not provide`)
       },
     },

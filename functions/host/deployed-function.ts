@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { plain } from '../../base/pure/advice.ts'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
 import { callerOf, peerOf, type Trust } from '../caller.ts'
@@ -214,7 +215,7 @@ export class DeployedFunction {
     for (let waitedMs = 0; this.#newest.record.stopped; waitedMs += POLL_MS) {
       const { name, stopped } = this.#newest.record
       if (stopped.is === 'copy' || waitedMs >= RESTORE_WAIT_MS)
-        throw new Error(`the function ${stoppedText(name, stopped)}`)
+        throw new Error(`the function ${plain(stoppedText(name, stopped))}`)
       await pause(POLL_MS)
     }
     while (this.running?.rest?.isQuiet) await this.running.rest.rouse()

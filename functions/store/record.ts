@@ -4,8 +4,10 @@
  * only an administrator can run code on the machines. A host is the program `raft-p2p serve`, which
  * reads the records and runs the functions.
  */
+
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
@@ -85,11 +87,11 @@ export function isPaused(stopped: Stopped | undefined): boolean {
   return stopped?.is === 'restoring' && stopped.isPause === true
 }
 
-export function stoppedText(name: string, stopped: Stopped): string {
+export function stoppedText(name: string, stopped: Stopped): Text {
   if (isPaused(stopped))
-    return `${name} is stopped for a vacuum or an import. If that was interrupted: raft-p2p functions start ${name}`
+    return advice`${name} is stopped for a vacuum or an import. If that was interrupted: ${onCluster(`functions start ${name}`)}`
   return stopped.is === 'copy'
-    ? `${name} is a copy, which runs after: raft-p2p functions start ${name}`
+    ? advice`${name} is a copy, which runs after: ${onCluster(`functions start ${name}`)}`
     : `${name} is being restored. If that was interrupted, finish it with: ${stopped.command}`
 }
 

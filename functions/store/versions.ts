@@ -5,6 +5,7 @@
  */
 
 import { CommandError } from '../../base/command-error.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { ReadOptions } from '../../client/client.ts'
 import type { Held } from '../../client/coordination/locks.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -84,13 +85,13 @@ export async function presentOf(access: Access, name: string): Promise<FunctionR
 }
 
 /** Returns what the user must know if the next version replaces a record that is not signed. */
-export async function unsignedWarning(access: Access, name: string): Promise<string | null> {
+export async function unsignedWarning(access: Access, name: string): Promise<Text | null> {
   const stored =
     (await storedAt(access, name)) ?? (await storedAt(access, name, keyOfPending(name)))
   if (stored?.record !== null) return null
   return stored.retired === null
     ? `no token of this cluster opened the last version of ${name}, so the new one lacks its secrets, settings and port: set them again`
-    : `the last version of ${name} was signed before a rotation. Its secrets, settings and port are kept: check them with raft-p2p functions`
+    : advice`the last version of ${name} was signed before a rotation. Its secrets, settings and port are kept: check them with ${onCluster('functions')}`
 }
 
 /**

@@ -8,6 +8,7 @@
 import { hash, randomUUID } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
 import { encodeJson } from '../../base/json.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, WatchEvent } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { linkedSignal } from '../../client/signals.ts'
@@ -137,7 +138,7 @@ async function untilAnswered(
     : new CommandError(
         'timeout',
         `a database needs a node that runs ${name}, but none took the request`,
-        `See why: raft-p2p functions logs ${name}`,
+        advice`See why: ${onCluster(`functions logs ${name}`)}`,
       )
 }
 

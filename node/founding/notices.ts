@@ -3,6 +3,7 @@
  * content changes, so that a node can wait for a week without filling the log.
  */
 
+import { advice, joined, locally, onMachine, plain, type Text } from '../../base/pure/advice.ts'
 import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import type { PeerIdentity } from '../raft/types.ts'
 import { firstClique, unlinkedPairs } from './candidates.ts'
@@ -38,10 +39,11 @@ export function pledgeConditions(
   const [them, owners] =
     missing.length > 1 ? ['them', 'their data directories'] : ['it', 'its data directory']
   const have = pledged.length > 1 ? 'have' : 'has'
-  const text =
-    `Founding waits for ${list(described)}. ${list(pledged.map(({ name }) => printable(name)))} ` +
-    `${have} promised to found ${short(pledge.clusterId)} with ${them}. Start ${names} with ` +
-    `${owners}. If that directory is lost, run raft-p2p founding abandon on every other founder.`
+  const text = joined([
+    `Founding waits for ${list(described)}. ${list(pledged.map(({ name }) => printable(name)))} `,
+    `${have} promised to found ${short(pledge.clusterId)} with ${them}. Start ${names} with `,
+    advice`${owners}. If that directory is lost, run ${locally('founding abandon on every other founder')}.`,
+  ])
   const topic = [pledge.clusterId, ...missing.map((one) => `${one.nodeKey}${isElsewhere(one)}`)]
   return [{ level: 'warn', kind: 'waiting-for-founder', text, topic: topic.join() }]
 }
@@ -84,16 +86,16 @@ export function blankConditions(facts: BlankFacts): readonly Condition[] {
   const here = presentFounders(mode, knowledge)
   if (mode.size > 1) conditions.push(waiting(here, mode.size))
   if (facts.isAlone && mode.size > 1 && mode.founders === null) {
-    const text =
-      'No other node was found yet. To begin with this machine alone, stop this node and run: raft-p2p start'
+    const text = advice`No other node was found yet. To begin with this machine alone, stop this node and run: ${locally('start')}`
     conditions.push(condition('info', 'alone', text))
   }
   if (facts.heldBy !== null) conditions.push(condition('warn', 'held', facts.heldBy))
   const pairs = unlinkedFounders(facts).map((pair) => list(pair.map(label)))
   if (pairs.length > 0) {
-    const text =
-      `Enough nodes are here, but these cannot connect to each other: ${pairs.join('; ')}. Check firewalls and --advertise, ` +
-      'or add one reachable node that relays. On each of them, `raft-p2p doctor` has the steps for its network.'
+    const text = joined([
+      `Enough nodes are here, but these cannot connect to each other: ${pairs.join('; ')}. Check firewalls and --advertise, `,
+      advice`or add one reachable node that relays. On each of them, \`${onMachine('a member', 'doctor')}\` has the steps for its network.`,
+    ])
     conditions.push(condition('warn', 'cannot-connect', text))
   }
   return conditions
@@ -159,7 +161,7 @@ function clusterConditions(view: View): Condition[] {
   const seen = ids.join(' and ')
   switch (target.waits) {
     case 'two-clusters': {
-      const text = `More than one cluster is on this topic: ${seen}. Join one by its invitation (raft-p2p invite).`
+      const text = advice`More than one cluster is on this topic: ${seen}. Join one by its invitation (${onMachine('a member', 'invite')}).`
       return [alarm('two-clusters', text)]
     }
     case 'my-key': {
@@ -177,7 +179,7 @@ function clusterConditions(view: View): Condition[] {
         const text = `Cluster ${seen} was made from the invited one. This node joins it unless the invited one still runs.`
         return [condition('info', 'cluster-seen', text)]
       }
-      const text = `Cluster ${seen} is on this topic, but the invitation is for another cluster. To join it, start this node with what \`raft-p2p invite\` prints on one of its members.`
+      const text = advice`Cluster ${seen} is on this topic, but the invitation is for another cluster. To join it, start this node with what \`${onMachine('a member', 'invite')}\` prints on one of its members.`
       return [alarm('other-cluster', text)]
     }
   }
@@ -191,7 +193,7 @@ function settingsText(settings: Settings): string {
 export type LogLevel = 'info' | 'warn'
 
 /** A log event, whose kind is a stable name such as `waiting-for-founder`, or an alarm. */
-export type Notice = { readonly text: string } & (
+export type Notice = { readonly text: Text } & (
   | { readonly level: LogLevel; readonly kind: string }
   | { readonly level: 'alarm'; readonly kind: AlarmKind }
 )
@@ -238,12 +240,12 @@ function list(names: readonly string[]): string {
   return `${names.slice(0, -1).join(', ')} and ${names[names.length - 1] as string}`
 }
 
-function alarm(kind: AlarmKind, text: string): Condition {
-  return { kind, level: 'alarm', text, topic: text }
+function alarm(kind: AlarmKind, text: Text): Condition {
+  return { kind, level: 'alarm', text, topic: plain(text) }
 }
 
-function condition(level: LogLevel, kind: string, text: string): Condition {
-  return { kind, level, text, topic: text }
+function condition(level: LogLevel, kind: string, text: Text): Condition {
+  return { kind, level, text, topic: plain(text) }
 }
 
 function waiting(here: readonly NamedNode[], size: number): Condition {

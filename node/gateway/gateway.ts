@@ -10,6 +10,7 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
+import { advice, onCluster, plain } from '../../base/pure/advice.ts'
 import { originOf } from '../../base/pure/shares.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
@@ -134,8 +135,7 @@ export interface GatewayOptions extends TokenEpochs {
 type Pipeline = Exchange[]
 
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
-const TOPIC_ALONE =
-  'the cluster has renewed its secret, and the topic alone is not enough: `raft-p2p token` prints a token'
+const TOPIC_ALONE = advice`the cluster has renewed its secret, and the topic alone is not enough: \`${onCluster('token')}\` prints a token`
 /**
  * Stands in for the remote address (`origin`) of clients that connect over a link with the topic,
  * so they all count as one host.
@@ -367,7 +367,8 @@ export class Gateway {
         : { role: hello.role, origin: null, ...(epoch !== undefined && { epoch }) }
     const caller: Caller | null =
       token === undefined ? byTopic : this.#userAccess.byRoamingToken(token)
-    if (caller === null) return socket.close(4401, token === undefined ? TOPIC_ALONE : NO_SUCH_USER)
+    if (caller === null)
+      return socket.close(4401, token === undefined ? plain(TOPIC_ALONE) : NO_SUCH_USER)
     const { role, user } = caller
     // With the topic a client may choose any role. If its key is of the previous epoch, it is no
     // admin, and so gets no reserved slot.

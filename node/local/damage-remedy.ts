@@ -3,6 +3,17 @@
  * only member would leave an empty cluster.
  */
 
+import {
+  advice,
+  adviceOf,
+  commandsIn,
+  joined,
+  locally,
+  onMachine,
+  partsOf,
+  type Text,
+  withoutStop,
+} from '../../base/pure/advice.ts'
 import type { Disk } from '../../directory/disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { dataFlag } from '../../options/data-flag.ts'
@@ -15,8 +26,8 @@ export function isOnlyMember({ members, publicKey }: IdentityRecord): boolean {
   return members.length === 1 && members[0]?.nodeKey === publicKey
 }
 
-export function salvageCommand(directory: string): string {
-  return `raft-p2p recover --salvage ${dataFlag(directory)}`
+export function salvageCommand(directory: string): Text {
+  return locally(`recover --salvage ${dataFlag(directory)}`)
 }
 
 /**
@@ -24,24 +35,30 @@ export function salvageCommand(directory: string): string {
  * name the directory, because without that they may take another node of this machine.
  */
 export function withRemedy(
-  { code, message }: { readonly code: string; readonly message: string },
+  { code, message }: { readonly code: string; readonly message: Text },
   disk: Disk,
   directory: string,
-): string {
-  if (!DAMAGE_CODES.includes(code) || message.includes('`raft-p2p '))
-    return message.replace(
-      /`raft-p2p (rejoin|recover)(?=`)/g,
-      (bare) => `${bare} ${dataFlag(directory)}`,
+): Text {
+  if (!DAMAGE_CODES.includes(code) || commandsIn(message).length > 0)
+    return joined(
+      partsOf(message).map((part) =>
+        typeof part !== 'string' && part.on === 'node'
+          ? locally(`${part.words} ${dataFlag(directory)}`)
+          : adviceOf([part]),
+      ),
     )
-  const alone =
-    'restore a backup with `raft-p2p backup restore <target> --key-file <file> --data <new directory>`, or a snapshot file with ' +
-    '`raft-p2p snapshot restore <file> --data <new directory>`, or keep the intact part with ' +
-    `\`${salvageCommand(directory)}\`, which first shows what is lost`
+  const alone = joined([
+    advice`restore a backup with \`${locally('backup restore <target> --key-file <file> --data <new directory>')}\`, or a snapshot file with `,
+    advice`\`${locally('snapshot restore <file> --data <new directory>')}\`, or keep the intact part with `,
+    advice`\`${salvageCommand(directory)}\`, which first shows what is lost`,
+  ])
   const remedy = isAloneIn(disk, directory)
-    ? `This node is the only member of its cluster, so no other node has the data: ${alone}.`
-    : `If the other members have a quorum, \`raft-p2p rejoin ${dataFlag(directory)}\` archives this data, and the node enters as a new member. If they have ` +
-      `none, run \`raft-p2p recover\` on one of them. If no other node has the data, ${alone}.`
-  return `${message.replace(/\.$/, '')}. ${remedy}`
+    ? advice`This node is the only member of its cluster, so no other node has the data: ${alone}.`
+    : joined([
+        advice`If the other members have a quorum, \`${locally(`rejoin ${dataFlag(directory)}`)}\` archives this data, and the node enters as a new member. If they have `,
+        advice`none, run \`${onMachine('another member', 'recover')}\` on one of them. If no other node has the data, ${alone}.`,
+      ])
+  return advice`${withoutStop(message)}. ${remedy}`
 }
 
 function isAloneIn(disk: Disk, directory: string): boolean {

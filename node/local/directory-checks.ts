@@ -3,6 +3,7 @@
  * started with another.
  */
 
+import { advice, joined, locally, type Text } from '../../base/pure/advice.ts'
 import { archivesIn, holdsDrill, holdsNode } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
@@ -61,20 +62,22 @@ export function claimTopic(path: string, topic: string): void {
   setFormerTopics(nodeDisk, path, others)
 }
 
-function otherTopicText(path: string): string {
+function otherTopicText(path: string): Text {
   if (holdsDrill(nodeDisk, path))
-    return `The data in ${path} is a drill. It has a topic of its own, so that it never meets the living cluster. Start it with: ${drillCommand(path)}`
-  return (
-    `The data in ${path} belongs to another topic, which is stored in ${topicPath(path)}. Start it with that topic, or name another ` +
-    'directory with --data. If its cluster was restored on another machine under this topic, keep ' +
-    `this directory, which has the data of files, and first run: raft-p2p rejoin ${dataFlag(path)}\n` +
-    `That file may also be damaged. ${anewText(path)}`
-  )
+    return advice`The data in ${path} is a drill. It has a topic of its own, so that it never meets the living cluster. Start it with: ${drillCommand(path)}`
+  return joined([
+    `The data in ${path} belongs to another topic, which is stored in ${topicPath(path)}. Start it with that topic, or name another `,
+    'directory with --data. If its cluster was restored on another machine under this topic, keep ',
+    advice`this directory, which has the data of files, and first run: ${locally(`rejoin ${dataFlag(path)}`)}\n`,
+    `That file may also be damaged. ${anewText(path)}`,
+  ])
 }
 
 /** A drill takes a free port, because programs expect the living cluster on the usual one. */
-export function drillCommand(path: string): string {
-  return `raft-p2p join --topic-file ${pastable(`${path}/${INVITATION_FILE}`)} ${dataFlag(path)} --listen 127.0.0.1:0`
+export function drillCommand(path: string): Text {
+  return locally(
+    `join --topic-file ${pastable(`${path}/${INVITATION_FILE}`)} ${dataFlag(path)} --listen 127.0.0.1:0`,
+  )
 }
 
 /** An invitation also fits the clusters that were made from the invited one. */
@@ -86,16 +89,16 @@ export function checkInvite(path: string, identity: IdentityRecord, topic: strin
     hasReplaced(path, identity, invited)
   )
     return
-  const rejoin = `raft-p2p rejoin ${dataFlag(path)}`
-  const keep = `To keep this data, start the node with what \`raft-p2p invite ${dataFlag(path)}\` prints.`
+  const rejoin = locally(`rejoin ${dataFlag(path)}`)
+  const keep = advice`To keep this data, start the node with what \`${locally(`invite ${dataFlag(path)}`)}\` prints.`
   const remedy = succeeds(invited, clusterId)
-    ? `That cluster was made from this one by a recovery or restore. To archive this data and join it, first run: ${rejoin}`
+    ? advice`That cluster was made from this one by a recovery or restore. To archive this data and join it, first run: ${rejoin}`
     : isOnlyMember(identity)
-      ? `No other node has this data. ${keep} To join the other cluster, name another directory with --data.`
-      : `${keep} To archive it and join the other cluster, first run: ${rejoin}`
+      ? advice`No other node has this data. ${keep} To join the other cluster, name another directory with --data.`
+      : advice`${keep} To archive it and join the other cluster, first run: ${rejoin}`
   throw new StartError(
     'wrong-cluster',
-    `This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ${remedy}`,
+    advice`This data directory belongs to cluster ${clusterId}, but the invitation is to ${invited}. ${remedy}`,
   )
 }
 

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
+import { plainFields } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
 import { type NodeOptions, seedSettings } from '../../options/config.ts'
@@ -55,6 +56,6 @@ export function foundingOptions(
 export function mayPunch(options: NodeOptions, log: Log): boolean {
   if (!options.punch || isLoopback(options.listen.host)) return false
   const detail = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null
-  if (detail !== null) log('warn', 'discovery.warning', { code: 'punch-off', detail })
+  if (detail !== null) log('warn', 'discovery.warning', plainFields({ code: 'punch-off', detail }))
   return detail === null
 }

@@ -2,7 +2,9 @@
  * Decides whether a node whose `--listen` names no host takes IPv6 besides IPv4. An IPv6 address is
  * often public where the IPv4 one is behind NAT, so only what demands a secret is opened unasked.
  */
+
 import type { Socket } from 'node:net'
+import { advice, locally, plainFields, type Text } from '../../base/pure/advice.ts'
 import { ownAddresses, reachableHosts } from '../../discovery/addresses.ts'
 import { isInternal } from '../../discovery/internet-hosts.ts'
 import { type NodeOptions, S3_PORT } from '../../options/config.ts'
@@ -18,9 +20,9 @@ export async function addIPv6(
   log: Log,
 ): Promise<string> {
   const hasOnlyIPv6 = reachableHosts('::')[0]?.includes(':')
-  const warn = (text: string): void => {
-    const detail = `This machine has only IPv6, but ${text}`
-    if (hasOnlyIPv6) log('warn', 'discovery.warning', { code: 'ipv4-only', detail })
+  const warn = (text: Text): void => {
+    const detail = advice`This machine has only IPv6, but ${text}`
+    if (hasOnlyIPv6) log('warn', 'discovery.warning', plainFields({ code: 'ipv4-only', detail }))
   }
   for (const [flag, usualPort] of [
     ['s3', S3_PORT],
@@ -47,14 +49,14 @@ export async function addIPv6(
       (error: Error) => `IPv6 has failed: ${error.message}`,
     ))
   if (reason === null) return '::'
-  warn(`the node listens on IPv4, because ${reason}`)
+  warn(advice`the node listens on IPv4, because ${reason}`)
   return options.listen.host
 }
 
-function whyNot(options: NodeOptions, port: number, isPhrase: boolean): string | null {
+function whyNot(options: NodeOptions, port: number, isPhrase: boolean): Text | null {
   const both = `For both: --listen '[::]:${port}'`
   if (isPhrase && ownAddresses().some((one) => one.family === 6 && !isInternal(one.address)))
-    return 'its topic is a phrase, which can be guessed, and the internet may reach its IPv6 address. Make a random topic with: raft-p2p topic'
+    return advice`its topic is a phrase, which can be guessed, and the internet may reach its IPv6 address. Make a random topic with: ${locally('topic')}`
   if (options.hasListenHost) return `--listen names 0.0.0.0. ${both}`
   // A rule such as ::/0 would begin to admit callers. And a caller that an IPv4 rule admits would
   // be refused, if it knows the node by a name with both kinds of address.

@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
+import { advice, afterSudo } from '../../base/pure/advice.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { IdentityRecord } from '../storage/identity.ts'
@@ -55,10 +56,12 @@ export async function listenOnFirst(
       const { code, message } = error as NodeJS.ErrnoException
       if (code === 'EADDRINUSE') continue
       const service =
-        code === 'EACCES' ? ', or run the node with: sudo raft-p2p service install' : '.'
+        code === 'EACCES'
+          ? advice`, or run the node with: sudo ${afterSudo('service install')}`
+          : '.'
       throw new StartError(
         'io',
-        `Cannot listen: ${message}. Choose another address with ${flag}${service}`,
+        advice`Cannot listen: ${message}. Choose another address with ${flag}${service}`,
       )
     }
   }

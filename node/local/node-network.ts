@@ -2,6 +2,7 @@
  * What a node knows of the network around it, for advice: its LAN and firewall, the nodes that it
  * hears there, and the links that flap. Nothing here decides whom the node dials or admits.
  */
+import { advice, plainFields } from '../../base/pure/advice.ts'
 import { flappingText } from '../../diagnosis/flapping.ts'
 import { lanAdvice } from '../../diagnosis/reach.ts'
 import {
@@ -135,8 +136,8 @@ export class NodeNetwork implements Feature, Surroundings {
     // An invited node does not count itself, and knows that there are others.
     const isInvited = founding.have === 0 && network.lan !== undefined
     if (!isInvited && !network.lan?.isContainer && !network.lan?.firewall?.isActive) return
-    const detail = `${name} has met no other node yet. If they run nearby: ${lanAdvice({ name, network })}`
-    this.#parts.log('warn', 'discovery.warning', { code: 'shut-in', detail })
+    const detail = advice`${name} has met no other node yet. If they run nearby: ${lanAdvice({ name, network })}`
+    this.#parts.log('warn', 'discovery.warning', plainFields({ code: 'shut-in', detail }))
   }
 
   #flappingText(): string | null {

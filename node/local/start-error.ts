@@ -1,4 +1,5 @@
 /** Why a node could not start. */
+import { keepAdvice, plain, type Text } from '../../base/pure/advice.ts'
 import { shareClass } from '../../base/shared-class.ts'
 
 export type StartErrorCode =
@@ -20,8 +21,9 @@ export class StartError extends Error {
   /** For programs to test: unlike the message, it stays the same across versions. */
   readonly code: StartErrorCode
 
-  constructor(code: StartErrorCode, message: string) {
-    super(message)
+  constructor(code: StartErrorCode, message: Text) {
+    super(plain(message))
+    keepAdvice(this, { message })
     this.code = code
   }
 }

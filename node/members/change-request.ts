@@ -4,6 +4,7 @@
  * file checks the shapes.
  */
 
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import {
   type Checked,
@@ -178,7 +179,7 @@ export function decodeChangeAnswer(bytes: Uint8Array): ChangeAnswer {
   if (ok === false && isError(reason)) return { ok, error: isError.pick(reason) }
   const error = errorBody(
     'internal',
-    'the answer of the leader cannot be read; `raft-p2p members` shows whether the change was made',
+    advice`the answer of the leader cannot be read; \`${onCluster('members')}\` shows whether the change was made`,
     true,
   )
   return { ok: false, error }

@@ -4,6 +4,7 @@
  * rules of a change are in raft/change.ts and raft/reconfiguration.ts.
  */
 
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { type ErrorCode, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
@@ -168,7 +169,7 @@ export class MemberChanges<Requester> {
         changes.some((change) => givesVote(change, member)) && this.#parts.isTooSmall?.(member),
     )
     if (small !== undefined) {
-      const message = `a voter needs the memory for the state, but ${small.name} has too little: see \`raft-p2p status\``
+      const message = advice`a voter needs the memory for the state, but ${small.name} has too little: see \`${onCluster('status')}\``
       return this.#refuse(requester, 'unsafe', message)
     }
     if (request.revoke !== undefined) {
@@ -386,7 +387,7 @@ export class MemberChanges<Requester> {
     this.#refuse(requester, CODES[planned.code], planned.message)
   }
 
-  #refuse(requester: Requester, code: ErrorCode, message: string): void {
+  #refuse(requester: Requester, code: ErrorCode, message: Text): void {
     this.#parts.answer(requester, { ok: false, error: errorBody(code, message) })
   }
 

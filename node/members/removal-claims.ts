@@ -7,6 +7,7 @@
  * and n2 both say that it was removed. If n1 was replaced while n3 was away, n3 does not stop by
  * itself, and an alarm says what to do.
  */
+import { advice, joined, onMachine, onNode, type Text } from '../../base/pure/advice.ts'
 import { majority, type Quorum } from '../raft/quorum.ts'
 import type { PeerId } from '../raft/types.ts'
 
@@ -41,13 +42,13 @@ export class RemovalClaims {
   }
 
   /** Returns the alarm text when notices have gone unconfirmed for ALARM_TICKS, or null. */
-  alarm({ incoming }: Quorum, self: PeerId, tick: number): string | null {
+  alarm({ incoming }: Quorum, self: PeerId, tick: number): Text | null {
     if (this.#claims.size === 0 || tick - this.#sinceTick < ALARM_TICKS) return null
-    return (
-      `${this.#claims.size} nodes say that this node was removed from the cluster, but only ${this.#confirmed(incoming)} of the ` +
-      `${Math.max(1, needed(incoming, self))} voters that would have to confirm it. Look at \`raft-p2p members\` on another ` +
-      'machine. If this node is not listed there, run `raft-p2p rejoin` here, and it enters as a new member.'
-    )
+    return joined([
+      `${this.#claims.size} nodes say that this node was removed from the cluster, but only ${this.#confirmed(incoming)} of the `,
+      advice`${Math.max(1, needed(incoming, self))} voters that would have to confirm it. Look at \`${onMachine('another member', 'members')}\` on another `,
+      advice`machine. If this node is not listed there, run \`${onNode('rejoin')}\` here, and it enters as a new member.`,
+    ])
   }
 
   #confirmed(voters: readonly PeerId[]): number {

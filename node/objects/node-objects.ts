@@ -4,6 +4,7 @@
  */
 
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
+import { advice, onCluster, plainFields } from '../../base/pure/advice.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import { reachableUrls } from '../../discovery/addresses.ts'
@@ -191,8 +192,8 @@ export class NodeObjects implements Feature {
       const [given, known] = [this.#parts.options[flag], this.#catalog?.member(self)[flag]]
       if (given === null || known === undefined || given === known) continue
       const [mine, theirs] = [given, known].map((one) => (one === '' ? 'none' : one))
-      const text = `--${flag} ${mine} is ignored: the cluster has it at ${theirs}; change it with: raft-p2p layout set ${self} --${flag} ${mine}`
-      this.#parts.log('warn', 'config.overruled', { text })
+      const text = advice`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; change it with: ${onCluster(`layout set ${self} --${flag} ${mine}`)}`
+      this.#parts.log('warn', 'config.overruled', plainFields({ text }))
     }
   }
 
@@ -280,7 +281,11 @@ export class NodeObjects implements Feature {
     const accessKey = encodeURIComponent(user)
     const key = this.#keys.find(accessKey)
     if (key === null)
-      throw invalid('"user"', 'a user with a token, which `raft-p2p user token` makes', user)
+      throw invalid(
+        '"user"',
+        advice`a user with a token, which \`${onCluster('user token')}\` makes`,
+        user,
+      )
     const { self, members } = this.#host.view()
     const others = reachableIds(members.filter((one) => one.memberId !== self && !one.isOftenAway))
     const urls = await Promise.all(

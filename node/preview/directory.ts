@@ -3,6 +3,7 @@
  * to do with it. Changes nothing.
  */
 
+import { advice, joined, locally, type Text } from '../../base/pure/advice.ts'
 import { hasLeft } from '../../directory/directory.ts'
 import type { Disk, HostDisk } from '../../directory/disk.ts'
 import { LOG_FOLDER } from '../../directory/file-names.ts'
@@ -27,8 +28,8 @@ export function isPreviewDirectory(disk: Disk, path: string): boolean {
   }
 }
 
-export function importCommand(path: string): string {
-  return `raft-p2p recover ${dataFlag(path)}`
+export function importCommand(path: string): Text {
+  return locally(`recover ${dataFlag(path)}`)
 }
 
 /**
@@ -36,12 +37,12 @@ export function importCommand(path: string): string {
  * also null when the directory is locked or its node has left the cluster: `takeDirectory` handles
  * both.
  */
-export async function previewRefusal(disk: HostDisk, path: string): Promise<string | null> {
+export async function previewRefusal(disk: HostDisk, path: string): Promise<Text | null> {
   if (!isPreviewDirectory(disk, path) || hasLeft(disk, path)) return null
   if (await isLocked(disk, path)) return null
-  return (
-    `${path} holds data of the preview of raft-p2p, which must be imported first. Nothing was changed. Stop all nodes of the old ` +
-    `cluster, and run \`${importCommand(path)}\` on one of them. If another node has imported the cluster already, run ` +
-    `\`raft-p2p rejoin ${dataFlag(path)}\` instead.`
-  )
+  return joined([
+    `${path} holds data of the preview of raft-p2p, which must be imported first. Nothing was changed. Stop all nodes of the old `,
+    advice`cluster, and run \`${importCommand(path)}\` on one of them. If another node has imported the cluster already, run `,
+    advice`\`${locally(`rejoin ${dataFlag(path)}`)}\` instead.`,
+  ])
 }

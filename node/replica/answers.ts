@@ -1,5 +1,6 @@
 /** Sends the result to the client or peer that made the request. Pure. */
 
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { invalidRequestText, MalformedError } from '../../protocol/bytes.ts'
 import { type ErrorCode, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
@@ -30,17 +31,16 @@ const LINE_FULL = 'earlier writes still fill the line between the members: retry
 
 type ForwardRefusal = Exclude<ForwardReply['outcome'], 'done' | 'not-leader'>
 
-const REFUSALS: Readonly<Record<ForwardRefusal, string>> = {
+const REFUSALS: Readonly<Record<ForwardRefusal, Text>> = {
   'bad-request': 'the leader cannot decode the forwarded request',
   'too-large': 'the leader cannot take a write of this size',
-  quota:
-    'the state has reached its limit (max-state, or the memory of a voter): delete keys, or see `raft-p2p status`',
+  quota: advice`the state has reached its limit (max-state, or the memory of a voter): delete keys, or see \`${onCluster('status')}\``,
   overloaded: 'the leader is overloaded',
   'disk-full': 'the disk of the leader is full',
   closing: 'the leader is stopping',
 }
 
-export function failed(code: ErrorCode, message: string): ServiceAnswer {
+export function failed(code: ErrorCode, message: Text): ServiceAnswer {
   return { ok: false, error: errorBody(code, message) }
 }
 
@@ -53,7 +53,7 @@ export function answerOf(
     return { ok: true, index: state.index, body: state.query(query, logTimeMs) }
   } catch (error) {
     if (error instanceof MalformedError) return failed('bad-request', invalidRequestText(error))
-    if (error instanceof DeniedError) return failed('unauthorised', error.message)
+    if (error instanceof DeniedError) return failed('unauthorised', DeniedError.TEXT)
     throw error
   }
 }
@@ -77,7 +77,7 @@ export class Answers {
     this.#out.answer(pending, answer)
   }
 
-  fail(pending: Pending, code: ErrorCode, message: string, maybeApplied = false): void {
+  fail(pending: Pending, code: ErrorCode, message: Text, maybeApplied = false): void {
     const isQuery = pending.request.type === 'query'
     this.finish(pending, { ok: false, error: errorBody(code, message, maybeApplied && !isQuery) })
   }
@@ -109,7 +109,7 @@ export class Answers {
     pending: Pending,
     why: {
       readonly diskFull: boolean
-      readonly quorumLost: string | null
+      readonly quorumLost: Text | null
       readonly areVotersFull: boolean
     },
   ): boolean {
@@ -125,7 +125,7 @@ export class Answers {
     const fate = dispatched && !isRead ? 'it may have been applied' : UNCHANGED
     const error = errorBody(
       'no-leader',
-      `no majority: ${why.quorumLost}; ${fate}`,
+      advice`no majority: ${why.quorumLost}; ${fate}`,
       dispatched && !isRead,
     )
     const cause = { quorumLost: true, ...(why.areVotersFull && { diskFull: true }) }

@@ -9,6 +9,7 @@
  * hash. Without such a majority there is only an alarm.
  */
 
+import { advice, joined, onMachine, onNode, plain, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import { type Quorum, voteResult } from '../raft/quorum.ts'
@@ -118,7 +119,7 @@ export class StateComparison {
   /** For each diverged member, the last index at which its hash differed. */
   readonly #odd = new Map<PeerId, Index>()
   #disputed: Index | null = null
-  #alarm: string | null = null
+  #alarm: Text | null = null
   #transferTicksLeft = 0
 
   constructor(parts: ComparisonParts) {
@@ -152,7 +153,7 @@ export class StateComparison {
   }
 
   /** A sentence for the operator, or null. */
-  get alarm(): string | null {
+  get alarm(): Text | null {
     return this.#alarm
   }
 
@@ -160,7 +161,7 @@ export class StateComparison {
    * Reports new hashes and, as leader, compares them. Call it once a turn, after applying. Returns
    * the alarm if it is new.
    */
-  turn(): string | null {
+  turn(): Text | null {
     const { raft, hashes, say } = this.#parts
     const hashVersion = this.#hashVersion
     const { leader } = raft
@@ -179,7 +180,7 @@ export class StateComparison {
     const before = this.#alarm
     this.#alarm = this.#describeAlarm()
     this.#transferIfQuarantined()
-    return this.#alarm === before ? null : this.#alarm
+    return plain(this.#alarm ?? '') === plain(before ?? '') ? null : this.#alarm
   }
 
   hear(from: PeerId, report: HashReport): void {
@@ -284,17 +285,17 @@ export class StateComparison {
     return members.find((member) => peerIdOf(member) === peer)?.name ?? peer.slice(0, 8)
   }
 
-  #describeAlarm(): string | null {
+  #describeAlarm(): Text | null {
     if (this.#quarantine !== null) {
       const { index, own, agreed } = this.#quarantine
-      return (
-        `the state of this node has the hash ${own} at index ${index}, that of the majority ${agreed}: it serves no reads and ` +
-        'does not lead. Start it again; if that does not help, archive its data and join again with `raft-p2p rejoin`'
-      )
+      return joined([
+        `the state of this node has the hash ${own} at index ${index}, that of the majority ${agreed}: it serves no reads and `,
+        advice`does not lead. Start it again; if that does not help, archive its data and join again with \`${onNode('rejoin')}\``,
+      ])
     }
     if (this.#odd.size > 0) {
       const found = [...this.#odd].map(([peer, index]) => `${this.#nameOf(peer)} at index ${index}`)
-      return `the state of ${found.join(', of ')} is not that of the majority: see the alarm there, and \`raft-p2p rejoin\``
+      return advice`the state of ${found.join(', of ')} is not that of the majority: see the alarm there, and \`${onMachine('that member', 'rejoin')}\``
     }
     if (this.#disputed === null) return null
     return `the states of the members differ at index ${this.#disputed}, and no majority agrees on one`

@@ -4,6 +4,7 @@
  * the wall clock, or how frames travel.
  */
 
+import { plainFields, type Text } from '../../base/pure/advice.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { Command } from '../../protocol/protocol.ts'
@@ -138,7 +139,7 @@ export class Replica {
    * Why no leader can be elected, judged by the runtime from its links, or null if one can be.
    * While it is set, requests without a leader fail at once.
    */
-  quorumLost: string | null = null
+  quorumLost: Text | null = null
   /** Whether the cause of `quorumLost` is that too many voters have full disks. */
   areVotersFull = false
 
@@ -587,7 +588,7 @@ export class Replica {
     if (!this.isMidEntry) this.#reads.serveDue()
     this.#views.share(this.#tick)
     const alarm = this.#comparison.turn()
-    if (alarm !== null) this.#out.event('state.diverged', 'error', { detail: alarm })
+    if (alarm !== null) this.#out.event('state.diverged', 'error', plainFields({ detail: alarm }))
     for (const event of ready.events) this.#out.core(event, (peer) => this.memberOf(peer))
     const { appliedIndex, commitIndex } = this.#raft.log
     const more = mayRelease || renewals.length > 0 || appliedIndex < commitIndex

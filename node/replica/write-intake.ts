@@ -4,6 +4,7 @@
  * not in the log. Pure.
  */
 
+import type { Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { Command } from '../../protocol/protocol.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
@@ -234,7 +235,7 @@ export class WriteIntake {
   }
 
   /** Returns the error message for the client. */
-  explain(refusal: Exclude<WriteRefusal, 'not-leader'>, command: Uint8Array): string {
+  explain(refusal: Exclude<WriteRefusal, 'not-leader'>, command: Uint8Array): Text {
     switch (refusal) {
       case 'too-large':
         return tooLarge(command)

@@ -8,6 +8,7 @@
  * random key that lets a new node enter without it.
  */
 
+import { advice, joined, onNode } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { tickMsFor } from '../../options/config.ts'
 import type { PeerFrame } from '../frames.ts'
@@ -54,9 +55,10 @@ type Permission =
   | { readonly may: false; readonly why: 'not-invited' | 'invitation-ended' }
 
 /** The error message of a removed node, when it learns of its removal and at every later start. */
-export const REMOVED =
-  'This node was removed from its cluster and takes no part any more. `raft-p2p rejoin` archives its data; its next start ' +
-  'then enters as a new member.'
+export const REMOVED = joined([
+  advice`This node was removed from its cluster and takes no part any more. \`${onNode('rejoin')}\` archives its data; its next start `,
+  'then enters as a new member.',
+])
 
 /** A frame may be lost, so a removed node is told again after this many ticks. */
 const REMIND_TICKS = 40

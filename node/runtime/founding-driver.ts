@@ -5,6 +5,7 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
+import { plainFields, type Text } from '../../base/pure/advice.ts'
 import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import type { StorageError } from '../../directory/storage-error.ts'
 import { Founding, type FoundingDrain, type FoundingOptions } from '../founding/founding.ts'
@@ -37,7 +38,7 @@ export interface FoundingDriverParts {
   /** Creates an empty log, discarding whatever an unfinished attempt left. Throws StorageError. */
   readonly openLog: () => LogStorage
   readonly log: (level: 'info' | 'warn', event: string, fields?: object) => void
-  readonly fatal: (code: string, message: string) => void
+  readonly fatal: (code: string, message: Text) => void
   readonly wake: () => void
   /** The links have just been told that this node belongs to a cluster. */
   readonly bound: () => void
@@ -147,7 +148,7 @@ export class FoundingDriver {
       if (level === 'alarm') {
         this.#alarmKinds.add(kind)
         alarms.raise(kind, text)
-      } else log(level, `founding.${kind}`, { text })
+      } else log(level, `founding.${kind}`, plainFields({ text }))
     }
     if (effects.save !== null) this.#save(effects.save)
     const { outcome } = effects

@@ -10,6 +10,7 @@
  * runtime; it never decides which node becomes a member.
  */
 
+import { advice, joined, onMachine, onNode, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { PeerFrame } from '../frames.ts'
 import { EARLIER_SECRETS_MAX } from '../raft/configuration.ts'
@@ -84,13 +85,13 @@ export class KnownPeers {
   }
 
   /** The text of the alarm `unknown-members`, or null. */
-  get alarm(): string | null {
+  get alarm(): Text | null {
     if (this.#alone === null || this.#tick - this.#alone.tick < ALARM_TICKS) return null
-    return (
-      `This node hears no leader. ${this.#alone.peer.slice(0, 8)} sends messages of this cluster, but cannot prove that it is a ` +
-      'member: the members that this node knew may all have been replaced while it was away. Look at `raft-p2p members` on ' +
-      'another machine. If that node is listed there, run `raft-p2p rejoin` here, and this machine enters as a new member.'
-    )
+    return joined([
+      `This node hears no leader. ${this.#alone.peer.slice(0, 8)} sends messages of this cluster, but cannot prove that it is a `,
+      advice`member: the members that this node knew may all have been replaced while it was away. Look at \`${onMachine('another member', 'members')}\` on `,
+      advice`another machine. If that node is listed there, run \`${onNode('rejoin')}\` here, and this machine enters as a new member.`,
+    ])
   }
 
   linkDown(peer: PeerId): void {

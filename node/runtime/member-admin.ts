@@ -7,6 +7,7 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
@@ -185,7 +186,7 @@ export class MemberAdmin {
     const report = await this.#change('members.remove', removal)
     if (removal.dryRun === true) return report
     await this.#rotate({ revoke: true, ...revoke }).catch((error: Error & ErrorBody) => {
-      const message = `the member is removed, but the secret may not be renewed (${error.message}): run \`raft-p2p token rotate --revoke\``
+      const message = advice`the member is removed, but the secret may not be renewed (${error.message}): run \`${onCluster('token rotate --revoke')}\``
       throw asError({ ...errorBody(error.code, message, true), retriable: false })
     })
     return report

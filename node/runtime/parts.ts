@@ -4,6 +4,7 @@
  */
 
 import type { MachineMemory } from '../../base/machine-memory.ts'
+import type { Text } from '../../base/pure/advice.ts'
 import type { LIMITS } from '../../options/config.ts'
 import type { Features } from '../features.ts'
 import type { FoundingOptions } from '../founding/founding.ts'
@@ -73,7 +74,7 @@ export interface RuntimeParts {
   readonly clientsShare?: () => number
   readonly log: (level: 'debug' | 'info' | 'warn' | 'error', event: string, fields?: object) => void
   /** Ends the process. */
-  readonly fatal: (code: string, message: string) => void
+  readonly fatal: (code: string, message: Text) => void
   /** The invitation that this node was started with: 32 hex digits. */
   readonly invitation?: string | null
   /** Called when `Runtime.clientAccess` or `accessSetting` has changed. */

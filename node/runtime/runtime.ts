@@ -8,9 +8,11 @@
  * completes: it answers the leader and starts the next save at once (`Raft.urgent`).
  */
 
+import { messageIn, plain, plainFields } from '../../base/pure/advice.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS, tickMsFor } from '../../options/config.ts'
 import { bufferShareOf, mayHold } from '../../options/memory.ts'
+import { receivedText } from '../../protocol/advice.ts'
 import type { NoteChange } from '../../protocol/notes.ts'
 import {
   type ClaimRequest,
@@ -151,7 +153,12 @@ export class Runtime implements Service, TransportEvents {
     this.#requests = new OpenRequests(parts.meter)
     this.#leaderNews = new LeaderNews(this.#peers, parts.urls)
     this.#alarms = new Alarms({
-      announce: (alarm: Alarm) => log('error', 'alarm.raised', { ...alarm }),
+      announce: ({ kind, detail, commands, since }: Alarm) =>
+        log(
+          'error',
+          'alarm.raised',
+          plainFields({ kind, detail: receivedText(detail, commands), since }),
+        ),
       now: parts.wallClock,
     })
     this.#leaderAlarms = new Alarms({ announce: () => {}, now: parts.wallClock })
@@ -664,7 +671,7 @@ export class Runtime implements Service, TransportEvents {
       },
       this.#quorumNews.heard,
     )
-    return { ready: reason === null, reason: reason ?? 'ok' }
+    return { ready: reason === null, reason: plain(reason ?? 'ok') }
   }
 
   leader(): LeaderInfo {
@@ -863,7 +870,7 @@ export class Runtime implements Service, TransportEvents {
         this.#showDiskFull(true)
         replica.saveFailed()
       } else {
-        this.#parts.fatal(error.code, error.message)
+        this.#parts.fatal(error.code, messageIn(error))
         return
       }
       this.#wake()

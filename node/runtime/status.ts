@@ -1,5 +1,6 @@
 /** Builds the object of `GET /v1/status` (docs/reference/http.md). Reads only. */
 
+import { advice, type Text, withoutStop } from '../../base/pure/advice.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { unlinkedText } from '../../diagnosis/reach.ts'
 import type { LostQuorum } from '../../protocol/status.ts'
@@ -103,7 +104,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
 interface Blank extends Pick<StatusParts, 'clusterId'> {
   readonly isLoading: boolean
   /** Why other nodes cannot be reached, if that is known. */
-  readonly cause: string | null
+  readonly cause: Text | null
   readonly founding: NonNullable<StatusParts['founding']>
 }
 
@@ -111,18 +112,15 @@ interface Blank extends Pick<StatusParts, 'clusterId'> {
  * Returns why this node cannot serve clients, or null when it can. `lost` is a lost quorum that a
  * member reported while this node awaits admission.
  */
-export function whyNotReady(
-  replica: Replica | Blank,
-  lost: LostQuorum | null = null,
-): string | null {
-  if (lost !== null) return `waits for admission. ${lostQuorumText(lost).replace(/\.$/, '')}`
+export function whyNotReady(replica: Replica | Blank, lost: LostQuorum | null = null): Text | null {
+  if (lost !== null) return advice`waits for admission. ${withoutStop(lostQuorumText(lost))}`
   if ('isLoading' in replica) {
     if (replica.isLoading) return 'loads its snapshot'
     if (replica.clusterId !== null) return 'waits for admission'
     const { have, need, unlinked, heldBy } = replica.founding
     if (heldBy !== undefined) return `has no cluster yet. ${heldBy.replace(/\.$/, '')}`
     const cause = unlinked === undefined ? replica.cause : unlinkedText(unlinked)
-    return `waits for founders: ${have} of ${need} are here${cause === null ? '' : `. ${cause}`}`
+    return advice`waits for founders: ${have} of ${need} are here${cause === null ? '' : advice`. ${cause}`}`
   }
   if (replica.committed === null) {
     const isAdmitted = replica.raft.leader !== null || replica.raft.log.lastIndex > 0

@@ -4,6 +4,7 @@
  * state would never have existed.
  */
 
+import { advice, joined, locally } from '../../base/pure/advice.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
 import { newestRecord } from '../raft/configuration.ts'
@@ -35,9 +36,11 @@ export async function salvageState(
   }
   throw new StorageError(
     'storage-lost',
-    'Nothing can be salvaged here: no snapshot can be read, and the beginning of the log is gone. Restore a backup with ' +
-      '`raft-p2p backup restore <target> --key-file <file> --data <new directory>`, or a snapshot file with ' +
-      '`raft-p2p snapshot restore <file> --data <new directory>`.',
+    joined([
+      'Nothing can be salvaged here: no snapshot can be read, and the beginning of the log is gone. Restore a backup with ',
+      advice`\`${locally('backup restore <target> --key-file <file> --data <new directory>')}\`, or a snapshot file with `,
+      advice`\`${locally('snapshot restore <file> --data <new directory>')}\`.`,
+    ]),
   )
 }
 

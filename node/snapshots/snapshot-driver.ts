@@ -6,6 +6,7 @@
  */
 
 import type { MachineMemory } from '../../base/machine-memory.ts'
+import { messageIn, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { AlarmKind } from '../../diagnosis/kinds.ts'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -57,7 +58,7 @@ export interface SnapshotDriverParts {
   /** Asks the runtime to drain the replica, which has new output. */
   readonly wake: () => void
   readonly note: (level: 'info' | 'warn' | 'error', event: string, fields: object) => void
-  readonly fatal: (code: string, message: string) => void
+  readonly fatal: (code: string, message: Text) => void
 }
 
 /** What a purge waits for: a further entry in the log, work that is under way, or nothing. */
@@ -220,7 +221,7 @@ export class SnapshotDriver {
     }
     this.#cancelRestoring = loadNewest(parts, (result) => {
       if (result === null) return done({ snapshot: null, applied: null })
-      if (result instanceof StorageError) return fatal(result.code, result.message)
+      if (result instanceof StorageError) return fatal(result.code, messageIn(result))
       this.#sending.setNewest(result.info)
       this.#newest = result.info
       done(result)

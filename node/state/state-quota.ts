@@ -5,6 +5,7 @@
  * and undo, which data cannot use (kv/reserve.ts). Pure.
  */
 
+import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import {
   type Command,
@@ -132,7 +133,7 @@ export class StateQuota {
    * it when the free room is less than the largest write, and less than 1/8 of the limit. It clears
    * only when twice that margin is free, so that it does not flap with each delete.
    */
-  takeAlarm(): string | null {
+  takeAlarm(): Text | null {
     const { bytes, bytesMax } = this.size
     const margin = Math.min(LARGEST_GROWTH_BYTES, Math.floor(bytesMax / SMALL_STATE_SHARE))
     this.#isFull = bytesMax - bytes < (this.#isFull ? 2 * margin : margin)
@@ -140,16 +141,16 @@ export class StateQuota {
   }
 
   /** Returns the message that clients and operators see when the state is full. */
-  explain(): string {
+  explain(): Text {
     const { bytes, bytesMax, limitedBy } = this.size
     const cause =
       limitedBy === undefined
         ? 'max-state'
         : `the memory of ${this.#parts.memoryLimit?.(bytes)?.member.name}`
     const room = bytesMax >= MIB ? `${Math.round(bytesMax / MIB)} MiB` : `${bytesMax} bytes`
-    return (
-      `the state has filled the ${room} that ${cause} leaves for data; a write that would grow it is refused. ` +
-      'Delete keys, or see how to raise the limit: raft-p2p status'
-    )
+    return joined([
+      `the state has filled the ${room} that ${cause} leaves for data; a write that would grow it is refused. `,
+      advice`Delete keys, or see how to raise the limit: ${onCluster('status')}`,
+    ])
   }
 }

@@ -7,6 +7,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
+import { advice, onNode } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import {
   type Checked,
@@ -226,7 +227,7 @@ function refuseUnfinished(disk: Disk, directory: string, hasIdentity: boolean): 
   if (!isWritten && (hasIdentity || !isThere(RESEEDED_FOLDER))) return
   throw new StorageError(
     'storage-lost',
-    `\`raft-p2p recover\` was interrupted in ${directory}: run it again to complete the recovery.`,
+    advice`\`${onNode('recover')}\` was interrupted in ${directory}: run it again to complete the recovery.`,
     { path: directory },
   )
 }

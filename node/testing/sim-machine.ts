@@ -5,6 +5,7 @@
  * its own: it differs from node.ts only in the source of time, links and bytes.
  */
 
+import { plain } from '../../base/pure/advice.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
 import { type PeerId, peerIdOf } from '../raft/types.ts'
@@ -489,7 +490,7 @@ export class SimProcess implements EndpointOwner {
       log: (level, event, fields = {}) => hooks.log?.(this, level, event, fields),
       fatal: (code, message) => {
         if (!this.#isAlive) return
-        hooks.fatal?.(this, code, message)
+        hooks.fatal?.(this, code, plain(message))
         // A node that has left or was removed shuts down gracefully, so what it has sent still
         // arrives.
         if (code !== 'left' && code !== 'removed') return this.machine.kill('killed')

@@ -1,4 +1,5 @@
 /** Asks any member, this node included, about its copies of chunks, and answers the others. */
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import {
   flag,
@@ -168,12 +169,12 @@ export class Copies {
       .map(({ memberId, name }) => name ?? `member ${memberId}`)
     const remedy =
       away.length === 0
-        ? 'start any member that is down, and see `raft-p2p files check`'
-        : `it is on ${away.join(' and ')}, which this node does not reach; see \`raft-p2p status\``
+        ? advice`start any member that is down, and see \`${onCluster('files check')}\``
+        : advice`it is on ${away.join(' and ')}, which this node does not reach; see \`${onCluster('status')}\``
     // The backups of 0.4.0 search this message for "copy of chunk" and the name.
     throw new ObjectError(
       'ServiceUnavailable',
-      `no reachable member has a whole copy of chunk ${file.name}; ${remedy}`,
+      advice`no reachable member has a whole copy of chunk ${file.name}; ${remedy}`,
     )
   }
 

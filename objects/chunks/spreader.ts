@@ -8,6 +8,7 @@
  * only when every member that could help has been tried, and no write is in flight. Repair makes
  * the copies that are still missing.
  */
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { ObjectError } from '../errors.ts'
@@ -178,7 +179,7 @@ class QuorumWrite {
     if (members.length > 0 && !members.some(takesChunks))
       return new ObjectError(
         'InsufficientStorage',
-        `a member${members.some((one) => one.isOftenAway) ? ' that is not often away' : ''} must have a capacity above 0, but none has; see \`raft-p2p layout\``,
+        advice`a member${members.some((one) => one.isOftenAway) ? ' that is not often away' : ''} must have a capacity above 0, but none has; see \`${onCluster('layout')}\``,
       )
     const lack = this.#lacksZone(this.holders)
       ? 'the bucket requires a copy in a second zone, but none could be written'

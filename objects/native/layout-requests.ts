@@ -1,4 +1,5 @@
 /** An administrator's changes of the layout and of the limits of buckets. */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import {
   type BucketLimits,
   type FileRequests,
@@ -94,7 +95,7 @@ async function layoutsOf(
     )
   if (isDraining && store.isHeld)
     throw unsafe(
-      'no copy is given up while garbage collection is held; run `raft-p2p files resume-collection` first',
+      advice`no copy is given up while garbage collection is held; run \`${onCluster('files resume-collection')}\` first`,
     )
   if (capacity === 0 && left === 0)
     throw unsafe('at least one member must hold chunks, but none would be left')
@@ -127,7 +128,7 @@ export async function limitBucket(
   if (request.zonesMin === 2 && zoneCount < 2)
     throw new ObjectError(
       'InvalidRequest',
-      `the members that hold chunks must be in two zones, but are in ${zoneCount}; set them with \`raft-p2p layout set\``,
+      advice`the members that hold chunks must be in two zones, but are in ${zoneCount}; set them with \`${onCluster('layout set')}\``,
     )
   const given = LIMIT_NAMES.filter((name) => Boolean(request[name]) || request[name] === 0)
   const settings = Object.fromEntries(given.map((name) => [name, request[name]]))
@@ -149,6 +150,6 @@ async function changeAsAdmin(host: Host, { hasGivenUp }: Caller, change: Change)
   for (const outcome of await writeFenced(host, { hasGivenUp }, change)) requireDone(outcome)
 }
 
-function unsafe(message: string): ObjectError {
+function unsafe(message: Text): ObjectError {
   return new ObjectError('InvalidRequest', message, errorBody('unsafe', message))
 }

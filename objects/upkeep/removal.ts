@@ -1,4 +1,5 @@
 /** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { lastCopiesOn } from '../catalog/blobs.ts'
@@ -69,7 +70,7 @@ async function remedyFor(
   host: Host,
   { member, confirmed }: Change<'leave'>,
   reachable: readonly number[],
-): Promise<string> {
+): Promise<Text> {
   const unconfirmed = reachable.filter((one) => one !== member && !confirmed.includes(one))
   const lastCopies = await host.read((catalog) =>
     lastCopiesOn(catalog, { member, confirmed: [...confirmed, ...unconfirmed] }),
@@ -79,12 +80,12 @@ async function remedyFor(
     return `Other copies are listed, but ${names} has not confirmed its copies yet. Try again later`
   }
   return reachable.includes(member)
-    ? 'Start the members that are down, or wait for repair (`raft-p2p status` shows the missing copies), and try again'
+    ? advice`Start the members that are down, or wait for repair (\`${onCluster('status')}\` shows the missing copies), and try again`
     : 'Start it again, so that repair can copy its data'
 }
 
-function refusal(member: number, count: number, remedy: string): ObjectError {
+function refusal(member: number, count: number, remedy: Text): ObjectError {
   const chunks = count === 1 ? '1 chunk' : `${count} chunks`
-  const message = `member ${member} has the only reachable copy of ${chunks} of objects, so it was not removed. ${remedy}. To give those objects up, run \`members remove\` or \`members replace\` with --lose-data`
+  const message = advice`member ${member} has the only reachable copy of ${chunks} of objects, so it was not removed. ${remedy}. To give those objects up, run \`members remove\` or \`members replace\` with --lose-data`
   return new ObjectError('InvalidRequest', message, errorBody('unsafe', message))
 }

@@ -5,9 +5,11 @@
  * is either generated (a random key with a checksum) or a phrase that a person made up. A phrase is
  * stretched into a key with scrypt, and the caller hands in the cache for that.
  */
+
 import { createHash, createHmac, randomBytes, scrypt } from 'node:crypto'
 import b4a from 'b4a'
 import z32 from 'z32'
+import { advice, joined, keepAdvice, locally, plain, type Text } from '../../base/pure/advice.ts'
 
 export const TOPIC_PREFIX = 'rp1'
 const KEY_BYTES = 32
@@ -33,6 +35,11 @@ export const WRONG_TOPIC = 'the node there does not know this topic'
 export class TopicError extends Error {
   override readonly name = 'TopicError'
   readonly code = 'usage'
+
+  constructor(message: Text) {
+    super(plain(message))
+    keepAdvice(this, { message })
+  }
 }
 
 export interface ParsedTopic {
@@ -85,15 +92,17 @@ export function parseTopic(text: string): ParsedTopic {
   // name another cluster.
   if (lower.startsWith(TOPIC_PREFIX)) {
     throw new TopicError(
-      `the topic starts with ${TOPIC_PREFIX} but its checksum is wrong: a character is missing or mistyped. ` +
-        'Copy it again, or make a new one with: raft-p2p topic',
+      joined([
+        `the topic starts with ${TOPIC_PREFIX} but its checksum is wrong: a character is missing or mistyped. `,
+        advice`Copy it again, or make a new one with: ${locally('topic')}`,
+      ]),
     )
   }
   const phrase = topic.normalize('NFC')
   const bytes = b4a.byteLength(phrase)
   if (bytes < 1 || bytes > PHRASE_BYTES_MAX) {
     throw new TopicError(
-      `a topic must have 1 to ${PHRASE_BYTES_MAX} bytes, not ${bytes}. Make one with: raft-p2p topic`,
+      advice`a topic must have 1 to ${PHRASE_BYTES_MAX} bytes, not ${bytes}. Make one with: ${locally('topic')}`,
     )
   }
   return { text: phrase, isPhrase: true, clusterId, invitation }
@@ -110,7 +119,7 @@ export async function rootKeyOf(
   const root = isPhrase ? await stretched(text, cache) : decodeGenerated(text)
   if (root === null)
     throw new TopicError(
-      'the topic is not valid. Copy it again, or make a new one with: raft-p2p topic',
+      advice`the topic is not valid. Copy it again, or make a new one with: ${locally('topic')}`,
     )
   return root
 }

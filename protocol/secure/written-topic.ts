@@ -4,7 +4,9 @@
  * is a valid phrase, so a misread topic would silently be another cluster: what is damaged or
  * ambiguous is refused. No error message quotes the text.
  */
+
 import { failureOf } from '../../base/command-error.ts'
+import { advice, joined, onCluster, onMachine } from '../../base/pure/advice.ts'
 import { decodeText } from '../../base/text/decode.ts'
 import { INPUT_BYTES_MAX } from '../../base/text/read.ts'
 import { type ParsedTopic, parseTopic, TOPIC_PREFIX, TopicError, WRONG_TOPIC } from './topic.ts'
@@ -22,9 +24,10 @@ export interface WrittenTopic {
   readonly former: string | null
 }
 
-export const FORMER_WARNING =
-  'this cluster was formed by version 0.1.0, which took the topic as it is written, with any quotes, comments or damage, for a phrase. ' +
-  'Keep it as it is, and add machines with: raft-p2p invite'
+export const FORMER_WARNING = joined([
+  'this cluster was formed by version 0.1.0, which took the topic as it is written, with any quotes, comments or damage, for a phrase. ',
+  advice`Keep it as it is, and add machines with: ${onCluster('invite')}`,
+])
 
 /**
  * The prefix that marks a literal, percent-encoded phrase. It is unambiguous, because `parseTopic`
@@ -246,7 +249,7 @@ function resemblesGenerated(word: string): boolean {
 
 function damaged(cause: string): TopicError {
   return new TopicError(
-    `the topic is damaged: ${cause}. Copy it again, or get an invite from a member: raft-p2p invite`,
+    advice`the topic is damaged: ${cause}. Copy it again, or get an invite from a member: ${onMachine('a member', 'invite')}`,
   )
 }
 

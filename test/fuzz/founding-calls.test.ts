@@ -4,9 +4,11 @@
  * restarts, and records that no correct peer would have. It never throws, and the judge finds every
  * change of its record allowed.
  */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../base/pure/advice.ts'
 import { Founding, type FoundingDrain } from '../../node/founding/founding.ts'
 import {
   blankRecord,
@@ -177,7 +179,8 @@ class Lab {
       this.outcomes.add(drained.outcome.type)
       this.judge.outcome(drained.outcome)
     }
-    for (const { text } of drained.notices) assert.not(/undefined|\[object/.test(text), text)
+    for (const { text } of drained.notices)
+      assert.not(/undefined|\[object/.test(plain(text)), plain(text))
     return drained
   }
 

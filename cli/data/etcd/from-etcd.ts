@@ -2,7 +2,9 @@
  * `raft-p2p snapshot from-etcd <file>`: reads a running etcd into memory, and writes a snapshot for
  * `snapshot restore` if every check has passed.
  */
+
 import { isDeepStrictEqual } from 'node:util'
+import { advice, locally } from '../../../base/pure/advice.ts'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { stateLimits } from '../../../node/state/state-limits.ts'
 import {
@@ -73,7 +75,7 @@ export const fromEtcd: Run = async (invocation) => {
   const amounts = Object.entries(carried).map(([what, count]) => `${what}: ${count}`)
   return reportOutput(invocation, file, { file, revision, ...carried, findings }, [
     `OK ${file}  (revision: ${revision}, ${amounts.join(', ')})`,
-    `Restore it with: raft-p2p snapshot restore ${file} --data DIR`,
+    advice`Restore it with: ${locally(`snapshot restore ${file} --data DIR`)}`,
   ])
 }
 

@@ -12,6 +12,7 @@
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { UsageError } from '../../../base/command-error.ts'
+import type { Text } from '../../../base/pure/advice.ts'
 import type { Bindings } from '../../store/record.ts'
 import type { ObjectClass, WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { SERVER_CLASS } from '../../workerd/server-program.ts'
@@ -47,7 +48,7 @@ export function nextClasses(
   deployed: Classes,
   { migrations, classExports }: Lifecycle,
   bound: readonly string[],
-  warnings: string[],
+  warnings: Text[],
 ): Classes {
   const ledger = new Ledger(deployed)
   if (classExports.length > 0) reconcile(ledger, classExports)
@@ -80,7 +81,7 @@ export function nextClasses(
  * Returns the classes of a first deploy, `fresh`, for a bucket that has the data of another
  * project. A class finds the live data of its name, and never that of a deleted or another class.
  */
-export function besideKept(fresh: Classes, kept: Classes, warnings: string[]): Classes {
+export function besideKept(fresh: Classes, kept: Classes, warnings: Text[]): Classes {
   const ledger = new Ledger(kept)
   for (const one of fresh.classes) if (!ledger.live.has(one.className)) ledger.create(one, '')
   const isUsed = (one: ObjectClass): boolean =>

@@ -4,6 +4,7 @@ import { existsSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { CommandError, UsageError } from '../../../base/command-error.ts'
 import { ownerOf } from '../../../base/file-owner.ts'
+import { advice, onCluster, type Text } from '../../../base/pure/advice.ts'
 import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
 import type { Server } from '../servers/server.ts'
 import type { Job } from './compile.ts'
@@ -47,7 +48,7 @@ export interface Entry {
   /** Whether `config.name` comes from a package or a folder. */
   readonly isNameDerived?: boolean
   readonly server?: Server
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Text[]
   /** Why the wrangler file above a module cannot be used. */
   readonly configError?: CommandError
 }
@@ -56,7 +57,7 @@ const USUAL_MAINS = ['src/index', 'src/worker', 'worker/index', 'index', 'worker
   ['ts', 'tsx', 'js', 'mjs'].map((extension) => `${stem}.${extension}`),
 )
 const ENV_NEEDS_A_FILE = '--env is for a project with a wrangler file'
-const NAME_THE_MODULE = 'Set "main", or name the module: raft-p2p deploy <name> <file>'
+const NAME_THE_MODULE = advice`Set "main", or name the module: ${onCluster('deploy <name> <file>')}`
 
 export function namesModule(path: string): boolean {
   return !/\.(jsonc?|toml)$/i.test(path) && !isFolder(path)
@@ -124,7 +125,7 @@ async function projectEntry(request: EntryRequest): Promise<Entry> {
   }
   const likely = USUAL_MAINS.find((one) => looksLikeWorker(join(root, one)))
   const expectsCode = likely || config.assets.runWorkerFirst || bindingNamesOf(config).length > 0
-  const warning = `${file} has no "main", so the assets are deployed without ${likely ?? 'any code'}. ${NAME_THE_MODULE}`
+  const warning = advice`${file} has no "main", so the assets are deployed without ${likely ?? 'any code'}. ${NAME_THE_MODULE}`
   return { config, main: null, warnings: expectsCode ? [warning] : [] }
 }
 

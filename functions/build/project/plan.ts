@@ -9,6 +9,7 @@ import { delimiter, dirname, join, resolve } from 'node:path'
 import { CommandError, UsageError } from '../../../base/command-error.ts'
 import { ownerOf } from '../../../base/file-owner.ts'
 import { encodeJson } from '../../../base/json.ts'
+import { advice, onCluster } from '../../../base/pure/advice.ts'
 import { checkName } from '../names.ts'
 import { serverInProject } from '../servers/recognise.ts'
 import { type AssetFiles, assetFilesIn } from './asset-files.ts'
@@ -72,9 +73,13 @@ function nameOf(
   const given = name ?? config?.name ?? null
   if (given !== null) return given
   if (mode === 'development' && (recognised || namesModule(path))) return 'dev'
-  if (recognised) throw new UsageError(`${path} needs a name: raft-p2p deploy <name> ${path}`)
+  if (recognised)
+    throw new UsageError(advice`${path} needs a name: ${onCluster(`deploy <name> ${path}`)}`)
   if (config !== null) throw new UsageError(`${config.file}: "name" is missing`)
-  throw configError ?? new UsageError(`a module needs a name: raft-p2p deploy <name> ${path}`)
+  throw (
+    configError ??
+    new UsageError(advice`a module needs a name: ${onCluster(`deploy <name> ${path}`)}`)
+  )
 }
 
 function checkBindings(config: Config): void {

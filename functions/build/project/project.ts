@@ -5,6 +5,7 @@
 
 import { UsageError } from '../../../base/command-error.ts'
 import { encodeJson } from '../../../base/json.ts'
+import type { Text } from '../../../base/pure/advice.ts'
 import { type BlobId, idOfBlob } from '../../store/blobs.ts'
 import {
   type Assets,
@@ -42,7 +43,7 @@ export interface Project extends Pick<Code, 'timersWarning'> {
   readonly source: Source
   readonly stored: Pick<FunctionRecord, 'code' | 'bundle' | 'bindings'>
   readonly blobs: readonly Upload[]
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Text[]
 }
 
 export interface Code {
@@ -50,7 +51,7 @@ export interface Code {
   readonly source: Source
   /** It is absent for a module without a wrangler file on the built-in engine. */
   readonly compatibility?: Compatibility
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Text[]
   /** A warning that applies only if the app is not kept running. */
   readonly timersWarning?: string | undefined
 }
@@ -182,7 +183,7 @@ function workerdBindingsOf(
   config: Config | null,
   deployed: Classes,
   exports: readonly string[],
-  warnings: string[],
+  warnings: Text[],
 ): WorkerdBindings {
   const { env = [], consumers = [], workflows = [] } = config?.workerd ?? {}
   const lifecycle = config?.workerd ?? { migrations: [], classExports: [] }
@@ -200,7 +201,7 @@ function resumedBindingsOf(
   config: Config | null,
   kept: Classes,
   exports: readonly string[],
-  warnings: string[],
+  warnings: Text[],
 ): WorkerdBindings {
   const count = warnings.length
   try {

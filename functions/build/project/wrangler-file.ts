@@ -7,6 +7,7 @@ import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse, TomlError } from 'smol-toml'
 import { UsageError } from '../../../base/command-error.ts'
+import { advice, onCluster } from '../../../base/pure/advice.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'
 import { isPresent, projectText } from './project-text.ts'
 
@@ -41,7 +42,7 @@ export function wranglerFileIn(folder: string, touch: Touch): string {
   if (found !== undefined) return found
   throw new UsageError(
     `${folder} has no wrangler.jsonc, wrangler.json or wrangler.toml, and no index.html`,
-    'Add one with "name" and "main", or give a name and the main module: raft-p2p deploy <name> <file>',
+    advice`Add one with "name" and "main", or give a name and the main module: ${onCluster('deploy <name> <file>')}`,
   )
 }
 

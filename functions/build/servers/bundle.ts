@@ -6,6 +6,7 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { extname, join, relative } from 'node:path'
 import { contentType } from 'mime-types'
+import { advice, type Text } from '../../../base/pure/advice.ts'
 import type { Source, WorkerdModule } from '../../store/source.ts'
 import { WORKERD_DATE } from '../../workerd/binary.ts'
 import { insideCode } from '../../workerd/config/services.ts'
@@ -29,7 +30,7 @@ import { findUnsupported } from './unsupported.ts'
 interface ServerCode {
   readonly source: Source
   readonly compatibility: Dated
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Text[]
   readonly timersWarning: string | undefined
 }
 
@@ -64,7 +65,7 @@ export async function serverCode(
   const main = realpathSync(server.built ?? given.main.path)
   const job = { ...given, options: { ...given.options, root } }
   const program = await programOf(job, main, server)
-  const warnings = new Set(
+  const warnings = new Set<Text>(
     [
       staleWarning(root, main, job.touch) ?? [],
       metadataWarnings(root, program.sources.own),
@@ -76,7 +77,7 @@ export async function serverCode(
   if (job.mode === 'production') {
     for (const text of server.launch ? launchWarnings(server.launch, name) : []) warnings.add(text)
     warnings.add(STATE_WARNING)
-    if (isFile(join(root, '.env'))) warnings.add(`.env is not deployed. ${howToSet(name)}`)
+    if (isFile(join(root, '.env'))) warnings.add(advice`.env is not deployed. ${howToSet(name)}`)
   }
   if (config?.compatibility.flags.some((flag) => !flag.includes('nodejs')))
     warnings.add(`${config.file}: "compatibility_flags" has no effect on a server`)
@@ -93,7 +94,7 @@ function sourceOf(
   main: string,
   server: Server,
   built: Program,
-  warnings: Set<string>,
+  warnings: Set<Text>,
 ): Source {
   const { root } = job.options
   const { sources } = built

@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { UsageError } from '../../../base/command-error.ts'
+import type { Text } from '../../../base/pure/advice.ts'
 import { IGNORE_FILE, IgnoreList } from '../project/ignore-list.ts'
 import { secretAt } from '../project/secret-files.ts'
 import type { Touch } from '../project/wrangler-file.ts'
@@ -31,7 +32,7 @@ const NAME = /(?<=['"`/])[^'"`/\n$]+(?=['"`/$])/g
 const IN_PACKAGE = /\bnode_modules\/[\w@][\w@./-]*/g
 
 /** Adds to `warnings`, and throws UsageError. */
-export function projectFiles(search: Search, warnings: Set<string>): string[] {
+export function projectFiles(search: Search, warnings: Set<Text>): string[] {
   const { root, server, sources, roomBytes } = search
   const code = [...sources.own.values()].join('\n')
   const ofPackages = [

@@ -2,6 +2,7 @@
  * Gives a server the variables and arguments of the script that starts it. No shell runs the
  * script, so whatever else it would do is named in a warning.
  */
+import { advice, onCluster, type Text } from '../../../base/pure/advice.ts'
 import type { Runtime } from '../../workerd/server-program.ts'
 import type { Launch } from './server.ts'
 import { SCOPE } from './sources.ts'
@@ -52,7 +53,7 @@ export function launchCode({ before, args }: Launch, runtime: Runtime): string[]
   ]
 }
 
-export function launchWarnings({ before, args, others }: Launch, name: string): string[] {
+export function launchWarnings({ before, args, others }: Launch, name: string): Text[] {
   const flags = ` ${before.map(unquoted).join(' ')}`
   return [
     ...before
@@ -64,15 +65,15 @@ export function launchWarnings({ before, args, others }: Launch, name: string): 
       .map((module) => `preloads ${module}, which does not run: import it in the main module`),
     ...(flags.match(ENV_FILE) ?? [])
       .filter((file) => file !== '.env')
-      .map((file) => `reads ${file}, which is not deployed. ${howToSet(name)}`),
+      .map((file) => advice`reads ${file}, which is not deployed. ${howToSet(name)}`),
     ...others
       .filter((command) => !HARMLESS.test(command))
       .map((command) => `also runs "${command}", which a deploy does not`),
-  ].map((text) => `the start script ${text}`)
+  ].map((text) => advice`the start script ${text}`)
 }
 
-export function howToSet(name: string): string {
-  return `Set each of its values: raft-p2p functions secret ${name} <key>`
+export function howToSet(name: string): Text {
+  return advice`Set each of its values: ${onCluster(`functions secret ${name} <key>`)}`
 }
 
 function isApplied(word: string): boolean {

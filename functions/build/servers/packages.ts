@@ -1,8 +1,10 @@
 /** Resolves a server's built-in modules and packages, and names those that cannot run. */
+
 import { existsSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { join } from 'node:path'
 import type { Plugin } from 'esbuild'
+import type { Text } from '../../../base/pure/advice.ts'
 import { packageIn } from '../project/translation.ts'
 import { packageAt } from './manifests.ts'
 import { isOwn, packageOf, SCOPE } from './sources.ts'
@@ -16,7 +18,7 @@ const ADDON_LOADER =
   /node-gyp-build|node-pre-gyp|prebuild-install|require-addon|^bindings$|-linux-x64/
 
 /** Adds to `warnings`. */
-export function packages(root: string, warnings: Set<string>): Plugin {
+export function packages(root: string, warnings: Set<Text>): Plugin {
   return {
     name: 'server packages',
     setup({ onResolve, onLoad, resolve }) {

@@ -1,4 +1,5 @@
 /** Finds what a server's own code uses that cannot work on workerd, and names the alternative. */
+import type { Text } from '../../../base/pure/advice.ts'
 import { gapUsesIn } from '../../workerd/server-gaps.ts'
 import { PROVIDED } from '../../workerd/server-program.ts'
 import { AUTOLOADER, COMPUTED_LOAD, modulesLoadedBy } from './computed-modules.ts'
@@ -46,7 +47,7 @@ function missingText(name: string): string {
 export function findUnsupported(
   root: string,
   sources: ReadonlyMap<string, string>,
-  warnings: Set<string>,
+  warnings: Set<Text>,
 ): Record<string, string> {
   // Older libraries for Deno open their port with this call.
   const missing: Record<string, string> = { listen: missingText('listen() for TCP') }

@@ -5,8 +5,10 @@
  * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look
  * at the path or log a token.
  */
+
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
+import { advice, onCluster, onMachine } from '../../../base/pure/advice.ts'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
@@ -113,8 +115,11 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
 /** Returns null when `role` is at least `wanted`, and otherwise the error. */
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
-  const how = `get it beside a node with raft-p2p token --role ${wanted}, or connect with the topic (in a program with role: '${wanted}')`
-  return errorBody('unauthorised', `this needs the ${wanted} token, not the ${role} one: ${how}`)
+  const how = advice`get it beside a node with ${onMachine('a member', `token --role ${wanted}`)}, or connect with the topic (in a program with role: '${wanted}')`
+  return errorBody(
+    'unauthorised',
+    advice`this needs the ${wanted} token, not the ${role} one: ${how}`,
+  )
 }
 
 export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Access {
@@ -212,8 +217,8 @@ export function withoutAdmin(role: ClientRole): ClientRole {
 }
 
 export function tokenNeeded(reason: string): Refusal {
-  const advice = 'send "Authorization: Bearer <token>"; `raft-p2p token` prints it'
-  return refuse('unauthorised', `a token is needed, because ${reason}: ${advice}`)
+  const remedy = advice`send "Authorization: Bearer <token>"; \`${onCluster('token')}\` prints it`
+  return refuse('unauthorised', advice`a token is needed, because ${reason}: ${remedy}`)
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Why a request is refused, as an error code. Each front end maps the code to its own protocol. */
+import type { Text } from '../../../base/pure/advice.ts'
 import type { EtcdReason } from '../../../protocol/etcd/messages.ts'
 import {
   type ErrorBody,
@@ -35,7 +36,7 @@ export class Refusal extends Error {
   }
 }
 
-export function refuse(code: ErrorCode, message: string): Refusal {
+export function refuse(code: ErrorCode, message: Text): Refusal {
   return new Refusal(errorBody(code, message))
 }
 

@@ -1,6 +1,8 @@
 /** The alarms of a node. `status` lists them, and the log announces each one once. */
 
+import { advice, joined, onMachine, plain, type Text } from '../../../base/pure/advice.ts'
 import type { AlarmKind } from '../../../diagnosis/kinds.ts'
+import { sentCommands } from '../../../protocol/advice.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { Alarm } from '../../service.ts'
 import type { Identity } from '../../storage/identity.ts'
@@ -23,7 +25,7 @@ export class Alarms {
    * The text of `restored-copy` for each member that has lost entries which it had acknowledged, by
    * memberId. The alarm shows the latest.
    */
-  readonly #regressed = new Map<unknown, string>()
+  readonly #regressed = new Map<unknown, Text>()
 
   constructor(parts: { announce: (alarm: Alarm) => void; now: () => Date }) {
     this.#announce = parts.announce
@@ -85,9 +87,14 @@ export class Alarms {
   }
 
   /** Announces an alarm once: raising it again with the same detail changes nothing. */
-  raise(kind: AlarmKind, detail: string, since: Date = this.#now()): void {
-    if (this.#raised.get(kind)?.detail === detail) return
-    const alarm = { kind, detail, since: since.toISOString() }
+  raise(kind: AlarmKind, detail: Text, since: Date = this.#now()): void {
+    if (this.#raised.get(kind)?.detail === plain(detail)) return
+    const alarm = {
+      kind,
+      detail: plain(detail),
+      ...sentCommands(detail),
+      since: since.toISOString(),
+    }
     this.#raised.set(kind, alarm)
     this.#announce(alarm)
   }
@@ -95,19 +102,28 @@ export class Alarms {
   /**
    * Changes the detail of an alarm that is raised. Its time stays, and it is not announced again.
    */
-  restate(kind: AlarmKind, detail: string): void {
+  restate(kind: AlarmKind, detail: Text): void {
     const alarm = this.#raised.get(kind)
-    if (alarm !== undefined) this.#raised.set(kind, { ...alarm, detail })
+    if (alarm !== undefined)
+      this.#raised.set(kind, {
+        kind,
+        detail: plain(detail),
+        ...sentCommands(detail),
+        since: alarm.since,
+      })
   }
 
   /** Raises those of the given kinds that are among `alarms`, and clears the others. */
-  replace(kinds: readonly AlarmKind[], alarms: readonly Omit<Alarm, 'since'>[]): void {
+  replace(
+    kinds: readonly AlarmKind[],
+    alarms: readonly { readonly kind: string; readonly detail: Text }[],
+  ): void {
     for (const kind of kinds)
       this.show(kind, alarms.find((one) => one.kind === kind)?.detail ?? null)
   }
 
   /** Raises the alarm with this detail, or clears it when `detail` is null. */
-  show(kind: AlarmKind, detail: string | null): void {
+  show(kind: AlarmKind, detail: Text | null): void {
     if (detail === null) this.clear(kind)
     else this.raise(kind, detail)
   }
@@ -118,11 +134,11 @@ export class Alarms {
 }
 
 /** The alarm text for the event `member.regressed`; takes the fields of that event. */
-function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): string {
-  return (
-    `Member ${member} (${name}) has lost entries that it had acknowledged: an older copy of its disk was put back, and it ` +
-    'may contradict votes and acknowledgements that it has forgotten. Stop it and run `raft-p2p rejoin` there.'
-  )
+function restoredCopy({ member, name }: Readonly<Record<string, unknown>>): Text {
+  return joined([
+    `Member ${member} (${name}) has lost entries that it had acknowledged: an older copy of its disk was put back, and it `,
+    advice`may contradict votes and acknowledgements that it has forgotten. Stop it and run \`${onMachine('that member', 'rejoin')}\` there.`,
+  ])
 }
 
 /**
@@ -151,7 +167,7 @@ interface Refusal {
   readonly kind: AlarmKind
   /** Empty when the peer was refused before it showed its key. */
   readonly nodeKey: string
-  readonly detail: string
+  readonly detail: Text
   lastMs: number
 }
 
@@ -169,7 +185,7 @@ export class RefusalAlarms {
   }
 
   refused(
-    info: { readonly reason: string; readonly nodeKey: string | null; readonly detail: string },
+    info: { readonly reason: string; readonly nodeKey: string | null; readonly detail: Text },
     nowMs: number,
   ): void {
     const kind = KIND_OF[info.reason]
@@ -211,7 +227,7 @@ export class RefusalAlarms {
       const shown = this.#alarms.list.find((alarm) => alarm.kind === kind)
       // Clear the alarm only if it shows this refusal. Any other text is about another peer, or is
       // the `clone` alarm that founding raises.
-      if (shown?.detail !== detail) continue
+      if (shown?.detail !== plain(detail)) continue
       this.#alarms.clear(kind)
       this.#show(kind)
     }

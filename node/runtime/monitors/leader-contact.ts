@@ -6,6 +6,7 @@
  * consensus.
  */
 
+import { advice } from '../../../base/pure/advice.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import { type ErrorBody, errorBody, type WatchRefusal } from '../../../protocol/protocol.ts'
 import { voteResult } from '../../raft/quorum.ts'
@@ -76,7 +77,7 @@ export class LeaderContact {
   get refusal(): ErrorBody | null {
     const { raft, quorumLost } = this.#parts.replica
     if (quorumLost !== null) {
-      return { ...errorBody('no-leader', `no majority: ${quorumLost}`), quorumLost: true }
+      return { ...errorBody('no-leader', advice`no majority: ${quorumLost}`), quorumLost: true }
     }
     if ((this.#waitedTicks ?? 0) < this.#patienceTicks) return null
     // Do not refuse while entries are still being applied: this node is then lagging, but not cut

@@ -17,6 +17,7 @@ import {
   type Shape,
   text,
 } from '../../../base/pure/shapes.ts'
+import type { CommandSpan } from '../../../protocol/advice.ts'
 import { REPORTED_FUNCTIONS_MAX, REPORTED_URL_CHARS_MAX } from '../../../protocol/host-ports.ts'
 import type {
   Alarm,
@@ -48,13 +49,24 @@ const MISSED_MAX = 5
  */
 const CLOCK_SAMPLES = 3
 const ALARMS_MAX = 8
+const COMMANDS_MAX = 64
 const TEXT_CHARS_MAX = 600
 const REPORT_BYTES_MAX = 64 * 1024
 
 const amount: Shape<number> = (value): value is number =>
   typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER
 const isDurations = objectOf<Durations>({ count: integer(1), meanMs: amount, p99Ms: amount })
-const isAlarm = objectOf<Alarm>({ kind: text(64), detail: text(TEXT_CHARS_MAX), since: text(32) })
+const isSpan = objectOf<CommandSpan>({
+  start: integer(0),
+  end: integer(0),
+  on: text(16) as Shape<CommandSpan['on']>,
+})
+const isAlarm = objectOf<Alarm>({
+  kind: text(64),
+  detail: text(TEXT_CHARS_MAX),
+  commands: optional(listOf(isSpan, COMMANDS_MAX)),
+  since: text(32),
+})
 const isMissingLink = objectOf<MissingLink>({
   memberId: integer(1),
   forMs: integer(0),
@@ -128,7 +140,10 @@ export function decodeReport(body: Uint8Array): SentReport | null {
     ...(report.behind && { behind: report.behind.map(isBehind.pick) }),
     ...(report.functions && { functions: report.functions.map(isFunctionLoad.pick) }),
     missingLinks: report.missingLinks.map(isMissingLink.pick),
-    alarms: report.alarms.map(isAlarm.pick),
+    alarms: report.alarms.map((alarm) => ({
+      ...isAlarm.pick(alarm),
+      ...(alarm.commands && { commands: alarm.commands.map(isSpan.pick) }),
+    })),
     fsync: report.fsync && isDurations.pick(report.fsync),
     commit: report.commit && isDurations.pick(report.commit),
   }

@@ -8,6 +8,7 @@
  * the copy.
  */
 
+import { advice, joined, onNode } from '../../../base/pure/advice.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import { isConfirmed } from '../../members/removal-claims.ts'
 import type { Replica } from '../../replica/replica.ts'
@@ -16,9 +17,10 @@ import type { Refusal, Transport } from '../../transport/transport.ts'
 import type { SideFiles } from '../side-files.ts'
 import type { Alarms } from './alarms.ts'
 
-const REFUSED_COPY =
-  'The members refuse this node: another process has taken part with its identity since this data directory was copied. ' +
-  'This directory may lack acknowledged writes. `raft-p2p rejoin` archives it, and the next start enters as a new member.'
+const REFUSED_COPY = joined([
+  'The members refuse this node: another process has taken part with its identity since this data directory was copied. ',
+  advice`This directory may lack acknowledged writes. \`${onNode('rejoin')}\` archives it, and the next start enters as a new member.`,
+])
 /** The most refusing nodes that are remembered: twice the maximum number of members. */
 const REFUSERS_MAX = 128
 

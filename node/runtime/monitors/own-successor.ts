@@ -6,6 +6,7 @@
  * n2. When a service starts n1 again, both would take writes, and `rejoin` would drop those of n1.
  */
 
+import { advice, joined, onMachine, onNode, type Text } from '../../../base/pure/advice.ts'
 import { succeeds } from '../../founding/succession.ts'
 import { peerIdOf } from '../../raft/types.ts'
 import type { Replica } from '../../replica/replica.ts'
@@ -25,12 +26,12 @@ export interface OwnSuccessorParts {
 }
 
 /** The error message of such a node, when it meets its successor and at every later start. */
-export function replacedText(successor: string): string {
-  return (
-    `A recovery or restore has replaced the cluster of this node with ${successor}, so this node takes no writes any more. ` +
-    '`raft-p2p rejoin` archives its data; its next start then enters that cluster. To go on with the data of this node instead, ' +
-    'run `raft-p2p recover` here, and `raft-p2p rejoin` on the other machines.'
-  )
+export function replacedText(successor: string): Text {
+  return joined([
+    `A recovery or restore has replaced the cluster of this node with ${successor}, so this node takes no writes any more. `,
+    advice`\`${onNode('rejoin')}\` archives its data; its next start then enters that cluster. To go on with the data of this node instead, `,
+    advice`run \`${onNode('recover')}\` here, and \`${onMachine('the others', 'rejoin')}\` on the other machines.`,
+  ])
 }
 
 export class OwnSuccessor {

@@ -6,6 +6,7 @@
  * nothing about consensus.
  */
 
+import { advice, joined, onMachine, type Text, withoutStop } from '../../../base/pure/advice.ts'
 import { mark } from '../../../base/pure/marks.ts'
 import { lostQuorumText } from '../../../diagnosis/lost-disks.ts'
 import { tickMsFor } from '../../../options/config.ts'
@@ -38,9 +39,10 @@ const PATIENCE_AT_START = 5
  */
 const PATIENCE_WITHOUT_LEADER = 20
 
-const WHAT_TO_DO =
-  'Start them, and check the network between the machines. Only if they are lost for good: stop what still runs and use ' +
-  '`raft-p2p recover` on one survivor. It makes a new cluster from the data of that one, and writes that only the others had are lost.'
+const WHAT_TO_DO = joined([
+  'Start them, and check the network between the machines. Only if they are lost for good: stop what still runs and use ',
+  advice`\`${onMachine('a survivor', 'recover')}\` on one survivor. It makes a new cluster from the data of that one, and writes that only the others had are lost.`,
+])
 
 const IF_STOPPED = 'If a missing node has stopped, restart it.'
 
@@ -103,7 +105,7 @@ export class QuorumMonitor {
    * Runs once per tick. `replica` is null while this node is in no cluster. `reach` may know why
    * the missing voters are unreachable.
    */
-  tick(replica: Replica | null, reach: { readonly cause: string | null } | null = null): void {
+  tick(replica: Replica | null, reach: { readonly cause: Text | null } | null = null): void {
     if (replica === null || replica.raft.tracker.voters.length === 0) return
     const { leader, tracker, self } = replica.raft
     const reaches = (peer: PeerId): boolean => peer === self || this.#peers.linkTo(peer) !== null
@@ -120,16 +122,16 @@ export class QuorumMonitor {
     const cause = isLost ? (disks ?? reach?.cause ?? null) : null
     // The final period is dropped, because the error message goes on with a semicolon and what
     // happened to the request.
-    const because = cause === null ? '' : `. ${cause.replace(/\.$/, '')}`
+    const because = cause === null ? '' : advice`. ${withoutStop(cause)}`
     replica.quorumLost = isLost
-      ? this.#shortage(replica, reaches) + because
+      ? joined([this.#shortage(replica, reaches), because])
       : this.#fullDisks(replica, reaches)
     replica.areVotersFull = !isLost && replica.quorumLost !== null
     if (isLost)
       this.#raise(
         'no-quorum',
         disks ??
-          `${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : `${cause} ${IF_STOPPED}`}`,
+          advice`${this.#describe(replica, reaches)} ${cause === null ? WHAT_TO_DO : advice`${cause} ${IF_STOPPED}`}`,
         this.#withoutQuorumSince,
       )
     else if (isReached && this.#ticksLeaderless >= this.#ticksOf(PATIENCE_WITHOUT_LEADER)) {
@@ -164,7 +166,7 @@ export class QuorumMonitor {
       this.#withoutQuorumSince = this.#options.wallClock()
   }
 
-  #raise(kind: 'no-quorum' | 'no-leader', detail: string, since: Date): void {
+  #raise(kind: 'no-quorum' | 'no-leader', detail: Text, since: Date): void {
     if (this.#raised?.kind === kind) return this.#alarms.restate(kind, detail)
     if (kind === 'no-quorum') mark('quorum: too few voters are linked')
     else mark('quorum: enough voters are linked, and none leads')

@@ -4,6 +4,7 @@
  * minutes. So a node counts as running only while it answers. Part of the runtime; it decides
  * nothing.
  */
+import type { Text } from '../../../base/pure/advice.ts'
 import {
   LINK_HAS_WORKED,
   offlineText,
@@ -114,7 +115,7 @@ export class ReachMonitor {
    * Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no
    * node counts as unreached. A member has had a link, so its silence needs no new port.
    */
-  get cause(): string | null {
+  get cause(): Text | null {
     if (this.#unreached.length === 0) return null
     const speaker = this.#speaker
     const overdue = overdueOf(speaker)

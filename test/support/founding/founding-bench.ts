@@ -3,6 +3,7 @@
  * it is given.
  */
 
+import { plain } from '../../../base/pure/advice.ts'
 import {
   Founding,
   type FoundingDrain,
@@ -97,6 +98,6 @@ export class Bench {
   }
 
   said(kind: string): readonly string[] {
-    return this.notices.filter((notice) => notice.kind === kind).map((notice) => notice.text)
+    return this.notices.filter((notice) => notice.kind === kind).map((notice) => plain(notice.text))
   }
 }

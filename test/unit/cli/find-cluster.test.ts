@@ -1,7 +1,9 @@
 /** Which nodes of this machine a command asks, and in which order. */
+
 import { execFileSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../base/pure/advice.ts'
 import { joinCommand } from '../../../cli/data/local-data.ts'
 import { takeDirectory, writeEndpoint } from '../../../directory/directory.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
@@ -54,7 +56,7 @@ finding('a shell reads the directory in a printed command as it is', async () =>
   const io = { env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() } }
   for (const path of ['/srv/my data', '/srv/$(echo other)', "/srv/it's"]) {
     for (const line of [joinCommand(path, 'word'), await flagsToReach(path, io)]) {
-      const words = execFileSync('sh', ['-c', `printf '[%s]' ${line}`], { encoding: 'utf8' })
+      const words = execFileSync('sh', ['-c', `printf '[%s]' ${plain(line)}`], { encoding: 'utf8' })
       assert.ok(words.endsWith(`[--data][${path}]`), words)
     }
   }

@@ -1,6 +1,8 @@
 /** The alarm that a node makes of its flapping links. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../base/pure/advice.ts'
 import { NodeNetwork, type NodeNetworkParts } from '../../../node/local/node-network.ts'
 
 function alarmAbout(isOftenAway: boolean): string | null {
@@ -15,7 +17,7 @@ function alarmAbout(isOftenAway: boolean): string | null {
   } as unknown as NodeNetworkParts)
   const shown: (string | null)[] = []
   network.tick()
-  network.showAlarms({ show: (_, detail) => shown.push(detail) })
+  network.showAlarms({ show: (_, detail) => shown.push(detail && plain(detail)) })
   return shown[0] ?? null
 }
 

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { UsageError } from '../../../../base/command-error.ts'
 import { ownerOf } from '../../../../base/file-owner.ts'
+import { advice, onCluster } from '../../../../base/pure/advice.ts'
 import { pastable } from '../../../../options/data-flag.ts'
 import { sourceText } from '../project-text.ts'
 import { packageIn, type Translation } from '../translation.ts'
@@ -162,7 +163,7 @@ export class UnbuiltError extends UsageError {
   advising(command: string): UsageError {
     const shown = (folder: string): string => pastable(relative('', folder) || '.')
     const prefix = this.#project === resolve() ? '' : ` --prefix ${shown(this.#project)}`
-    const steps = `npm run build${prefix} && raft-p2p ${command} ${shown(this.#result)}`
-    return new UsageError(this.message, `Build it, and name the result: ${steps}`)
+    const steps = advice`npm run build${prefix} && ${onCluster(`${command} ${shown(this.#result)}`)}`
+    return new UsageError(this.message, advice`Build it, and name the result: ${steps}`)
   }
 }

@@ -3,6 +3,7 @@
  * The front end must have required the admin role.
  */
 
+import { advice, onCluster, type Text } from '../../../../base/pure/advice.ts'
 import type { Consistency, ErrorCode } from '../../../../protocol/protocol.ts'
 import type { Locator } from '../../../../protocol/secure/roaming-token.ts'
 import {
@@ -24,14 +25,17 @@ import { PERMISSION_DENIED } from './user-service.ts'
 
 export type ChangeRefusal = Exclude<ChangeOutcome, 'done'>
 
-const REFUSALS: Readonly<Record<ChangeRefusal, readonly [code: ErrorCode, message: string]>> = {
+const REFUSALS: Readonly<Record<ChangeRefusal, readonly [code: ErrorCode, message: Text]>> = {
   'user-exists': ['bad-request', 'a user of this name exists already'],
   'role-exists': ['bad-request', 'a role of this name exists already'],
-  'no-user': ['not-found', 'there is no user of this name; `raft-p2p user list` shows all'],
+  'no-user': [
+    'not-found',
+    advice`there is no user of this name; \`${onCluster('user list')}\` shows all`,
+  ],
   'no-role': ['not-found', 'there is no such role'],
   'not-granted': [
     'not-found',
-    'a grant must be named as it was given, but there is none of these keys; `raft-p2p user show` lists the grants',
+    advice`a grant must be named as it was given, but there is none of these keys; \`${onCluster('user show')}\` lists the grants`,
   ],
   'role-not-granted': ['not-found', 'the user does not have this role'],
   'too-many': [
@@ -108,5 +112,7 @@ export class UserStore {
 
 function refusalFor(outcome: ChangeRefusal, name: string): Refusal {
   const [code, message] = REFUSALS[outcome]
-  return new Refusal(errorBody(code, `${JSON.stringify(name)}: ${message}`), { change: outcome })
+  return new Refusal(errorBody(code, advice`${JSON.stringify(name)}: ${message}`), {
+    change: outcome,
+  })
 }

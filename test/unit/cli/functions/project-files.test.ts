@@ -2,11 +2,13 @@
  * The files that decide what is public, in other encodings and with one slip. Each is understood,
  * or the deploy stops and names it (rule 68).
  */
+
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import { planOf } from '../../../../functions/build/project/plan.ts'
 import { projectFiles } from '../../../../functions/build/servers/files.ts'
 import { Sources } from '../../../../functions/build/servers/sources.ts'
@@ -49,7 +51,7 @@ async function outcomeIn(path: string) {
     rules: rules as Partial<NonNullable<typeof plan.assetFiles>['manifest']>,
     guarded: plan.config?.assets?.runWorkerFirst,
     kind: plan.recognised?.replace(/ in \S+\/$/, ''),
-    warnings: plan.warnings.map((one) => one.replaceAll(/\S*\/shop\//g, '')),
+    warnings: plan.warnings.map((one) => plain(one).replaceAll(/\S*\/shop\//g, '')),
   }
 }
 

@@ -1,6 +1,8 @@
 /** What the operator is told while a cluster is founded. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import { toHex } from '../../../../base/pure/hex.ts'
 import { hashFounders } from '../../../../node/founding/record.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
@@ -93,7 +95,7 @@ notices('different --expect is an alarm, and never in one set', () => {
     alarms.map((notice) => notice.kind),
     ['expect-differs'],
   )
-  assert.match(alarms[0]?.text ?? '', /n2 \(0202..\) has --expect 5/)
+  assert.match(plain(alarms[0]?.text ?? ''), /n2 \(0202..\) has --expect 5/)
 })
 
 notices('different --founders is an alarm; the same ones found, in spite of others', () => {

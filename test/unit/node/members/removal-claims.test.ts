@@ -1,6 +1,8 @@
 /** When a node believes that it was removed. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import { RemovalClaims } from '../../../../node/members/removal-claims.ts'
 import type { Quorum } from '../../../../node/raft/quorum.ts'
 
@@ -43,7 +45,7 @@ claims('what nobody repeats is forgotten, and what stays unconfirmed is an alarm
   const heard = new RemovalClaims()
   heard.hear('n1', 0)
   assert.is(heard.alarm(THREE, 'n3', 50), null, 'the others may speak yet')
-  assert.match(heard.alarm(THREE, 'n3', 200) ?? '', /only 1 of the 2 voters.*rejoin/)
+  assert.match(plain(heard.alarm(THREE, 'n3', 200) ?? ''), /only 1 of the 2 voters.*rejoin/)
   heard.tick(1000)
   heard.hear('n2', 1000)
   assert.is(heard.isBelieved(THREE, 'n3'), false)

@@ -2,9 +2,11 @@
  * Comparing states: which member has diverged, which is told, and that only a minority can ever be
  * in quarantine.
  */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import type { Quorum } from '../../../../node/raft/quorum.ts'
 import type { PeerId, Role } from '../../../../node/raft/types.ts'
 import { type HashReport, judge, StateComparison } from '../../../../node/replica/divergence.ts'
@@ -170,13 +172,16 @@ node('the odd one is told, compares with what it noted itself, and stays in quar
   a.hear('b', 'X')
   a.hear('c', 'Y')
   assert.equal(a.turn(), [`c: X at ${INDEX}`])
-  assert.match(a.comparison.alarm ?? '', /state of c at index 1024 is not that of the majority/)
+  assert.match(
+    plain(a.comparison.alarm ?? ''),
+    /state of c at index 1024 is not that of the majority/,
+  )
   assert.equal([...a.comparison.odd], ['c'])
 
   const c = new Node('c')
   c.hashes = [{ index: INDEX, hash: 'Y' }]
   c.hear('a', 'X')
-  assert.match(c.comparison.turn() ?? '', /serves no reads.*raft-p2p rejoin/)
+  assert.match(plain(c.comparison.turn() ?? ''), /serves no reads.*raft-p2p rejoin/)
   assert.is(c.comparison.quarantined, true)
   c.hashes = [{ index: 2048, hash: 'Z' }]
   c.hear('a', 'Z', 2048)
@@ -227,11 +232,11 @@ node('without a majority there is an alarm and nothing more, until one is found'
   a.hashes = [{ index: INDEX, hash: 'X' }]
   a.hear('b', 'Y')
   assert.equal(a.turn(), [])
-  assert.match(a.comparison.alarm ?? '', /no majority agrees/)
+  assert.match(plain(a.comparison.alarm ?? ''), /no majority agrees/)
   assert.is(a.comparison.quarantined, false)
   a.hear('c', 'X')
   assert.equal(a.turn(), [`b: X at ${INDEX}`])
-  assert.match(a.comparison.alarm ?? '', /state of b at/)
+  assert.match(plain(a.comparison.alarm ?? ''), /state of b at/)
 })
 
 node('a member that is as the others at a later index is odd no more', () => {
@@ -256,7 +261,7 @@ node('what strangers say, or what nobody can have applied, is not kept', () => {
   for (let i = 1; i <= 100; i++) a.hear('b', 'Y', a.log.commitIndex + i)
   a.hear('c', 'Z')
   a.turn()
-  assert.match(a.comparison.alarm ?? '', /index 1024, and no majority/)
+  assert.match(plain(a.comparison.alarm ?? ''), /index 1024, and no majority/)
 })
 
 node('of very many indexes the newest are kept', () => {

@@ -2,8 +2,10 @@
  * Whole replicas, one of whose states has gone wrong: who notices, what the odd one still does, and
  * who leads afterwards.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import { encodeKvOperation } from '../../../../protocol/protocol.ts'
 import { bytesOf } from '../../../support/raft/raft-cluster.ts'
 import {
@@ -58,8 +60,11 @@ states(
       cluster.nodes.map(isSet),
       cluster.nodes.map((node) => node === odd),
     )
-    assert.match(odd.replica.comparison.alarm ?? '', /serves no reads.*raft-p2p rejoin/)
-    assert.match(leader.replica.comparison.alarm ?? '', new RegExp(`state of ${odd.name} at index`))
+    assert.match(plain(odd.replica.comparison.alarm ?? ''), /serves no reads.*raft-p2p rejoin/)
+    assert.match(
+      plain(leader.replica.comparison.alarm ?? ''),
+      new RegExp(`state of ${odd.name} at index`),
+    )
     assert.is(odd.replica.caughtUp, false)
     for (const consistency of ['stale', 'linearizable'] as const) {
       odd.replica.request(++requestId, get('ghost', { consistency }))
@@ -149,7 +154,7 @@ states('of two, nobody knows who is right: an alarm, and nothing else', () => {
   corrupt(leader)
   write(cluster, leader)
   assert.equal(cluster.nodes.map(isSet), [false, false])
-  assert.match(leader.replica.comparison.alarm ?? '', /no majority agrees/)
+  assert.match(plain(leader.replica.comparison.alarm ?? ''), /no majority agrees/)
 })
 
 states('a restart makes the state anew, and the alarm ends', () => {

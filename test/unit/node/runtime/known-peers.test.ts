@@ -2,8 +2,10 @@
  * Whose frames count: members that this node knows, members that it has not heard of yet,
  * strangers, and those that were removed.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import type { PeerFrame } from '../../../../node/frames.ts'
 import { foundingConfiguration } from '../../../../node/raft/configuration.ts'
 import {
@@ -119,7 +121,7 @@ known('an operator hears of a cluster that this node cannot follow any more', ()
   peers.admits(peer(4))
   assert.is(peers.alarm, null)
   for (let i = 0; i < 300; i++) peers.tick()
-  assert.match(peers.alarm ?? '', /rejoin/)
+  assert.match(plain(peers.alarm ?? ''), /rejoin/)
 })
 
 known.run()

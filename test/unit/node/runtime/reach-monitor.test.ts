@@ -1,6 +1,8 @@
 /** When a node says that no carrier reaches another, and when it must not. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import type { Member } from '../../../../node/raft/types.ts'
 import { Alarms } from '../../../../node/runtime/monitors/alarms.ts'
 import { ReachMonitor } from '../../../../node/runtime/monitors/reach-monitor.ts'
@@ -86,9 +88,9 @@ test('a member that was killed does not run, and one that returns gets time to l
   home.pass(5, { answers: true, members: MEMBERS })
   home.isLinked = false
   assert.is(home.pass(30, { members: MEMBERS }), null)
-  assert.match(home.watch.cause ?? '', /^The link has worked before[^.]*\.$/)
+  assert.match(plain(home.watch.cause ?? ''), /^The link has worked before[^.]*\.$/)
   home.isOffline = true
-  assert.match(home.watch.cause ?? '', 'The internet connection of n1 seems to be down')
+  assert.match(plain(home.watch.cause ?? ''), 'The internet connection of n1 seems to be down')
   home.isOffline = false
   assert.is(home.pass(7, { answers: true, members: MEMBERS }), null)
   assert.match(home.pass(2, { members: MEMBERS }) ?? '', 'although it runs')

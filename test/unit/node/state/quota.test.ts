@@ -5,6 +5,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { plain } from '../../../../base/pure/advice.ts'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
 import type { ServiceAnswer } from '../../../../node/replica/request-table.ts'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
@@ -95,7 +96,7 @@ quota('a full state refuses what grows it, on every node, and says so', () => {
   assert.ok(count > 30 && count < 64, `${count} values fit`)
   for (const node of [lab.leader, lab.follower]) {
     assert.equal(errorOf(lab.ask(node, put(lab.next, 'another', VALUE))), QUOTA)
-    assert.match(node.replica.quota.takeAlarm() ?? '', 'max-state')
+    assert.match(plain(node.replica.quota.takeAlarm() ?? ''), 'max-state')
   }
   lab.checkEqual()
 })
@@ -240,7 +241,7 @@ quota(
     lab.cluster.crash(lab.follower)
     lab.cluster.restart(lab.follower)
     lab.cluster.tick(20)
-    assert.match(lab.follower.replica.quota.takeAlarm() ?? '', 'max-state')
+    assert.match(plain(lab.follower.replica.quota.takeAlarm() ?? ''), 'max-state')
     lab.checkEqual()
   },
 )

@@ -1,0 +1,91 @@
+/**
+ * Advice on the wire. A message stays plain text, and the field `commands` beside it says which
+ * parts of it are commands, and where each runs.
+ */
+import {
+  adviceOf,
+  type Command,
+  type Part,
+  PLACES,
+  partsOf,
+  plain,
+  plainCommand,
+  type Text,
+} from '../base/pure/advice.ts'
+
+export interface CommandSpan {
+  /** The offset of the command in the text, in UTF-16 code units. */
+  readonly start: number
+  /** The offset after its last character. */
+  readonly end: number
+  /** Where it runs. */
+  readonly on: Command['on']
+}
+
+interface SentMessage {
+  readonly message: string
+  readonly commands?: readonly CommandSpan[]
+}
+
+const PROGRAM = 'raft-p2p '
+
+/** Returns the field to send beside `plain(text)`. */
+export function sentCommands(text: Text): { readonly commands?: readonly CommandSpan[] } {
+  const commands: CommandSpan[] = []
+  let end = 0
+  for (const part of partsOf(text)) {
+    const start = end
+    end += (typeof part === 'string' ? part : plainCommand(part)).length
+    if (typeof part !== 'string') commands.push({ start, end, on: part.on })
+  }
+  return commands.length === 0 ? {} : { commands }
+}
+
+/** Returns the fields of an error that carry `text`. */
+export function messageFields(text: Text): SentMessage {
+  return { message: plain(text), ...sentCommands(text) }
+}
+
+/** The reverse of `messageFields`. */
+export function messageText({ message, commands = [] }: SentMessage): Text {
+  return receivedText(message, commands)
+}
+
+/** Rebuilds a node's advice. `commands` is untrusted, so a span that fits no command is ignored. */
+export function receivedText(text: string, commands: unknown = olderCommands(text)): Text {
+  const parts: Part[] = []
+  let done = 0
+  for (const span of Array.isArray(commands) ? commands : []) {
+    const { start, end, on } = Object(span)
+    if (!Number.isInteger(start) || !Number.isInteger(end) || !PLACES.includes(on)) continue
+    if (start < done || end < start || end > text.length) continue
+    if (!text.slice(start, end).startsWith(PROGRAM)) continue
+    parts.push(text.slice(done, start), { words: text.slice(start + PROGRAM.length, end), on })
+    done = end
+  }
+  return done === 0 ? text : adviceOf([...parts, text.slice(done)])
+}
+
+/**
+ * Nodes quote the user's data in double quotes, which the first alternative skips. They put a
+ * command between backticks, or after a colon or "with".
+ */
+const OLDER_COMMAND =
+  /"(?:[^"\\]|\\.)*"|(?<=`)raft-p2p [^`\n]+(?=`)|(?<=: |with )raft-p2p(?: (?:<[\w ]+>|[\w=-]+(?:\.[\w-]+)*))+(?=$|[.,;](?: |$))/g
+const OLDER_OF_CLUSTER =
+  /^raft-p2p (backup(?! restore)|bucket|config|files|functions|invite|layout|lease|lock|members|points|snapshot save|status|token|user)\b(?!.* --data )/
+
+/**
+ * The only search for commands in prose. Nodes up to 0.5.0 send no `commands`, and the formats in
+ * which they relay and store a reason have no room for them.
+ */
+function olderCommands(text: string): CommandSpan[] {
+  if (!text.includes(PROGRAM)) return []
+  return [...text.matchAll(OLDER_COMMAND)].map(({ 0: found, index: start }) => {
+    const end = start + found.length
+    const isElsewhere =
+      text.endsWith('beside a node with ', start) || /^` (prints )?on /.test(text.slice(end))
+    const on = isElsewhere ? 'machine' : OLDER_OF_CLUSTER.test(found) ? 'cluster' : 'local'
+    return { start, end, on }
+  })
+}

@@ -70,6 +70,16 @@ export function currentStatus(client: Client, retrying: Retrying = {}): Promise<
   return persistently(attempt, retrying)
 }
 
+/** A run that has begun outlasts a reboot. Before that, only an election is worth the wait. */
+export async function statusAtStart(client: Client, signal: AbortSignal): Promise<NodeStatus> {
+  const endMs = performance.now() + FIRST_CONTACT_MS
+  const briefly = { signal, givesUp: (): boolean => performance.now() > endMs }
+  const status = await currentStatus(client, briefly)
+  // With full disks a node may win elections and still commit nothing, which only a read shows.
+  if (status.machine === null) await persistently(() => askFiles(client, 'points', {}), briefly)
+  return status
+}
+
 /** It waits for a chunk without a reachable copy, because its holder may be rebooting. */
 export async function readChunk(
   client: Client,

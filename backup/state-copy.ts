@@ -62,30 +62,39 @@ export type CopiedState = Pick<
   readonly segments: readonly Segment[]
 }
 
-/** Writes format 1, from a snapshot file of the node. */
-export async function copyWhole(
-  { client, name, signal, stage, send }: Copying,
+/** Opens a snapshot file of the node. After a lost connection its chunks fail as `unreachable`. */
+export async function snapshotFrom(
+  client: Client,
+  signal: AbortSignal,
   readsLevel = FEATURE_LEVEL,
-): Promise<CopiedState> {
-  const { clusterId, index, sizeBytes, chunks } = await client.snapshot({
-    timeoutMs: SNAPSHOT_MS_MAX,
-    readsLevel,
-    signal,
-  })
-  async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
-    let piece = 0
+): ReturnType<Client['snapshot']> {
+  const snapshot = await client.snapshot({ timeoutMs: SNAPSHOT_MS_MAX, readsLevel, signal })
+  async function* chunks(): AsyncGenerator<Uint8Array> {
     try {
-      for await (const bytes of inChunks(chunks, CHUNK_BYTES)) {
-        await send(PATHS.state(name, piece++), bytes)
-        advance(bytes.length)
-        yield bytes
-      }
+      yield* snapshot.chunks
     } catch (error) {
       // A snapshot is tied to its connection, so the next node refuses to continue it.
       const { code, message } = error as CommandError
       throw code === 'not-found' || code === 'bad-request'
         ? new CommandError('unreachable', message)
         : error
+    }
+  }
+  return { ...snapshot, chunks: chunks() }
+}
+
+/** Writes format 1, from a snapshot file of the node. */
+export async function copyWhole(
+  { client, name, signal, stage, send }: Copying,
+  readsLevel = FEATURE_LEVEL,
+): Promise<CopiedState> {
+  const { clusterId, index, sizeBytes, chunks } = await snapshotFrom(client, signal, readsLevel)
+  async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+    let piece = 0
+    for await (const bytes of inChunks(chunks, CHUNK_BYTES)) {
+      await send(PATHS.state(name, piece++), bytes)
+      advance(bytes.length)
+      yield bytes
     }
   }
   const blobs = await stage(LABEL, sizeBytes, (advance) =>

@@ -1,7 +1,9 @@
 /**
  * Reads the keys and the catalog of a snapshot as a stream, without building the state in memory.
  */
+
 import { CommandError } from '../base/command-error.ts'
+import { decodeJsonObject } from '../base/json.ts'
 import { decodeConfigurationRecord } from '../node/raft/configuration.ts'
 import type { ConfigurationRecord } from '../node/raft/types.ts'
 import { MACHINE } from '../node/state/applied-state.ts'
@@ -16,7 +18,18 @@ import { keyText } from './user-keys.ts'
 
 const [OBJECT_ROW, PART_ROW] = Buffer.from('oq')
 
+export const RECORD_TYPES = { keys: ITEMS, catalog: OBJECTS }
+
+export function itemsOfRecord(record: Uint8Array): KvItem[] {
+  const items: KvItem[] = []
+  for (const reader = new ByteReader(record, 1); reader.remaining > 0; )
+    items.push(itemFrom(reader))
+  return items
+}
+
 export class StateReader {
+  /** The snapshot's log time, once something was read. */
+  logTimeMs: number | null = null
   /** The snapshot's configuration, once something was read. */
   record: ConfigurationRecord | null = null
   readonly #size: number
@@ -30,7 +43,7 @@ export class StateReader {
   /** Yields the keys, or the rows of the catalog, that begin with `prefix`, in their order. */
   async *items(table: 'keys' | 'catalog', prefix: string): AsyncGenerator<KvItem> {
     const wanted = keyText(Buffer.from(prefix))
-    for await (const page of this.#pages(table === 'keys' ? ITEMS : OBJECTS)) {
+    for await (const page of this.#pages(RECORD_TYPES[table])) {
       for (const item of page) {
         const key = keyText(item.key)
         if (key.startsWith(wanted)) yield item
@@ -63,11 +76,22 @@ export class StateReader {
   }
 
   async *#pages(type: number): AsyncGenerator<KvItem[]> {
+    for await (const record of this.records()) {
+      // `blobs` must read to the end, whatever follows the catalog.
+      if (type === ITEMS && Number(record[0]) > type) return
+      if (record[0] === type) yield itemsOfRecord(record)
+    }
+  }
+
+  /** Yields the records of the key-value machine (snapshot-codec.ts), and checks the snapshot. */
+  async *records(): AsyncGenerator<Uint8Array> {
     const reading = new SnapshotReading(this.#size)
     const records: Uint8Array[] = []
     const joiner = new PieceJoiner((record) => void records.push(record))
     for await (const bytes of this.#open()) {
       const fault = reading.push(bytes, (piece) => {
+        // The first piece is a type byte and the metadata (applied-state.ts).
+        this.logTimeMs ??= Number(decodeJsonObject(piece.subarray(1))?.logTimeMs ?? 0)
         this.record ??=
           reading.meta && decodeConfigurationRecord(reading.meta.configuration.payload)
         if (piece[0] === MACHINE && this.record?.settings.machine === undefined)
@@ -77,14 +101,7 @@ export class StateReader {
         reading.refuseNewer('The snapshot')
         throw new CommandError('corrupt-snapshot', `the snapshot is damaged: ${fault}`)
       }
-      for (const record of records.splice(0)) {
-        // `blobs` must read to the end, whatever follows the catalog.
-        if (type === ITEMS && Number(record[0]) > type) return
-        const page: KvItem[] = []
-        for (const reader = new ByteReader(record, 1); record[0] === type && reader.remaining > 0; )
-          page.push(itemFrom(reader))
-        yield page
-      }
+      yield* records.splice(0)
     }
     if (!reading.isWhole) throw new CommandError('corrupt-snapshot', 'the snapshot is cut off')
   }

@@ -104,6 +104,6 @@ export class FolderTarget implements Target {
 }
 
 /** Some network file systems, such as SMB shares, have no fsync. */
-function unlessUnsupported(error: NodeJS.ErrnoException): void {
+export function unlessUnsupported(error: NodeJS.ErrnoException): void {
   if (!['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(`${error.code}`)) throw error
 }

@@ -7,6 +7,7 @@ import {
   type Schedule,
   type StoredSchedule,
 } from '../../backup/schedule.ts'
+import type { Stage } from '../../backup/state-copy.ts'
 import { isSameLocation } from '../../backup/target.ts'
 import { addressOf, kindOf } from '../../backup/targets/kinds.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
@@ -20,6 +21,7 @@ import {
   warn,
 } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
+import { withProgress } from '../output/progress.ts'
 import { isMeant, type When, whenOf } from '../undo/when.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
@@ -99,6 +101,10 @@ export async function mountHint(
   const other = members.find((one) => one.memberId === member && one.memberId !== memberId)
   const { isShared, whenEmpty } = kindOf(location)
   return other && !isShared ? `Run this on ${other.name}, with the disk mounted` : whenEmpty + more
+}
+
+export function stageOf(invocation: Invocation): Stage {
+  return (label, total, work) => withProgress(invocation, { label, unit: 'bytes', total }, work)
 }
 
 /** A command retries for minutes, and must not seem to hang meanwhile. */

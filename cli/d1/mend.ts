@@ -4,6 +4,8 @@
  */
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
+import type { LaneFile } from '../../functions/databases/replay.ts'
+import { withSqlite } from '../../functions/databases/sqlite-file.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
@@ -14,8 +16,6 @@ import type { ObjectPath } from '../objects/paths.ts'
 import { filesAt } from '../objects/requests.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { takePoint } from '../undo/safety-point.ts'
-import type { LaneFile } from './copy/replay.ts'
-import { withSqlite } from './copy/sqlite-file.ts'
 import { StoredObject } from './copy/stored-object.ts'
 import { withWorkFolder } from './copy/work-folder.ts'
 

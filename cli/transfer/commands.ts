@@ -1,21 +1,28 @@
 /** The commands that move keys between a cluster and a file of JSON Lines. */
 
+import { AT, KEY } from '../backup/flags.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 
 export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'export [file]',
-    help: 'write keys as JSON Lines, as of one revision, to a file or stdout',
+    help: 'write keys as JSON Lines to a file or stdout, or with --all everything to a folder',
     flags: {
       'prefix PREFIX': 'only keys that begin with this',
       inconsistent: 'read each page at its own revision; needs no watch history',
+      all: 'write keys, files, databases and apps to a folder; repeat it to resume',
+      secrets: "with --all: also write the apps' secrets, unencrypted",
+      'from TARGET': 'with --all: read a backup on this target, and need no cluster',
+      ...KEY,
+      ...AT,
       ...CLIENT,
     },
+    isOffline: ({ flags }) => flags.from !== undefined,
     notes: [
-      'Keys of a lease, such as those of locks, are left out. A key with a time to live is exported with the time that is left.',
+      'An export is of one instant. Keys of a lease, such as those of locks, are left out. A key with a time to live is exported with the time that is left.',
     ],
-    load: async () => (await import('./export.ts')).exportKeys,
+    load: async () => (await import('./export.ts')).exportData,
   },
   {
     usage: 'import [file]',

@@ -2,18 +2,51 @@
  * `raft-p2p export [file]`: the keys as JSON Lines, page by page, so that memory use does not grow
  * with the store.
  */
+
 import { fstatSync } from 'node:fs'
+import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/export/key-lines.ts'
+import { isLasting } from '../../backup/user-keys.ts'
 import type { Client, KvItem } from '../../client/client.ts'
-import { deadlineOf, isSharedLease, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
-import { CommandError, type Invocation, type Run, switchFlag, textFlag } from '../command.ts'
+import {
+  CommandError,
+  type Invocation,
+  type Run,
+  switchFlag,
+  textFlag,
+  UsageError,
+} from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
-import { encodeKeyLine, type KeyLine, keysText, Tally } from './key-lines.ts'
+import { keysText } from './texts.ts'
 
 type Pages = AsyncIterable<readonly KvItem[]>
 
-export const exportKeys: Run = async (invocation) => {
+/** The flags that mean something only beside another one. */
+const NEEDED = {
+  secrets: 'all',
+  from: 'all',
+  at: 'from',
+  'key-file': 'from',
+  'no-encryption': 'from',
+}
+
+export const exportData: Run = async (invocation) => {
+  const has = (flag: string): boolean =>
+    switchFlag(invocation, flag) || textFlag(invocation, flag) !== null
+  for (const [flag, needed] of Object.entries(NEEDED))
+    if (has(flag) && !has(needed))
+      throw new UsageError(`--${flag} needs --${needed}, which is not given`)
+  if (!has('all')) return exportKeys(invocation)
+  const narrowing = ['prefix', 'inconsistent'].find(has)
+  if (narrowing)
+    throw new UsageError(
+      `--all exports everything as of one instant, so it takes no --${narrowing}`,
+    )
+  return (await import('./export-all.ts')).exportEverything(invocation)
+}
+
+const exportKeys: Run = async (invocation) => {
   const [file = '-'] = invocation.args
   const result = await withOutput(invocation, file, (write) =>
     withClient(invocation, 'read', (client) => exportWith(invocation, client, file, write)),
@@ -65,13 +98,9 @@ async function writeLines(parts: {
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never
-    // expire. Keys of a shared lease were put with a TTL, and are exported with the remaining time.
-    const lasting = items.filter(({ lease }) => lease === 0 || isSharedLease(lease))
-    const lines = lasting.map(({ key, value, mediaType, lease }) => {
-      const ttlMs =
-        lease === 0 ? 0 : Math.min(KEY_TTL_MS_MAX, Math.max(1, deadlineOf(lease) - logTimeMs))
-      return { kind: 'key', key, value, mediaType, ttlMs } as const
-    })
+    // expire.
+    const lasting = items.filter(isLasting)
+    const lines = lasting.map((item) => keyLineOf(item, logTimeMs))
     for (const line of lines) tally.add(line)
     leased += items.length - lasting.length
     await write(lines)

@@ -19,7 +19,7 @@ import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { keysIn, type NumberedKey } from './key-file.ts'
-import { importPlan, keysText } from './key-lines.ts'
+import { importPlan, keysText } from './texts.ts'
 import { openTwice, type TwiceRead } from './twice-read.ts'
 
 /** The puts of one batch are in flight together. A batch ends when it reaches either limit. */

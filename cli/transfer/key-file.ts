@@ -3,10 +3,10 @@
  * input that is damaged or truncated.
  */
 import { isUtf8 } from 'node:buffer'
+import { type KeyRecord, parseKeyLine, Tally, type Trailer } from '../../backup/export/key-lines.ts'
 import { encodingOf } from '../../base/text/decode.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { CommandError } from '../command.ts'
-import { type KeyRecord, parseKeyLine, Tally, type Trailer } from './key-lines.ts'
 import { RecordSplitter, type SplitRecord } from './record-splitter.ts'
 
 export interface NumberedKey extends KeyRecord {

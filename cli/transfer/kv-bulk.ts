@@ -22,7 +22,7 @@ import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
 import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { withProgress } from '../output/progress.ts'
-import { importPlan, keysText } from './key-lines.ts'
+import { importPlan, keysText } from './texts.ts'
 
 const FIELDS: Readonly<Record<string, string>> = {
   key: 'string',

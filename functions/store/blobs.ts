@@ -29,7 +29,11 @@ export function chunkKeys(name: string, { hash, sizeBytes }: BlobId): string[] {
 }
 
 /** Rejects when a chunk is missing or was changed. */
-export async function loadBlob(client: Client, name: string, id: BlobId): Promise<Buffer> {
+export async function loadBlob(
+  client: Pick<Client, 'getBytes'>,
+  name: string,
+  id: BlobId,
+): Promise<Buffer> {
   // The hash verifies the bytes, so try a stale read first, which also works without a leader.
   for (const consistency of ['stale', 'linearizable'] as const) {
     const chunks: Uint8Array[] = []

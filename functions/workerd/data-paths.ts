@@ -5,14 +5,22 @@ import type { Store } from '../store/workerd-bindings.ts'
 
 /** Each Durable Object, database, queue and Workflow has a folder NAMESPACE/ID/ below this. */
 export const OBJECTS_PREFIX = 'v1/do/'
-/** workerd derives both from the `uniqueKey` of the D1 service (config/services.ts). */
-const D1 = { namespace: 'aCbXd75O5DhRRdvSdxDszA', key: hash('sha256', 'd1', 'buffer') }
+/** workerd derives it from the `uniqueKey` of the D1 service (config/services.ts). */
+const D1_NAMESPACE = 'aCbXd75O5DhRRdvSdxDszA'
 
 export function prefixOfStore(store: Store): string {
   if (store.type === 'r2') return `${R2_PREFIX}${store.bucket}/`
   // This is `idFromName`: half an id from the name, and then the signature of that half.
-  const half = (input: string | Buffer): Buffer =>
-    createHmac('sha256', D1.key).update(input).digest().subarray(0, 16)
-  const base = half(store.database)
-  return `${OBJECTS_PREFIX}${D1.namespace}/${base.toString('hex')}${half(base).toString('hex')}/`
+  const base = halfId('d1', store.database)
+  return `${OBJECTS_PREFIX}${D1_NAMESPACE}/${base}${halfId('d1', Buffer.from(base, 'hex'))}/`
+}
+
+/** Whether an object belongs to the namespace of this `uniqueKey`, which has signed its id. */
+export function isIdOf(uniqueKey: string, id: string): boolean {
+  return id.slice(32) === halfId(uniqueKey, Buffer.from(id.slice(0, 32), 'hex'))
+}
+
+function halfId(uniqueKey: string, input: string | Buffer): string {
+  const key = hash('sha256', uniqueKey, 'buffer')
+  return createHmac('sha256', key).update(input).digest('hex').slice(0, 32)
 }

@@ -7,6 +7,7 @@ import { createGunzip, createGzip } from 'node:zlib'
 import { persistently } from '../../../backup/cluster-calls.ts'
 import { decodeJsonObject } from '../../../base/json.ts'
 import type { Client } from '../../../client/client.ts'
+import { type LaneFile, Replay } from '../../../functions/databases/replay.ts'
 import { findFile, listFiles } from '../../../functions/workerd/files.ts'
 import { BATCH_MAX } from '../../../objects/catalog/changes.ts'
 import {
@@ -22,7 +23,6 @@ import { ask } from '../../objects/requests.ts'
 import { receive, send, stallMsOf } from '../../objects/transfer.ts'
 import { openSource } from '../../objects/upload-source.ts'
 import type { Advance } from '../../output/progress.ts'
-import { type LaneFile, Replay } from './replay.ts'
 
 export interface Workplace {
   readonly invocation: Invocation

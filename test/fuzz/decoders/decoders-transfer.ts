@@ -1,6 +1,6 @@
 /** The decoder of the files that `import` reads. */
 import fc from 'fast-check'
-import { encodeKeyLine, type KeyLine, parseKeyLine } from '../../../cli/transfer/key-lines.ts'
+import { encodeKeyLine, type KeyLine, parseKeyLine } from '../../../backup/export/key-lines.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import { type AnyRow, row, throwing } from './rows.ts'
 
@@ -12,7 +12,7 @@ const bytes = fc.oneof(
 export const TRANSFER_DECODERS: readonly AnyRow[] = [
   row<string, KeyLine>({
     name: 'a line of an export',
-    covers: ['cli/transfer/key-lines.ts#parseKeyLine', 'protocol/kv/kv-json.ts#readFields'],
+    covers: ['backup/export/key-lines.ts#parseKeyLine', 'protocol/kv/kv-json.ts#readFields'],
     kind: 'text',
     inner: 'json',
     values: fc.oneof(

@@ -1,9 +1,9 @@
 /** The files of `export` and `import`: what is read back, and how damage is named. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { encodeKeyLine, type KeyRecord, Tally } from '../../../backup/export/key-lines.ts'
 import { progressLine } from '../../../cli/output/progress.ts'
 import { keysIn } from '../../../cli/transfer/key-file.ts'
-import { encodeKeyLine, type KeyRecord, Tally } from '../../../cli/transfer/key-lines.ts'
 
 const RECORDS: readonly KeyRecord[] = [
   { key: Uint8Array.of(97), value: new TextEncoder().encode('\ufeffé\n'), mediaType: '', ttlMs: 0 },

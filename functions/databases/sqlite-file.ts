@@ -4,8 +4,8 @@
  */
 import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import type { Database } from 'node-sqlite3-wasm'
-import { dump, quotedName } from '../../../functions/workerd/inside/sql-dump.ts'
-import { CommandError } from '../../command.ts'
+import { CommandError } from '../../base/command-error.ts'
+import { dump, quotedName } from '../workerd/inside/sql-dump.ts'
 
 /** Two bytes of a file's header say whether it uses a WAL, as workerd's do. */
 const JOURNAL = { at: 18, none: 1, wal: 2 }
@@ -112,6 +112,11 @@ export function reword(
   for (const [from, to] of pairs)
     if (from !== to) database.run('UPDATE sqlite_schema SET sql = ? WHERE sql = ?', [to, from])
   database.exec('PRAGMA writable_schema=RESET')
+}
+
+/** Lets any SQLite read the file without making a WAL beside it, as on a read-only disk. */
+export function makeStandalone(path: string): void {
+  setJournal(path, JOURNAL.none)
 }
 
 function setJournal(path: string | null, kind: number): void {

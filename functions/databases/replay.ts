@@ -1,13 +1,34 @@
 /**
  * Builds the SQLite files of a Durable Object from its snapshot and its log, as a takeover does.
  */
-import { closeSync, copyFileSync, ftruncateSync, openSync, writeFileSync, writeSync } from 'node:fs'
+
+import {
+  closeSync,
+  copyFileSync,
+  createReadStream,
+  ftruncateSync,
+  openSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ContentReader, DatabaseFile, Frame } from '../../../objects/databases/format.ts'
+import { pipeline } from 'node:stream'
+import { createGunzip } from 'node:zlib'
+import { CommandError } from '../../base/command-error.ts'
+import { decodeJsonObject } from '../../base/json.ts'
+import { ContentReader, type DatabaseFile, type Frame } from '../../objects/databases/format.ts'
 
 export interface LaneFile {
   readonly name: string
   readonly path: string
+}
+
+/** Returns the last session that an instance has opened, from the object's `leader.json`, or 0. */
+export function sessionIn(owner: Uint8Array | null, path: string): number {
+  const from = owner === null ? 0 : decodeJsonObject(owner)?.from
+  if (typeof from === 'number') return from
+  throw new CommandError('bad-file', `${path} must name a session, but is damaged`)
 }
 
 export class Replay {
@@ -24,6 +45,43 @@ export class Replay {
 
   get lanes(): LaneFile[] {
     return [...this.#lanes.values()]
+  }
+
+  /**
+   * Yields those of a session's files that lead to `goal`. They are given in the order of their
+   * keys, and each must be applied before the next is asked for.
+   */
+  *needed<File extends DatabaseFile>(files: readonly File[], goal: number): Generator<File> {
+    const snapshot = files.find(({ isSnapshot }) => isSnapshot)
+    if (snapshot && (this.#lanes.size === 0 || snapshot.end > this.end)) yield snapshot
+    for (const file of files) if (this.end < Math.min(goal, file.end)) yield file
+  }
+
+  /** The file is downloaded first, so that a failed transfer changes no database. */
+  async applyStored(
+    bucket: string,
+    file: DatabaseFile,
+    stored: AsyncIterable<Uint8Array>,
+  ): Promise<void> {
+    const packed = join(this.#folder, 'packed')
+    await writeFile(packed, stored)
+    // An error of either stream ends the reading.
+    const content = pipeline(
+      createReadStream(packed),
+      createGunzip({ chunkSize: 2 ** 18 }),
+      () => {},
+    )
+    try {
+      await this.apply(file, new ContentReader(content))
+    } catch (error) {
+      if ('syscall' in (error as object)) throw error
+      throw new CommandError(
+        'bad-file',
+        `${bucket}/${file.key} is damaged: ${(error as Error).message}`,
+      )
+    } finally {
+      content.destroy()
+    }
   }
 
   /** A batch after a gap is skipped, because a later and wider one may cover both. */

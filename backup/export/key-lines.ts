@@ -6,11 +6,11 @@
 
 import { createHash } from 'node:crypto'
 import { MalformedError } from '../../protocol/bytes.ts'
-import { ttlMistake } from '../../protocol/kv/expiry.ts'
+import { deadlineOf, KEY_TTL_MS_MAX, ttlMistake } from '../../protocol/kv/expiry.ts'
 import { isMediaType } from '../../protocol/kv/items.ts'
 import { bytesJson, readFields } from '../../protocol/kv/kv-json.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
-import type { Plan } from '../output/confirm.ts'
+import type { KvItem } from '../../protocol/protocol.ts'
 
 export interface KeyRecord {
   readonly key: Uint8Array
@@ -74,8 +74,14 @@ export function parseKeyLine(text: string): KeyLine {
   })
 }
 
-export function keysText(count: number): string {
-  return `${count} ${count === 1 ? 'key' : 'keys'}`
+/** A key of a shared lease was put with a TTL, and gets the time that is left at `logTimeMs`. */
+export function keyLineOf(
+  { key, value, mediaType, lease }: KvItem,
+  logTimeMs: number,
+): KeyLine & KeyRecord {
+  const ttlMs =
+    lease === 0 ? 0 : Math.min(KEY_TTL_MS_MAX, Math.max(1, deadlineOf(lease) - logTimeMs))
+  return { kind: 'key', key, value, mediaType, ttlMs }
 }
 
 function jsonOf(text: string): unknown {
@@ -107,14 +113,5 @@ export class Tally {
   /** May be called only once. */
   finish(): Trailer {
     return { count: this.#count, sha256: this.#hash.digest('hex') }
-  }
-}
-
-/** Input from stdin leaves nothing there to answer a question with. */
-export function importPlan(file: string, keys: number, overwritten: number): Plan {
-  return {
-    what: [`This puts ${keysText(keys)}, and so overwrites ${keysText(overwritten)}.`],
-    value: { file, keys, overwritten },
-    isMinor: overwritten === 0 || file === '-',
   }
 }

@@ -1,0 +1,156 @@
+/** The parts of an export that an app has among the keys: settings, code, assets and KV. */
+import { isUtf8 } from 'node:buffer'
+import { CommandError } from '../../base/command-error.ts'
+import { decodeJsonObject } from '../../base/json.ts'
+import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
+import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
+import { type BlobId, loadBlob } from '../../functions/store/blobs.ts'
+import {
+  decodeRecordText,
+  engineOf,
+  FUNCTIONS_PREFIX,
+  type FunctionRecord,
+  nameIn,
+  openWithAny,
+} from '../../functions/store/record.ts'
+import { type Source, unpackSource } from '../../functions/store/source.ts'
+import { keyText } from '../user-keys.ts'
+import { failedPart, filePart, type Part } from './part.ts'
+import type { Spool } from './spool.ts'
+
+/** Matches what follows an app's own key in the other keys that `deploy` and its hosts write. */
+const APP_KEY_END = /^(\/(pending|started|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
+const SEALED = /^[\da-f]{64}\n\{/
+
+/** The apps by their names. The record is null if no token opens it. */
+export type Apps = ReadonlyMap<string, FunctionRecord | null>
+
+/** An app that has settings, but was never deployed, counts too. */
+export function appsIn(spool: Spool, tokens: readonly string[]): Apps {
+  const apps = new Map<string, FunctionRecord | null>()
+  for (const item of spool.items('keys', FUNCTIONS_PREFIX)) {
+    const key = keyText(item.key)
+    const name = nameIn(key) ?? nameIn(key.replace(/\/pending$/, ''))
+    if (name === null || apps.has(name)) continue
+    const sealed = decodeRecordText(item.value)
+    if (SEALED.test(sealed)) apps.set(name, openWithAny(name, sealed, tokens))
+  }
+  return apps
+}
+
+/** Whether a key only stores an app that has a folder. Such keys hold its encrypted secrets. */
+export function storesApp(apps: Apps, key: Uint8Array): boolean {
+  const text = keyText(key)
+  const own = text.split('/', 2).join('/')
+  return Boolean(apps.get(nameIn(own) ?? '')) && APP_KEY_END.test(text.slice(own.length))
+}
+
+export async function appParts(
+  spool: Spool,
+  [name, record]: [string, FunctionRecord | null],
+  hasSecrets: boolean,
+): Promise<Part[]> {
+  const within = (part: Part): Part => ({ ...part, name: `apps/${name}/${part.name}` })
+  if (record === null)
+    return [
+      within(
+        failedPart(
+          'code',
+          'no token of this cluster has signed the app, so it is only in keys.jsonl: deploy it again, or remove it',
+        ),
+      ),
+    ]
+  const { secrets, bindings, stopped } = record
+  const parts = [jsonPart('settings.json', settingsOf(record))]
+  if (hasSecrets && Object.keys(secrets).length > 0) parts.push(jsonPart('secrets.json', secrets))
+  if (stopped?.is === 'restoring' && !stopped.isWhole)
+    parts.push(failedPart('data', 'an undo had replaced only a part of its databases and files'))
+  for (const [binding, id] of Object.entries(bindings.kv))
+    parts.push(filePart(`kv/${binding}.json`, () => bulkFile(spool, id)))
+  const orFailed = (folder: string) => (error: CommandError) => {
+    if (error.code !== 'bad-file') throw error
+    return [failedPart(folder, error.message)]
+  }
+  const code = await codeParts(spool, record).catch(orFailed('code'))
+  const assets = await assetParts(spool, record).catch(orFailed('assets'))
+  return [...parts, ...code, ...assets].map(within)
+}
+
+function jsonPart(name: string, value: object): Part {
+  return filePart(name, () => [`${JSON.stringify(value, null, 2)}\n`])
+}
+
+function settingsOf(record: FunctionRecord): object {
+  const { code: _code, bundle: _bundle, secrets, crons, ...rest } = record
+  return {
+    ...rest,
+    engine: engineOf(record),
+    crons: crons.map(({ text }) => text),
+    secretNames: Object.keys(secrets),
+  }
+}
+
+async function codeParts(spool: Spool, record: FunctionRecord): Promise<Part[]> {
+  if (record.codeOf === 0) return []
+  const { code, sourceMap, workerd }: Source = record.bundle
+    ? unpackSource(await blobOf(spool, record, record.bundle))
+    : { code: record.code, sourceMap: null }
+  const modules = workerd?.modules ?? [{ name: 'index.js', type: 'esModule', content: code }]
+  const parts: Part[] = modules.map(({ name, type, content }, at) => ({
+    ...filePart(`code/${name}`, () => [
+      Buffer.from(content, type === 'data' || type === 'wasm' ? 'base64' : 'utf8'),
+    ]),
+    facts: { module: type, ...(at === 0 && { isMain: true }) },
+  }))
+  if (sourceMap !== null) parts.push(filePart(`${parts[0]?.name}.map`, () => [sourceMap]))
+  return parts
+}
+
+/** No other code of the export knows where assets are stored. */
+async function assetParts(spool: Spool, record: FunctionRecord): Promise<Part[]> {
+  const { assets } = record.bindings
+  if (assets === null) return []
+  const { files, redirects, headers } = manifestIn(await blobOf(spool, record, assets.manifest))
+  const parts = Object.entries(files).map(
+    ([path, file]): Part => ({
+      name: `assets${path}`,
+      size: file.sizeBytes,
+      write: async ({ put }) => put([await blobOf(spool, record, file)]),
+    }),
+  )
+  const rules = {
+    _redirects: redirects.map(({ pattern, to, status }) => `${pattern} ${to} ${status}\n`),
+    _headers: headers.flatMap(({ pattern, set, unset }) => [
+      `${pattern}\n`,
+      ...unset.map((name) => `  ! ${name}\n`),
+      ...set.map(([name, value]) => `  ${name}: ${value}\n`),
+    ]),
+  }
+  for (const [name, lines] of Object.entries(rules))
+    if (lines.length > 0) parts.push(filePart(`assets/${name}`, () => lines))
+  return parts
+}
+
+function blobOf(spool: Spool, { name }: FunctionRecord, id: BlobId): Promise<Buffer> {
+  const keys = { getBytes: async (key: unknown) => spool.value('keys', `${key}`) }
+  return loadBlob(keys, name, id).catch(({ message }: Error) => {
+    throw new CommandError('bad-file', message)
+  })
+}
+
+/** Yields a namespace as the file that `wrangler kv bulk put` and `import --namespace` read. */
+function* bulkFile(spool: Spool, id: string): Generator<string> {
+  const [values, infos] = prefixesOfNamespace(id)
+  let comma = ''
+  yield '['
+  for (const item of spool.items('keys', values)) {
+    const key = Buffer.from(item.key).toString('utf8', values.length)
+    const base64 = !isUtf8(item.value) || undefined
+    const value = Buffer.from(item.value).toString(base64 ? 'base64' : 'utf8')
+    const info = spool.value('keys', infos + key)
+    const { expiration, metadata } = (info && decodeJsonObject(info)) ?? {}
+    yield `${comma}\n${JSON.stringify({ key, value, base64, expiration, metadata })}`
+    comma = ','
+  }
+  yield '\n]\n'
+}

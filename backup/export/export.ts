@@ -1,0 +1,180 @@
+/**
+ * Exports everything as of one instant, in forms that need none of this project's code
+ * (docs/guide/export.md).
+ *
+ *   step                                              a repetition after an interruption
+ *   1 copy the keys and the catalog to .unfinished/   begins anew, with a later instant
+ *   2 write the parts, with chunks from the source    keeps the instant, and the finished parts
+ *   3 write the manifest, and remove .unfinished/     is refused once that is gone
+ */
+import { setMaxListeners } from 'node:events'
+import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { CommandError } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
+import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
+import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
+import type { Stage } from '../state-copy.ts'
+import { isLasting } from '../user-keys.ts'
+import { appBucketParts } from './app-bucket.ts'
+import { type Apps, appParts, appsIn, storesApp } from './apps.ts'
+import { ExportFolder } from './folder.ts'
+import { earlierInstant, type Instant, newInstant, SPOOL_FILE, tokensAt } from './instant.ts'
+import { encodeKeyLine, keyLineOf, Tally } from './key-lines.ts'
+import { filePart, type Part } from './part.ts'
+import type { Source } from './sources.ts'
+import { Spool } from './spool.ts'
+import { StoredFiles } from './stored-files.ts'
+import { type ExportProblem, PartWriter } from './writer.ts'
+
+/** The planning lets timers and signals run after this many parts. */
+const PARTS_PER_TURN = 1000
+
+export interface Exported {
+  readonly clusterId: string
+  /** The instant, as an index of the log and as a time. */
+  readonly index: number
+  readonly atMs: number
+  /** The number of the backup that was read, or null. */
+  readonly backup: number | null
+  readonly isResumed: boolean
+  readonly files: number
+  readonly bytes: number
+  /** How many files are in `renamed/`. */
+  readonly renamed: number
+  /** How many secrets of apps were left out. */
+  readonly omittedSecrets: number
+  /** The export is whole only if there are none. */
+  readonly problems: readonly ExportProblem[]
+}
+
+interface Exporting {
+  readonly hasSecrets: boolean
+  readonly signal: AbortSignal
+  readonly stage: Stage
+}
+
+export async function exportAll(
+  source: Source,
+  path: string,
+  options: Exporting,
+): Promise<Exported> {
+  const { hasSecrets, signal, stage } = options
+  // Each request in flight listens to the signal.
+  setMaxListeners(0, signal)
+  let folder: ExportFolder | undefined
+  let isWhole = false
+  try {
+    const opened = new ExportFolder(path, signal)
+    folder = opened
+    const earlier = await earlierInstant(opened, source, hasSecrets)
+    const instant = earlier ?? (await newInstant(opened, source, hasSecrets, stage))
+    const { id, clusterId, index, atMs, backup } = instant
+    const written = await source.holding(id, () => writeAll(source, opened, instant, options))
+    isWhole = written.problems.length === 0
+    if (isWhole) await source.release(id)
+    return { clusterId, index, atMs, backup, isResumed: earlier !== null, ...written }
+  } catch (error) {
+    signal.throwIfAborted()
+    throw explained(error as NodeJS.ErrnoException, path)
+  } finally {
+    folder?.close({ isWhole })
+  }
+}
+
+async function writeAll(
+  source: Source,
+  folder: ExportFolder,
+  instant: Instant,
+  { hasSecrets, signal, stage }: Exporting,
+): Promise<Omit<Exported, keyof Instant | 'isResumed'>> {
+  const spool = new Spool(join(folder.root, SPOOL_FILE))
+  try {
+    const apps = appsIn(spool, await tokensAt(instant, source))
+    const files = new StoredFiles(spool, source)
+    const parts = await planOf(spool, files, apps, instant)
+    const writer = new PartWriter(folder)
+    await writer.open()
+    let total = 0
+    let count = 0
+    for (const { name, size } of parts()) {
+      writer.names.reserveFolders(name)
+      total += size
+      if (++count % PARTS_PER_TURN === 0) await setImmediate(null, { signal })
+    }
+    await stage('exporting', total, (advance) =>
+      inParallel(parts(), PARALLEL_CHUNKS, (part) => writer.write(part, advance)),
+    )
+    const { clusterId, index, backup } = instant
+    await writer.finish({
+      ...{ format: 'raft-p2p-export', version: 1, clusterId, index, backup, hasSecrets },
+      at: new Date(instant.atMs).toISOString(),
+      apps: [...apps.keys()],
+      buckets: files.buckets(),
+    })
+    const secrets = [...apps.values()].flatMap((one) => Object.keys(one?.secrets ?? {}))
+    return {
+      ...writer.counts,
+      omittedSecrets: hasSecrets ? 0 : secrets.length,
+      problems: writer.problems,
+    }
+  } finally {
+    spool.close()
+  }
+}
+
+/** Databases come first, because their chunks are the first to go if the hold expires. */
+async function planOf(
+  spool: Spool,
+  files: StoredFiles,
+  apps: Apps,
+  { hasSecrets, logTimeMs }: Instant,
+): Promise<() => Iterable<Part>> {
+  const buckets = files.buckets().map(({ name }) => name)
+  const groups: (() => Iterable<Part>)[] = []
+  for (const bucket of buckets)
+    if (bucket.startsWith(APP_BUCKET_PREFIX)) groups.push(await appBucketParts(files, bucket, apps))
+  for (const app of apps) {
+    const parts = await appParts(spool, app, hasSecrets)
+    groups.push(() => parts)
+  }
+  return function* () {
+    for (const group of groups) yield* group()
+    yield filePart('keys.jsonl', () => keyLines(spool, apps, logTimeMs))
+    for (const bucket of buckets.filter((one) => !one.startsWith(APP_BUCKET_PREFIX))) {
+      yield filePart(`buckets/${bucket}/`, () => [])
+      for (const [key, object] of files.list(bucket))
+        yield files.partOf(`buckets/${bucket}/${key}`, object)
+    }
+  }
+}
+
+function* keyLines(spool: Spool, apps: Apps, logTimeMs: number): Generator<string> {
+  const tally = new Tally()
+  yield `${encodeKeyLine({ kind: 'header' })}\n`
+  for (const item of spool.items('keys', '')) {
+    if (!isLasting(item) || storesApp(apps, item.key)) continue
+    const line = keyLineOf(item, logTimeMs)
+    tally.add(line)
+    yield `${encodeKeyLine(line)}\n`
+  }
+  yield `${encodeKeyLine({ kind: 'trailer', ...tally.finish() })}\n`
+}
+
+function explained(error: NodeJS.ErrnoException, path: string): Error {
+  if (error.syscall === undefined) return error
+  if (isDiskFull(error))
+    return new CommandError(
+      'disk-full',
+      `the export is not finished, because the disk of ${path} is full`,
+      'Make room, or move the folder to a larger disk. Then repeat the export, which resumes',
+    )
+  return new CommandError(
+    'unwritable',
+    `${path} cannot be written: ${error.message}`,
+    error.code === 'ENOENT'
+      ? 'Check that its disk is mounted, and that no other export uses it'
+      : null,
+  )
+}

@@ -1,0 +1,31 @@
+/** The unit in which an export is planned, written and resumed. */
+import { CommandError } from '../../base/command-error.ts'
+import type { Content } from './folder.ts'
+
+/** A file, the files of one Durable Object, or a folder. */
+export interface Part {
+  /** The path that it should have. With a slash at the end and no size, it is a folder. */
+  readonly name: string
+  /** The bytes that it reports to `advance`. */
+  readonly size: number
+  /** What the manifest says about it beside its hash. */
+  readonly facts?: { readonly modifiedMs?: number; readonly [name: string]: unknown }
+  /** A CommandError `bad-file` or `io` is listed as a problem, and the export goes on. */
+  write(output: Output): Promise<void>
+}
+
+export interface Output {
+  /** Writes the part's own file, or with a `name` a further one. */
+  put(content: Content, name?: string): Promise<void>
+  advance(bytes: number): void
+  /** Returns an unused path on the disk of the export. The part removes what it makes there. */
+  scratchPath(): string
+}
+
+export function filePart(name: string, content: () => Content): Part {
+  return { name, size: 0, write: ({ put }) => put(content()) }
+}
+
+export function failedPart(name: string, problem: string): Part {
+  return { name, size: 0, write: () => Promise.reject(new CommandError('bad-file', problem)) }
+}

@@ -1,0 +1,130 @@
+/** What an export reads: a running cluster, or a backup. Either is a snapshot and its chunks. */
+import { randomBytes } from 'node:crypto'
+import { CommandError } from '../../base/command-error.ts'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { earlierTokensOf } from '../../functions/host/access.ts'
+import { ID_DIGITS } from '../../objects/catalog/records.ts'
+import type { EarlierTokens } from '../../protocol/host-ports.ts'
+import {
+  holdPoint,
+  persistently,
+  reachableChunk,
+  statusAtStart,
+  whileRenewing,
+} from '../cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
+import { snapshotFrom } from '../state-copy.ts'
+
+export interface Snapshot {
+  /** The hold or the backup that has its chunks. */
+  readonly id: string
+  readonly clusterId: string
+  readonly index: number
+  readonly atMs: number
+  /** The number of the backup, or null. */
+  readonly backup: number | null
+  readonly sizeBytes: number
+  readonly chunks: AsyncIterable<Uint8Array>
+}
+
+export interface Source {
+  /** An export is resumed only from a source of the same name. */
+  readonly name: string
+  /** Calls `read` with a snapshot, and with a new one after a transient failure. */
+  capture<T>(read: (snapshot: Snapshot) => Promise<T>): Promise<T>
+  /** Keeps the chunks of a captured snapshot while `work` runs. */
+  holding<T>(id: string, work: () => Promise<T>): Promise<T>
+  release(id: string): Promise<void>
+  /** Returns the admin tokens that may have signed the apps. */
+  tokens(id: string): Promise<EarlierTokens>
+  /** Throws CommandError `bad-file` or `io` if only this chunk may be at fault. */
+  readChunk(name: string): Promise<Uint8Array>
+}
+
+export async function clusterSource(client: Client, signal: AbortSignal): Promise<Source> {
+  const { clusterId, machine } = await statusAtStart(client, signal)
+  if (machine !== null) throw customMachine()
+  // A hold that cannot be removed expires.
+  const release = async (blob: string): Promise<void> =>
+    void (await askFiles(client, 'removePoint', { blob }).catch(() => {}))
+  return {
+    name: `cluster ${clusterId}`,
+    async capture(read) {
+      const id = randomBytes(ID_DIGITS / 2).toString('hex')
+      const attempt = async () =>
+        read({ id, atMs: Date.now(), backup: null, ...(await snapshotFrom(client, signal)) })
+      await holdPoint(client, id, 'begin')
+      return whileRenewing(client, id, () => persistently(attempt, { signal })).catch(
+        async (error) => {
+          await release(id)
+          throw error
+        },
+      )
+    },
+    async holding(id, work) {
+      // After a long interruption the hold has expired. Blobs never change, so those that are left
+      // are still of the same instant, and a new hold keeps them.
+      await holdPoint(client, id, 'begin')
+      await holdPoint(client, id, 'taken')
+      return whileRenewing(client, id, work)
+    },
+    release,
+    tokens: () => persistently(() => earlierTokensOf({ client }), { signal }),
+    async readChunk(name) {
+      const bytes = await reachableChunk(client, name, signal).catch((error: CommandError) => {
+        if (error.code !== 'not-found') throw error
+        throw new CommandError(
+          'bad-file',
+          "it was deleted or replaced after the export's instant, and the cluster no longer keeps it",
+        )
+      })
+      if (bytes !== null) return bytes
+      throw new CommandError('bad-file', `the cluster has no reachable copy of chunk ${name}`)
+    },
+  }
+}
+
+/**
+ * A resumed export goes on with its own backup, although "the newest" or "a day ago" may now mean
+ * another one. Only a backup that `isNumbered` by the caller must be the same.
+ */
+export function backupSource(
+  repository: Repository,
+  backup: StoredBackup,
+  isNumbered: boolean,
+): Source {
+  const { name, clusterId, index, atMs, stateBytes: sizeBytes } = backup
+  return {
+    name: `the backups of target ${repository.id}`,
+    capture: (read) =>
+      read({
+        id: name,
+        clusterId,
+        index,
+        atMs,
+        backup: backup.id,
+        sizeBytes,
+        chunks: repository.snapshotOf(backup),
+      }),
+    async holding(id, work) {
+      const isKept = (await repository.names()).includes(id)
+      if (isKept && (id === name || !isNumbered)) return work()
+      throw new CommandError(
+        'not-empty',
+        `the unfinished export needs backup ${Number.parseInt(id, 10)}, but ${isKept ? `backup ${backup.id} is named` : 'that was pruned'}`,
+        'Name a new folder',
+      )
+    },
+    release: async () => {},
+    tokens: async (id) => ({ trusted: (await repository.backup(id)).tokens, retired: [] }),
+    readChunk: (chunk) => repository.read(PATHS.chunk(chunk)),
+  }
+}
+
+export function customMachine(): CommandError {
+  return new CommandError(
+    'unsupported',
+    'an export needs the key-value store, but this cluster has a custom state machine',
+  )
+}

@@ -1,0 +1,63 @@
+/** `raft-p2p export --all DIR`. */
+import { type Exported, exportAll } from '../../backup/export/export.ts'
+import { backupSource, clusterSource, type Source } from '../../backup/export/sources.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import { expandHome } from '../../base/text/read.ts'
+import { sizeText } from '../../diagnosis/finding.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import { openBackup, showWaits, stageOf } from '../backup/given.ts'
+import { EXIT, type Run, reportData, switchFlag, textFlag, UsageError } from '../command.ts'
+import { timeText } from '../objects/bucket.ts'
+import { withFiles } from '../objects/requests.ts'
+import { isStdout } from '../output/output-file.ts'
+import { whenOf } from '../undo/when.ts'
+
+const PROBLEMS_SHOWN_MAX = 20
+
+export const exportEverything: Run = async (invocation) => {
+  const folder = expandHome(invocation.args[0] ?? '')
+  if (folder === '' || isStdout(folder))
+    throw new UsageError('export --all needs a folder, but got none')
+  const from = textFlag(invocation, 'from')
+  // A signal of the system simply ends the process, and the next run resumes.
+  const { signal } = new AbortController()
+  const options = {
+    hasSecrets: switchFlag(invocation, 'secrets'),
+    signal,
+    stage: stageOf(invocation),
+  }
+  const write = (source: Source): Promise<Exported> => exportAll(source, folder, options)
+  showWaits(invocation)
+  const exported = await (from === null
+    ? withFiles(invocation, 'admin', (client) => clusterSource(client, signal).then(write))
+    : write(
+        backupSource(...(await openBackup(invocation, [from])), 'id' in (whenOf(invocation) ?? {})),
+      ))
+  reportData(
+    invocation,
+    { folder, ...exported },
+    linesOf(folder, exported).map((one) => escapeControls(one)),
+  )
+  return exported.problems.length === 0 ? EXIT.ok : EXIT.error
+}
+
+function linesOf(folder: string, exported: Exported): string[] {
+  const { files, bytes, atMs, backup, isResumed, renamed, omittedSecrets, problems } = exported
+  const facts = [
+    counted(files, 'file'),
+    sizeText(bytes),
+    `as of ${timeText(atMs)}`,
+    backup !== null && `from backup ${backup}`,
+    isResumed && 'resumed',
+  ].filter(Boolean)
+  return [
+    ...problems.slice(0, PROBLEMS_SHOWN_MAX).map(({ name, problem }) => `${name}: ${problem}`),
+    `${problems.length === 0 ? 'OK' : 'NOT WHOLE'} ${folder}  (${facts.join(', ')})`,
+    renamed > 0 &&
+      `renamed/ has ${counted(renamed, 'file')} whose name a file system cannot hold. manifest.json has the names.`,
+    omittedSecrets > 0 &&
+      `Left out: ${counted(omittedSecrets, 'secret')} of apps. An export with --secrets has them.`,
+    problems.length > 0 &&
+      `manifest.json lists ${counted(problems.length, 'problem')}. Repeat the command to try again for the same instant, or name a new folder for another one.`,
+  ].filter((line) => line !== false)
+}

@@ -7,7 +7,9 @@ const WAIT = {
   'timeout D': 'give up if no node begins a request within this time (default: 10s)',
   remote: "as in wrangler; the database is always the cluster's",
 }
-const WHOSE = { 'function NAME': 'the function, if several have such a database' }
+const WHOSE = {
+  'function NAME': 'the function, if several have such a database (default: that of this folder)',
+}
 
 export const D1: CommandGroup = {
   usage: 'd1',
@@ -46,9 +48,14 @@ export const D1: CommandGroup = {
     },
     {
       usage: 'd1 export <database> <file>',
-      help: 'write a database as SQL; - is stdout',
+      help: 'write a database as SQL or as a SQLite file; - is stdout',
       notes: [DATABASE],
-      flags: { ...WHOSE, ...CLIENT, remote: WAIT.remote },
+      flags: {
+        sqlite: 'write a SQLite file, which can also hold full-text tables',
+        ...WHOSE,
+        ...CLIENT,
+        remote: WAIT.remote,
+      },
       load: async () => (await import('./export.ts')).exportDatabase,
     },
     {

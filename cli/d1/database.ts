@@ -26,6 +26,7 @@ import type { ObjectPath } from '../objects/paths.ts'
 import { withFiles } from '../objects/requests.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { pointBefore } from '../undo/safety-point.ts'
+import { type ProjectDatabase, projectDatabase } from './project.ts'
 
 const LONG_CHARS = 1_000_000
 
@@ -50,7 +51,13 @@ export function withDatabase<T>(
 ): Promise<T> {
   return withFiles(invocation, 'admin', async (client, view) => {
     const access = await accessOf(client)
-    const database = await lookUp(access, wanted, owner, commandsOf(invocation, verb))
+    const here = owner === null && verb !== 'migrate' ? projectDatabase(wanted) : null
+    const database = await lookUp(access, { wanted, owner, here }, commandsOf(invocation, verb))
+    if (here && here.database !== database.declared)
+      warn(
+        invocation.io,
+        `this folder declares the database ${here.database}, but the command uses ${database.database} of ${database.name}, the only one that is deployed as ${wanted}`,
+      )
     if (verb !== 'export') await nameOthers(invocation, access, database)
     const ask: Ask = (request) => {
       const total = 'sql' in request ? request.sql.length : 0
@@ -114,13 +121,20 @@ function commandsOf(invocation: Invocation, verb: string): [project: string, com
   return [project.map(pastable).join(' '), command.map(pastable).join(' ')]
 }
 
+interface Query {
+  readonly wanted: string
+  readonly owner: string | null
+  readonly here: ProjectDatabase | null
+}
+
+type Match = Database & Readonly<Record<'user' | 'binding' | 'declared', string>>
+
 async function lookUp(
   access: Access,
-  wanted: string,
-  owner: string | null,
+  { wanted, owner, here }: Query,
   [project, command]: [string, string],
-): Promise<Database> {
-  const all: (Database & Readonly<Record<'user' | 'binding' | 'declared', string>>)[] = []
+): Promise<Match> {
+  const all: Match[] = []
   for (const name of owner === null ? await functionNames(access) : [owner]) {
     const env = (await recordAt(access, name))?.bindings.workerd?.env ?? {}
     for (const [binding, one] of Object.entries(env)) {
@@ -141,12 +155,16 @@ async function lookUp(
     ...all.filter((one) => one.binding === wanted),
   ]
   // Within one function a database's name counts before a binding's.
-  const firsts = matches.filter((one) => one === matches.find(({ user }) => user === one.user))
+  const ofEach = matches.filter((one) => one === matches.find(({ user }) => user === one.user))
+  // The project may be deployed under another name, so its database's name alone counts too.
+  const alike = ofEach.filter(({ declared }) => declared === here?.database)
+  const ofProject = alike.filter(({ user }) => user === here?.project)
+  const firsts = [ofProject, alike].find(({ length }) => length > 0) ?? ofEach
   if (new Set(firsts.map(({ name, database }) => `${name}/${database}`)).size > 1)
     throw new UsageError(
       `the functions ${firsts.map(({ user }) => user).join(', ')} each have a database ${wanted}: choose one with --function`,
     )
-  if (matches[0] !== undefined) return matches[0]
+  if (firsts[0] !== undefined) return firsts[0]
   // The advice below would deploy the project's default environment, which may be another function.
   const own = [...new Set(all.filter(({ user }) => user === wanted).map((one) => one.declared))]
   if (own.length > 0)

@@ -1,37 +1,48 @@
 /** `d1 export`. It reads the database from the bucket, so the app goes on undisturbed. */
 
+import { createReadStream, statSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
 import { expandHome } from '../../base/text/read.ts'
-import { statementsIn, withSqlite } from '../../functions/databases/sqlite-file.ts'
+import { makeStandalone, statementsIn, withSqlite } from '../../functions/databases/sqlite-file.ts'
+import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { stoppedText } from '../../functions/store/record.ts'
 import { presentOf } from '../../functions/store/versions.ts'
-import { CommandError, type Run, textFlag } from '../command.ts'
+import { CommandError, type Run, switchFlag, textFlag } from '../command.ts'
+import { stallMsOf } from '../objects/transfer.ts'
 import { reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
-import { StoredObject } from './copy/stored-object.ts'
-import { withWorkFolder } from './copy/work-folder.ts'
 import { type Found, withDatabase } from './database.ts'
+import { withWorkFolder } from './work-folder.ts'
 
 const PIECE_CHARS = 2 ** 20
 
 export const exportDatabase: Run = async (invocation) => {
   const [database = '', given = ''] = invocation.args
-  const [file, owner] = [expandHome(given), textFlag(invocation, 'function')]
+  const file = expandHome(given)
+  const owner = textFlag(invocation, 'function')
+  const isSqlite = switchFlag(invocation, 'sqlite')
   const task = { label: database, unit: 'bytes', total: null } as const
   const sizeBytes = await withOutput(invocation, file, (write) =>
     withWorkFolder(async (folder) => {
       const [lane] = await withDatabase(invocation, 'export', database, owner, (found) =>
         withProgress(invocation, task, (advance) => {
-          const place = { invocation, client: found.access.client, folder, advance }
+          const place = {
+            stallMs: stallMsOf(invocation),
+            client: found.access.client,
+            folder,
+            advance,
+          }
           return unlessRestored(found, () => new StoredObject(place, found.path).fetch())
         }),
       )
+      // An empty file is an empty database to SQLite.
+      if (isSqlite) return lane ? writeFile(lane.path, write) : 0
       return withSqlite(lane?.path ?? null, (copy) => writeAll(statementsIn(copy), write))
     }),
   )
   return reportOutput(invocation, file, { database, file, sizeBytes }, [
-    `exported ${database}: ${sizeBytes} bytes of SQL`,
+    `exported ${database}: ${sizeBytes} bytes ${isSqlite ? 'as a SQLite file' : 'of SQL'}`,
   ])
 }
 
@@ -46,11 +57,19 @@ async function unlessRestored<T>({ access, name }: Found, read: () => Promise<T>
   }
 }
 
+async function writeFile(path: string, write: Write): Promise<number> {
+  makeStandalone(path)
+  for await (const piece of createReadStream(path)) await write(piece)
+  return statSync(path).size
+}
+
 async function writeAll(statements: Iterable<string>, write: Write): Promise<number> {
-  let [piece, sizeBytes] = ['', 0]
+  let piece = ''
+  let sizeBytes = 0
   const flush = async (): Promise<void> => {
     const bytes = Buffer.from(piece)
-    ;[piece, sizeBytes] = ['', sizeBytes + bytes.length]
+    piece = ''
+    sizeBytes += bytes.length
     await write(bytes)
     // A file is written synchronously, and a signal needs a turn of the event loop.
     await setImmediate()

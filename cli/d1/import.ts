@@ -2,18 +2,20 @@
  * Imports a large export. workerd could not hold it in one transaction, so the database is built on
  * this machine, and replaces an empty one in one step.
  */
+
 import { createReadStream } from 'node:fs'
 import { join } from 'node:path'
 import type { Database } from 'node-sqlite3-wasm'
 import { decodeJson } from '../../base/json.ts'
 import { INPUT_BYTES_MAX } from '../../base/text/read.ts'
 import { reword, runAsWorkerd, withSqlite } from '../../functions/databases/sqlite-file.ts'
+import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { PIECES } from '../../functions/workerd/inside/sql-dump.ts'
 import { statementsOf } from '../../functions/workerd/inside/sql-statements.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
 import { whilePaused } from '../functions/stopping.ts'
+import { stallMsOf } from '../objects/transfer.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
-import { StoredObject } from './copy/stored-object.ts'
 import type { Found } from './database.ts'
 import type { LargeExport } from './sql-input.ts'
 
@@ -59,7 +61,12 @@ export async function importExport(
   }
   await withProgress(invocation, { ...task, total: null }, (advance) =>
     whilePaused(invocation.io, access, name, async (confirm) => {
-      const place = { invocation, client: access.client, folder: input.folder, advance }
+      const place = {
+        stallMs: stallMsOf(invocation),
+        client: access.client,
+        folder: input.folder,
+        advance,
+      }
       const object = new StoredObject(place, path)
       for (const present of await object.fetch())
         refuseTable(await withSqlite(present.path, (one) => one.get(ANY_TABLE)?.name))

@@ -2,10 +2,12 @@
  * `functions mend`: lets a database open whose log has a gap. In 0.5.0 a late write could replace a
  * merged batch, and the changes that were only in that batch are gone.
  */
+
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import type { LaneFile } from '../../functions/databases/replay.ts'
 import { withSqlite } from '../../functions/databases/sqlite-file.ts'
+import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
@@ -14,10 +16,10 @@ import { withAccess } from '../functions/functions.ts'
 import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { filesAt } from '../objects/requests.ts'
+import { stallMsOf } from '../objects/transfer.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { takePoint } from '../undo/safety-point.ts'
-import { StoredObject } from './copy/stored-object.ts'
-import { withWorkFolder } from './copy/work-folder.ts'
+import { withWorkFolder } from './work-folder.ts'
 
 const WHOLE = 'Its log is whole.'
 
@@ -84,7 +86,10 @@ function withMending<T>(
   work: (mending: Mending) => Promise<T>,
 ): Promise<T | null> {
   return withWorkFolder(async (folder) => {
-    const object = new StoredObject({ invocation, client, folder, advance() {} }, path)
+    const object = new StoredObject(
+      { stallMs: stallMsOf(invocation), client, folder, advance() {} },
+      path,
+    )
     const gap = await object.fetchAroundGap()
     if (gap === null) return null
     const bridged = gap.across !== null && (await areSound(gap.across)) ? gap.across : null

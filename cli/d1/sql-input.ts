@@ -5,7 +5,7 @@ import { expandHome, INPUT_BYTES_MAX, readTextStream } from '../../base/text/rea
 import { EXPORT_START } from '../../functions/workerd/inside/sql-dump.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { unreadable } from '../data/input-stream.ts'
-import { withWorkFolder } from './copy/work-folder.ts'
+import { withWorkFolder } from './work-folder.ts'
 
 export interface LargeExport {
   /** Its name in messages. */

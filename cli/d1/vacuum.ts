@@ -1,12 +1,14 @@
 /**
  * `d1 vacuum` and `functions vacuum`: store databases again, without what was deleted from them.
  */
+
 import { statSync } from 'node:fs'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { checkName } from '../../functions/build/names.ts'
 import type { LaneFile } from '../../functions/databases/replay.ts'
 import { vacuumed } from '../../functions/databases/sqlite-file.ts'
+import { FINAL_END, StoredObject } from '../../functions/databases/stored-object.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { presentOf, recordAt } from '../../functions/store/versions.ts'
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
@@ -28,11 +30,11 @@ import { withAccess } from '../functions/functions.ts'
 import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { pagesOf } from '../objects/requests.ts'
+import { stallMsOf } from '../objects/transfer.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
-import { FINAL_END, StoredObject } from './copy/stored-object.ts'
-import { withWorkFolder } from './copy/work-folder.ts'
 import { withDatabase } from './database.ts'
+import { withWorkFolder } from './work-folder.ts'
 
 export const vacuumDatabase: Run = (invocation) =>
   withDatabase(
@@ -79,7 +81,7 @@ async function vacuum(
   if (!(await mayProceed(invocation, { what, value: { name, storedBytes } }))) return EXIT.ok
   await withWorkFolder((folder) =>
     withProgress(invocation, { label: name, unit: 'bytes', total: null }, async (advance) => {
-      const place = { invocation, client, folder, advance }
+      const place = { stallMs: stallMsOf(invocation), client, folder, advance }
       const open = (key: string): StoredObject => new StoredObject(place, { bucket, key })
       // Most of the first is fetched while the function runs. That is void after an undo.
       const [{ version }, [first = '']] = [await presentOf(access, name), folders]

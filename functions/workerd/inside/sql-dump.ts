@@ -35,7 +35,8 @@ export function* dump(sql: Sql): Generator<string> {
     if (text.startsWith('CREATE VIRTUAL TABLE'))
       throw new CommandError(
         'command-failed',
-        `an export needs ordinary tables, but ${name} is a virtual table: use raft-p2p backup instead`,
+        `an export as SQL needs ordinary tables, but ${name} is a virtual table`,
+        'Add --sqlite, which writes the whole database as a SQLite file',
       )
     if (type !== 'trigger') yield ended(text)
   }

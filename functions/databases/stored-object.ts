@@ -1,36 +1,37 @@
 /** Reads and replaces the databases of one Durable Object in its bucket, without workerd. */
-import { copyFileSync, createReadStream, createWriteStream, statSync, writeFileSync } from 'node:fs'
+
+import { copyFileSync, createReadStream, createWriteStream, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { pipeline as connect } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { createGunzip, createGzip } from 'node:zlib'
-import { persistently } from '../../../backup/cluster-calls.ts'
-import { decodeJsonObject } from '../../../base/json.ts'
-import type { Client } from '../../../client/client.ts'
-import { type LaneFile, Replay } from '../../../functions/databases/replay.ts'
-import { findFile, listFiles } from '../../../functions/workerd/files.ts'
-import { BATCH_MAX } from '../../../objects/catalog/changes.ts'
+import { createGzip } from 'node:zlib'
+import { persistently } from '../../backup/cluster-calls.ts'
+import { CommandError, failureOf } from '../../base/command-error.ts'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { DamagedDownloadError, Download } from '../../client/files/download.ts'
+import { askToRead, type FilePath } from '../../client/files/requests.ts'
+import type { UploadSource } from '../../client/files/sources.ts'
+import { upload } from '../../client/files/upload.ts'
+import { BATCH_MAX } from '../../objects/catalog/changes.ts'
 import {
-  ContentReader,
   type DatabaseFile,
   databaseFileOf,
   snapshotHeadOf,
   snapshotKeyOf,
-} from '../../../objects/databases/format.ts'
-import { CommandError, failureOf, type Invocation } from '../../command.ts'
-import { type ObjectPath, pathText } from '../../objects/paths.ts'
-import { ask } from '../../objects/requests.ts'
-import { receive, send, stallMsOf } from '../../objects/transfer.ts'
-import { openSource } from '../../objects/upload-source.ts'
-import type { Advance } from '../../output/progress.ts'
+} from '../../objects/databases/format.ts'
+import { findFile, listFiles } from '../workerd/files.ts'
+import { type LaneFile, Replay, sessionIn } from './replay.ts'
 
 export interface Workplace {
-  readonly invocation: Invocation
+  /** Its connection must carry no other transfer meanwhile. */
   readonly client: Client
   /** A private folder on this machine. */
   readonly folder: string
   /** It counts the transferred bytes. */
-  readonly advance: Advance
+  readonly advance: (bytes: number) => void
+  /** A transfer fails after this long without progress. */
+  readonly stallMs?: number | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A snapshot with this end hides each batch that a lost instance may still store. */
@@ -48,12 +49,12 @@ export interface Gap {
 
 export class StoredObject {
   readonly #place: Workplace
-  readonly #path: ObjectPath
+  readonly #path: FilePath
   #replay: Replay
   #session = 0
 
   /** `path` is the object's folder. */
-  constructor(place: Workplace, path: ObjectPath) {
+  constructor(place: Workplace, path: FilePath) {
     this.#place = place
     this.#path = path
     this.#replay = new Replay(place.folder)
@@ -70,16 +71,15 @@ export class StoredObject {
       const files = (await this.#files()).filter((one) => one.session === session)
       if (session !== (await this.#openSession())) continue
       if (session !== this.#session) {
-        ;[this.#session, this.#replay, goal] = [session, new Replay(this.#place.folder), undefined]
+        this.#session = session
+        this.#replay = new Replay(this.#place.folder)
+        goal = undefined
       }
       const replay = this.#replay
       const before = replay.end
-      const snapshot = files.find(({ isSnapshot }) => isSnapshot)
       goal ??= files.reduce((most, { end }) => Math.max(most, end), 0)
       try {
-        if (snapshot && (replay.lanes.length === 0 || snapshot.end > before))
-          await this.#apply(snapshot)
-        for (const file of files) if (replay.end < Math.min(goal, file.end)) await this.#apply(file)
+        for (const file of replay.needed(files, goal)) await this.#apply(file)
         if (replay.end >= goal) return replay.lanes
       } catch (error) {
         if (!['not-found', 'compare-failed'].includes(failureOf(error).code)) throw error
@@ -126,91 +126,108 @@ export class StoredObject {
    * been stopped since before the last `fetch`, and `confirm` throws if it may not be.
    */
   async replace(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
-    const [{ client }, { bucket }] = [this.#place, this.#path]
+    const { client } = this.#place
+    const { bucket } = this.#path
     const key = snapshotKeyOf(this.#path.key, this.#session, FINAL_END)
     const earlier = (await this.#files()).flatMap((one) => (one.key === key ? [] : one.key))
     await this.store(lanes, confirm)
     await confirm()
     while (earlier.length > 0) {
       const keys = earlier.splice(0, BATCH_MAX)
-      await persistently(() => confirm().then(() => ask(client, 'remove', { bucket, keys })))
+      await persistently(
+        () => confirm().then(() => askFiles(client, 'remove', { bucket, keys })),
+        this.#place,
+      )
     }
   }
 
   /** Stores a snapshot that hides all files of the fetched session. A later session ignores it. */
   async store(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
-    const { invocation, client, folder, advance } = this.#place
-    const [{ bucket }, session] = [this.#path, this.#session]
+    const { client, folder, advance, stallMs, signal } = this.#place
+    const { bucket } = this.#path
+    const session = this.#session
     if (session === 0)
       throw new CommandError(
         'bad-file',
         `${pathText(this.#recordPath)} must name a session, but is missing`,
       )
-    const [key, packed] = [
-      snapshotKeyOf(this.#path.key, session, FINAL_END),
-      join(folder, 'packed'),
-    ]
+    const key = snapshotKeyOf(this.#path.key, session, FINAL_END)
+    const packed = join(folder, 'packed')
     async function* content(): AsyncGenerator<Uint8Array> {
       const sized = lanes.map(({ name, path }) => ({ name, size: statSync(path).size }))
       yield snapshotHeadOf(session, FINAL_END, sized)
       for (const { path } of lanes) yield* createReadStream(path)
     }
     await pipeline(content(), createGzip({ level: 1 }), createWriteStream(packed))
-    const source = await openSource(invocation.io, packed)
-    const upload = { bucket, key, source, mediaType: '', stallMs: stallMsOf(invocation), confirm }
-    await persistently(() => send(client, upload, advance)).finally(source.close)
+    const size = statSync(packed).size
+    // The file is opened only when it is read, so an attempt that fails earlier leaves none open.
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      yield* createReadStream(packed)
+    }
+    const source: UploadSource = {
+      isRepeatable: true,
+      read: async () => ({ size, chunks: chunks() }),
+    }
+    const begin = () => askFiles(client, 'create', { bucket, key, size, mediaType: '' })
+    let shownBytes = 0
+    const onProgress = (bytes: number): void => {
+      advance(bytes - shownBytes)
+      shownBytes = bytes
+    }
+    await persistently(
+      () => upload(client, { source, begin, confirm, stallMs, signal, onProgress }),
+      { signal },
+    )
   }
 
-  get #recordPath(): ObjectPath {
+  get #recordPath(): FilePath {
     return { ...this.#path, key: `${this.#path.key}leader.json` }
   }
 
   /** Returns the last session that an instance has opened, or 0. */
   async #openSession(): Promise<number> {
-    const bytes = await persistently(() => findFile(this.#place.client, this.#recordPath))
-    const from = bytes === null ? 0 : decodeJsonObject(bytes)?.from
-    if (typeof from === 'number') return from
-    throw new CommandError(
-      'bad-file',
-      `${pathText(this.#recordPath)} must name a session, but is damaged`,
+    const bytes = await persistently(
+      () => findFile(this.#place.client, this.#recordPath),
+      this.#place,
     )
+    return sessionIn(bytes, pathText(this.#recordPath))
   }
 
   /** The batches of a session come in their order, and then its snapshots, the newest first. */
   async #files(): Promise<(DatabaseFile & { readonly modifiedMs: number })[]> {
-    const all = await persistently(() => listFiles(this.#place.client, this.#path))
+    const all = await persistently(() => listFiles(this.#place.client, this.#path), this.#place)
     return all.flatMap(({ key, modifiedMs }) => {
       const file = databaseFileOf(key)
       return file === null ? [] : { ...file, modifiedMs }
     })
   }
 
-  /** The file is downloaded first, so that a failed transfer changes no database. */
-  async #apply(file: DatabaseFile): Promise<void> {
-    const { invocation, client, folder, advance } = this.#place
-    const [path, packed] = [{ ...this.#path, key: file.key }, join(folder, 'packed')]
-    writeFileSync(packed, '')
-    const info = await persistently(() => ask(client, 'open', path))
-    await receive(client, { path, info, stallMs: stallMsOf(invocation) }, async (piece) => {
-      writeFileSync(packed, piece, { flag: 'a' })
-      advance(piece.length)
-    })
-    // An error of either stream ends the reading.
-    const content = connect(
-      createReadStream(packed),
-      createGunzip({ chunkSize: 2 ** 18 }),
-      () => {},
-    )
+  #apply(file: DatabaseFile): Promise<void> {
+    const { bucket } = this.#path
+    return this.#replay.applyStored(bucket, file, this.#download({ bucket, key: file.key }))
+  }
+
+  async *#download(path: FilePath): AsyncGenerator<Uint8Array> {
+    const { client, advance, stallMs, signal } = this.#place
+    const reopen = (start: number) => askToRead(client, 'open', { ...path, start }, { signal })
+    const info = await persistently(() => reopen(0), { signal })
+    const download = new Download(client, { path, info, reopen, stallMs, signal })
     try {
-      await this.#replay.apply(file, new ContentReader(content))
+      while (!download.isDone) {
+        const piece = await download.read()
+        advance(piece.length)
+        yield piece
+      }
     } catch (error) {
-      if ('syscall' in (error as object)) throw error
-      throw new CommandError(
-        'bad-file',
-        `${pathText(path)} is damaged: ${(error as Error).message}`,
-      )
+      throw error instanceof DamagedDownloadError
+        ? new CommandError('io', error.message, 'Try again')
+        : error
     } finally {
-      content.destroy()
+      download.suspend()
     }
   }
+}
+
+function pathText({ bucket, key }: FilePath): string {
+  return `${bucket}/${key}`
 }

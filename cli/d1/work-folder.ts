@@ -1,9 +1,9 @@
 /** The folder on this machine in which a command keeps its copy of a database. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { inTemporaryFolder } from '../../../base/files/temporary-folder.ts'
-import { CommandError } from '../../command.ts'
-import { atAnyEnd } from '../../signals.ts'
+import { inTemporaryFolder } from '../../base/files/temporary-folder.ts'
+import { CommandError } from '../command.ts'
+import { atAnyEnd } from '../signals.ts'
 
 export async function withWorkFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   const folder = inTemporaryFolder((parent) => mkdtempSync(join(parent, 'raft-p2p-d1-')))

@@ -10,15 +10,21 @@ import { kindOf } from './targets/kinds.ts'
 
 const PROBE_FILE = 'raft-p2p-backup.probe'
 
+/** Whether the target is a bucket, and the cluster has one of that name. It writes nothing. */
+export async function hasSameBucket(client: Client, location: string): Promise<boolean> {
+  if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return false
+  const [bucket] = bucketAndPrefixOf(location)
+  const buckets = await persistently(() => askFiles(client, 'buckets', {}))
+  return buckets.head.some(({ name }) => name === bucket)
+}
+
 /** If the cluster has a bucket of that name, it looks there for a file written to the target. */
 export async function refuseOwnBucket(
   client: Client,
   { location, target }: { readonly location: string; readonly target: Target },
 ): Promise<void> {
-  if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return
+  if (!(await hasSameBucket(client, location))) return
   const [bucket, prefix] = bucketAndPrefixOf(location)
-  const buckets = await persistently(() => askFiles(client, 'buckets', {}))
-  if (!buckets.head.some(({ name }) => name === bucket)) return
   const content = randomBytes(16)
   await target.write(PROBE_FILE, [content])
   const query = { bucket, prefix: prefix + PROBE_FILE, delimiter: '', after: '' }

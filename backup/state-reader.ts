@@ -10,8 +10,8 @@ import { MACHINE } from '../node/state/applied-state.ts'
 import { ITEMS, OBJECTS } from '../node/state/kv/snapshot-codec.ts'
 import { PieceJoiner } from '../node/state/pieces.ts'
 import { SnapshotReading } from '../node/storage/snapshots/snapshot-format.ts'
-import { decodeObject, headOf } from '../objects/catalog/catalog.ts'
-import type { Extent, Part } from '../objects/catalog/records.ts'
+import { decodeObject, headOf, type StoredObject } from '../objects/catalog/catalog.ts'
+import { type Extent, KEYS, type Part } from '../objects/catalog/records.ts'
 import { ByteReader } from '../protocol/bytes.ts'
 import { itemFrom, type KvItem } from '../protocol/protocol.ts'
 import { keyText } from './user-keys.ts'
@@ -105,4 +105,14 @@ export class StateReader {
     }
     if (!reading.isWhole) throw new CommandError('corrupt-snapshot', 'the snapshot is cut off')
   }
+}
+
+/** Yields `BUCKET/KEY` and the object, for all objects or those at a path. */
+export async function* objectsIn(
+  state: StateReader,
+  at?: Readonly<Record<'bucket' | 'key', string>>,
+): AsyncGenerator<[path: string, object: StoredObject]> {
+  const prefix = at ? KEYS.object(at.bucket, at.key) : KEYS.object('', '').slice(0, 1)
+  for await (const { key, value } of state.items('catalog', prefix))
+    yield [Buffer.from(key).toString('utf8', 1), decodeObject(value)]
 }

@@ -7,6 +7,7 @@
  *   2 write the parts, with chunks from the source    keeps the instant, and the finished parts
  *   3 write the manifest, and remove .unfinished/     is refused once that is gone
  */
+
 import { setMaxListeners } from 'node:events'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
@@ -14,6 +15,7 @@ import { CommandError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import type { Exported } from '../calls/types.ts'
 import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
 import type { Stage } from '../state-copy.ts'
 import { isLasting } from '../user-keys.ts'
@@ -26,28 +28,10 @@ import { filePart, type Part } from './part.ts'
 import type { Source } from './sources.ts'
 import { Spool } from './spool.ts'
 import { StoredFiles } from './stored-files.ts'
-import { type ExportProblem, PartWriter } from './writer.ts'
+import { PartWriter } from './writer.ts'
 
 /** The planning lets timers and signals run after this many parts. */
 const PARTS_PER_TURN = 1000
-
-export interface Exported {
-  readonly clusterId: string
-  /** The instant, as an index of the log and as a time. */
-  readonly index: number
-  readonly atMs: number
-  /** The number of the backup that was read, or null. */
-  readonly backup: number | null
-  readonly isResumed: boolean
-  readonly files: number
-  readonly bytes: number
-  /** How many files are in `renamed/`. */
-  readonly renamed: number
-  /** How many secrets of apps were left out. */
-  readonly omittedSecrets: number
-  /** The export is whole only if there are none. */
-  readonly problems: readonly ExportProblem[]
-}
 
 interface Exporting {
   readonly hasSecrets: boolean

@@ -3,12 +3,14 @@
  * resumed export skips the whole parts whose files still have their hashes. A lost line only costs
  * a second download, so the journal is not synced.
  */
+
 import { appendFileSync, createReadStream, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJson } from '../../base/json.ts'
 import { flag, hex, integer, listOf, objectOf } from '../../base/pure/shapes.ts'
+import type { ExportProblem } from '../calls/types.ts'
 import { type Content, type ExportFolder, UNFINISHED } from './folder.ts'
 import { flawOf, Names, type Place } from './names.ts'
 import type { Part } from './part.ts'
@@ -18,13 +20,6 @@ const MANIFEST_FILE = 'manifest.json'
 const SUMS_FILE = 'SHA256SUMS'
 
 type Entry = Place & { readonly size: number; readonly sha256: string }
-
-/** Something that the export lacks, wholly or in part. */
-export interface ExportProblem {
-  /** The path that it should have had. */
-  readonly name: string
-  readonly problem: string
-}
 
 const isPath = (value: unknown): value is string =>
   typeof value === 'string' && flawOf(value) === null

@@ -1,8 +1,9 @@
 /** The commands for backups that hold everything. */
+
+import { DEFAULTS } from '../../backup/calls/defaults.ts'
 import { TARGET_KINDS } from '../../backup/targets/kinds.ts'
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
 import { CLIENT, DESTRUCTIVE, flagName } from '../flags.ts'
-import { DEFAULTS } from './defaults.ts'
 import { AT, KEY, TAKE_OVER } from './flags.ts'
 import { RESTORE_ACTIONS } from './restore-commands.ts'
 

@@ -3,6 +3,7 @@ import { lstatSync, mkdirSync, statSync, utimesSync } from 'node:fs'
 import { isPassing } from '../../backup/cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
 import type { StateReader } from '../../backup/state-reader.ts'
+import { objectsIn } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
@@ -23,7 +24,6 @@ import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { namesKey, openBackup } from './given.ts'
-import { objectsIn } from './reading.ts'
 import { withIntactState } from './salvaging.ts'
 
 /** FAT and some shares round a file's time by this much. */

@@ -1,39 +1,24 @@
 /** `backup list` and `backup files`. They need only the target and the key. */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { StateReader } from '../../backup/state-reader.ts'
+import { listBackups } from '../../backup/calls/list.ts'
+import { objectsIn } from '../../backup/state-reader.ts'
 import { CONFIG_FILES } from '../../backup/target.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
-import { KEYS } from '../../objects/catalog/records.ts'
 import { isBucketName } from '../../protocol/objects.ts'
 import { CommandError, type Run, report, reportData, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
-import { type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
+import { pathOf, pathText } from '../objects/paths.ts'
 import { alignedLines } from '../output/tables.ts'
 import { namesKey, openBackup, openRepository } from './given.ts'
 import { withIntactState } from './salvaging.ts'
 
 export const list: Run = async (invocation) => {
   const repository = await openRepository(invocation, invocation.args[0])
-  const backups = []
-  for (const name of await repository.names()) {
-    const backup = await repository
-      .backup(name)
-      .catch(({ message }: Error) => warn(invocation.io, message))
-    if (!backup) continue
-    const { id, atMs, clusterId, index, stateBytes, chunkBytes, missing } = backup
-    backups.push({
-      id,
-      atMs,
-      clusterId,
-      index,
-      stateBytes,
-      chunkBytes,
-      isWhole: missing.length === 0,
-    })
-  }
+  const { backups, warnings } = await listBackups(repository)
+  for (const one of warnings) warn(invocation.io, one)
   const rows = backups.map((one) => [
     `${one.id}`,
     timeText(one.atMs),
@@ -48,16 +33,6 @@ export const list: Run = async (invocation) => {
       ? ['There are no backups yet.']
       : alignedLines(['BACKUP', 'TAKEN', 'CLUSTER', 'STATE', 'LARGER FILES'], rows),
   )
-}
-
-/** Yields `BUCKET/KEY` and the object, for all objects or those at a path. */
-export async function* objectsIn(
-  state: StateReader,
-  at?: ObjectPath,
-): AsyncGenerator<[path: string, object: StoredObject]> {
-  const prefix = at ? KEYS.object(at.bucket, at.key) : KEYS.object('', '').slice(0, 1)
-  for await (const { key, value } of state.items('catalog', prefix))
-    yield [Buffer.from(key).toString('utf8', 1), decodeObject(value)]
 }
 
 export const ls: Run = async (invocation) => {

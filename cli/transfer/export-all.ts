@@ -1,5 +1,6 @@
 /** `raft-p2p export --all DIR`. */
-import { type Exported, exportAll } from '../../backup/export/export.ts'
+import type { Exported } from '../../backup/calls/types.ts'
+import { exportAll } from '../../backup/export/export.ts'
 import { backupSource, clusterSource, type Source } from '../../backup/export/sources.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'

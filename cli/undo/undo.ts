@@ -1,5 +1,6 @@
 /** `undo`: chooses a restore point or a backup, compares it with the present, and asks. */
 
+import { backupAt } from '../../backup/calls/list.ts'
 import { persistently, whileRenewing } from '../../backup/cluster-calls.ts'
 import { advice, joined, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
@@ -10,7 +11,7 @@ import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { backupAt, openRepository } from '../backup/given.ts'
+import { openRepository } from '../backup/given.ts'
 import {
   CommandError,
   failureOf,

@@ -25,7 +25,7 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(etcd|etcdctl|traefik|kube-apiserver|kubectl|patroni|initdb) is not installed here$/,
   /^(kubeadm|kube-controller-manager|kube-scheduler) is not installed here$/,
   /^(vault|grpcurl|promtool|python3-etcd3) is not installed here$/,
-  /^(aws|rclone|restic|litestream|tofu|minio|sqlite3) is not installed here$/,
+  /^(aws|rclone|restic|litestream|tofu|minio|sqlite3|jq) is not installed here$/,
   /^(minio-client|boto3-python|aws-sdk-2) is not installed here$/,
   /^a C compiler for Linux is not installed here$/,
   /^(keepalived|pebble|ntfy|systemd-nspawn) is not installed here$/,

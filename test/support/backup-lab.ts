@@ -19,14 +19,14 @@ export interface Ended {
 }
 
 /** `line` has the words after `raft-p2p`, none with a space in it. */
-export async function command(line: string): Promise<Ended> {
+export async function command(line: string, env: object = {}): Promise<Ended> {
   let output = ''
   const write = (text: string, done?: () => void): boolean => {
     output += text
     done?.()
     return true
   }
-  const io = { stdin: {}, stdout: { write }, stderr: { write }, env: {} } as unknown as Io
+  const io = { stdin: {}, stdout: { write }, stderr: { write }, env } as unknown as Io
   try {
     const { spec, invocation } = await parseCommandLine(line.split(' '), io)
     const code = await (await spec.load(TABLE))(invocation)

@@ -52,7 +52,8 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/inside/workflow/expiry.ts': [3, 'an alarm is a time since 1970'],
   'functions/workerd/inside/workflows.ts': [3, 'alarms; a Worker has no monotonic clock'],
   'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
-  'cli/backup/schedule.ts': [1, 'the period of the next backup'],
+  'backup/export/sources.ts': [1, 'an export names the time of its instant'],
+  'backup/calls/schedule.ts': [1, 'the period of the next backup'],
   'backup/read-back.ts': [
     3,
     'the time since the last run, perhaps of another node; a wrong one only changes a share',

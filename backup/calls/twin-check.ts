@@ -2,12 +2,12 @@
  * The part of `backup verify` that reads both files of each pair, and with `--repair` mends them.
  */
 
-import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
-import { mend } from '../../backup/mending.ts'
-import { PATHS, type Repository, type StoredBackup, twinOf } from '../../backup/repository.ts'
+import type { CommandError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import type { CommandError } from '../command.ts'
+import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
+import { mend } from '../mending.ts'
+import { PATHS, type Repository, type StoredBackup, twinOf } from '../repository.ts'
 
 /** A pair of which neither file is whole is left to the check of its backup. */
 export class TwinCheck {

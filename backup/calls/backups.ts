@@ -1,0 +1,260 @@
+/** Backups and exports for programs. It checks the options, and calls what the commands call. */
+import { setMaxListeners } from 'node:events'
+import { UsageError } from '../../base/command-error.ts'
+import {
+  checkFields,
+  FLAG,
+  FUNCTION,
+  type Kind,
+  NUMBER,
+  type Rules,
+  SIGNAL,
+  TEXT,
+} from '../../base/options/check.ts'
+import { integer, isObject } from '../../base/pure/shapes.ts'
+import { retentionWarning } from '../../base/retention.ts'
+import type { Client } from '../../client/client.ts'
+import { aborted } from '../../client/retry.ts'
+import { linkedSignal, NOT_NEEDED } from '../../client/signals.ts'
+import { checkCron } from '../../functions/build/project/cron.ts'
+import { exportAll } from '../export/export.ts'
+import { backupSource, clusterSource } from '../export/sources.ts'
+import type { Repository } from '../repository.ts'
+import type { Settings } from '../schedule.ts'
+import type { Stage } from '../state-copy.ts'
+import { backupAt, listBackups } from './list.ts'
+import { checkedKey, type NamedTarget, openTarget } from './opening.ts'
+import { findTarget, type Preparing } from './prepare.ts'
+import { plannedPrune } from './prune.ts'
+import { runBackup } from './run.ts'
+import { endSchedule, plannedSchedule } from './schedule.ts'
+import { BYTES_PER_SECOND_MIN, checkedKeep } from './settings.ts'
+import type {
+  BackupList,
+  BackupProgress,
+  BackupTarget,
+  Exported,
+  ExportOptions,
+  InitBackupsOptions,
+  MadeBackup,
+  PreparedTarget,
+  PruneBackupsOptions,
+  PrunedBackups,
+  RunBackupOptions,
+  ScheduleBackupsOptions,
+  ScheduledBackups,
+  VerifiedBackups,
+  VerifyBackupsOptions,
+} from './types.ts'
+import { verifyBackups } from './verify.ts'
+
+/** Unlike FLAG and TEXT these tolerate no other type, so that `secrets: 'no'` writes no secret. */
+const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
+const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }
+const OBJECT: Kind = { wanted: 'an object', fits: isObject }
+const RATE: Kind = {
+  wanted: `an integer of at least ${BYTES_PER_SECOND_MIN}`,
+  fits: integer(BYTES_PER_SECOND_MIN),
+}
+const PLACE = { target: STRING, key: STRING, env: OBJECT }
+const TARGET = { ...PLACE, signal: SIGNAL }
+const INIT = { ...TARGET, takeOver: BOOLEAN, new: BOOLEAN, dryRun: BOOLEAN }
+
+/**
+ * The `backup` commands and `export --all` as calls. They run in this process, and never ask: see
+ * what would be lost with `dryRun`. An unknown option is a TypeError.
+ */
+export class Backups {
+  readonly #given: Client | null
+
+  /** The client needs the admin role. Without one, `list`, `verify` and `export` read a target. */
+  constructor(client: Client | null = null) {
+    this.#given = client
+  }
+
+  /** Prepares a target for this cluster's backups. It is safe to repeat. */
+  init(options: InitBackupsOptions): Promise<PreparedTarget> {
+    return this.#call('init', options, INIT, async (signal) => {
+      const found = await findTarget(this.#client, preparingOf(options, signal), 'init')
+      if (!options.dryRun) await found.prepare()
+      return { target: found.location, losses: found.losses }
+    })
+  }
+
+  /** Makes a backup on a prepared target. Fails with `io` if the cluster has lost chunks. */
+  run(options: RunBackupOptions = {}): Promise<MadeBackup> {
+    const rules = { ...TARGET, bytesPerSecond: RATE, onProgress: FUNCTION }
+    return this.#call('run', options, rules, (signal) =>
+      runBackup(this.#client, {
+        ...namedOf(options, signal),
+        settings: settingsIn(options),
+        stage: stageOf(options),
+      }),
+    )
+  }
+
+  /** Lists the backups of a target. */
+  list(options: BackupTarget = {}): Promise<BackupList> {
+    return this.#call('list', options, TARGET, async (signal) =>
+      listBackups(await this.#open(options, signal), signal),
+    )
+  }
+
+  /**
+   * Reads all backups. Damage is a result, and no error. Fails with `not-found` if there is none.
+   */
+  verify(options: VerifyBackupsOptions = {}): Promise<VerifiedBackups> {
+    const rules = { ...TARGET, repair: BOOLEAN, onProgress: FUNCTION }
+    return this.#call('verify', options, rules, async (signal) =>
+      verifyBackups(await this.#open(options, signal), {
+        repairs: options.repair === true,
+        stage: stageOf(options),
+        signal,
+      }),
+    )
+  }
+
+  /** Removes old backups, and the data that only they need. */
+  prune(options: PruneBackupsOptions = {}): Promise<PrunedBackups> {
+    const rules = { ...TARGET, keep: STRING, dryRun: BOOLEAN }
+    return this.#call('prune', options, rules, async (signal) => {
+      const plan = await plannedPrune(this.#client, namedOf(options, signal), settingsIn(options))
+      const removed = plan.removed.map(({ id }) => id)
+      const pruned = options.dryRun
+        ? { keep: plan.keep, removed, freedBytes: 0, versionedBytes: 0, warnings: [] }
+        : await plan.apply()
+      return { ...pruned, warnings: [...warningsOf(options), ...pruned.warnings] }
+    })
+  }
+
+  /**
+   * Prepares a target, and lets the cluster back up now and then regularly. Omitted settings stay.
+   */
+  schedule(options: ScheduleBackupsOptions = {}): Promise<ScheduledBackups> {
+    const rules = { ...INIT, cron: STRING, keep: STRING, bytesPerSecond: RATE, prune: BOOLEAN }
+    return this.#call('schedule', options, rules, async (signal) => {
+      const given = settingsIn(options)
+      if (given.cron !== undefined)
+        await checkCron({ text: given.cron, expression: given.cron }, '"cron"')
+      const plan = await plannedSchedule(this.#client, preparingOf(options, signal), given)
+      const warnings = [...warningsOf(options), ...(options.dryRun ? [] : await plan.apply())]
+      const { cron, keep } = plan.settings
+      return { target: plan.location, cron, keep, losses: plan.losses, warnings }
+    })
+  }
+
+  /** Ends the schedule. The backups and the settings on its target stay. */
+  unschedule(options: Pick<BackupTarget, 'signal'> = {}): Promise<void> {
+    return this.#call('unschedule', options, { signal: SIGNAL }, (signal) =>
+      endSchedule(this.#client, signal),
+    )
+  }
+
+  /**
+   * Writes keys, files, databases and apps as plain files to a new folder, as of one instant. After
+   * a failure, or a result with `problems`, the same call resumes.
+   */
+  export(folder: string, options: ExportOptions = {}): Promise<Exported> {
+    const rules = { secrets: BOOLEAN, from: OBJECT, signal: SIGNAL, onProgress: FUNCTION }
+    return this.#call('export', options, rules, async (signal) => {
+      const { from } = options
+      if (typeof folder !== 'string' || folder === '')
+        throw new TypeError('backups.export takes the path of a folder first')
+      checkFields('"from" of backups.export', from, { ...PLACE, id: NUMBER })
+      const repository = from && (await this.#open(from, signal))
+      const when = from?.id == null ? null : { id: from.id }
+      const source = repository
+        ? backupSource(repository, await backupAt(repository, when), when !== null)
+        : await clusterSource(this.#client, signal)
+      return exportAll(source, folder, {
+        hasSecrets: options.secrets === true,
+        signal,
+        stage: stageOf(options),
+      })
+    })
+  }
+
+  get #client(): Client {
+    if (this.#given !== null) return this.#given
+    throw new TypeError('this call needs a cluster, but Backups was made without a client')
+  }
+
+  /** A target that comes with its key is read even while the cluster is down. */
+  #open(options: BackupTarget, signal: AbortSignal): Promise<Repository> {
+    const named = namedOf(options, signal)
+    if (named.target === undefined) return openTarget(this.#client, named)
+    return openTarget(named.namesKey ? null : this.#given, named)
+  }
+
+  async #call<Options extends Pick<BackupTarget, 'signal'>, Result>(
+    name: string,
+    options: Options,
+    rules: NoInfer<Rules<Options>>,
+    work: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    checkFields(`backups.${name}`, options, rules)
+    const ended = linkedSignal(options.signal ?? undefined, this.#given?.closed)
+    // Each request in flight listens to the signal.
+    setMaxListeners(0, ended.signal)
+    try {
+      ended.signal.throwIfAborted()
+      return await work(ended.signal)
+    } catch (error) {
+      throw ended.signal.aborted ? aborted(ended.signal) : error
+    } finally {
+      ended.abort(NOT_NEEDED)
+    }
+  }
+}
+
+function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {
+  return {
+    target: target ?? undefined,
+    env: env ?? {},
+    signal,
+    namesKey: key !== undefined,
+    key() {
+      if (key !== undefined) return key === null ? null : checkedKey(key, '"key"')
+      throw new UsageError('"key" must be the key of the backups, or null for none, but is missing')
+    },
+  }
+}
+
+function preparingOf(options: InitBackupsOptions, signal: AbortSignal): Preparing {
+  return {
+    ...namedOf(options, signal),
+    isTakeOver: options.takeOver === true,
+    isNew: options.new === true,
+    isDryRun: options.dryRun === true,
+  }
+}
+
+/** Has only the fields that are given. One that is undefined removes the setting. */
+function settingsIn({
+  cron,
+  keep,
+  bytesPerSecond,
+  prune,
+}: ScheduleBackupsOptions): Partial<Settings> {
+  return {
+    ...(cron != null && { cron }),
+    ...(keep != null && { keep: checkedKeep(keep, '"keep"') }),
+    ...(bytesPerSecond !== undefined && { bytesPerSecond: bytesPerSecond ?? undefined }),
+    ...(prune != null && { isAppendOnly: !prune || undefined }),
+  } as Partial<Settings>
+}
+
+function warningsOf({ keep }: PruneBackupsOptions): string[] {
+  const warning = keep && retentionWarning(keep)
+  return warning ? [warning] : []
+}
+
+function stageOf({ onProgress }: BackupProgress): Stage {
+  return (stage, total, work) => {
+    let bytes = 0
+    return work((more) => {
+      bytes += more
+      onProgress?.({ stage, bytes, total })
+    })
+  }
+}

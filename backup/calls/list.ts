@@ -1,0 +1,57 @@
+/** Lists the backups of a target, and chooses one. */
+import { CommandError } from '../../base/command-error.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import type { Repository, StoredBackup } from '../repository.ts'
+import type { BackupInfo, BackupList } from './types.ts'
+
+export async function listBackups(
+  repository: Repository,
+  signal?: AbortSignal,
+): Promise<BackupList> {
+  const backups: BackupInfo[] = []
+  const warnings: string[] = []
+  for (const name of await repository.names()) {
+    const backup = await repository
+      .backup(name)
+      .catch(({ message }: Error) => void warnings.push(message))
+    signal?.throwIfAborted()
+    if (!backup) continue
+    const { id, atMs, clusterId, index, stateBytes, chunkBytes, missing } = backup
+    backups.push({
+      id,
+      atMs,
+      clusterId,
+      index,
+      stateBytes,
+      chunkBytes,
+      isWhole: missing.length === 0,
+    })
+  }
+  return { backups, warnings }
+}
+
+/** Returns the backup of a number, the last one until a time, or with null the newest. */
+export async function backupAt(
+  repository: Repository,
+  when: { readonly id?: number; readonly untilMs?: number } | null,
+): Promise<StoredBackup> {
+  for (const name of (await repository.names()).reverse()) {
+    // A damaged manifest must not hide the backup that is named by its number.
+    if (when?.id !== undefined && Number.parseInt(name, 10) !== when.id) continue
+    const backup = await repository.backup(name)
+    if (backup.atMs <= (when?.untilMs ?? Infinity)) return backup
+  }
+  throw new CommandError(
+    'not-found',
+    `${repository.location} has no ${when === null ? '' : 'such '}backup`,
+    '`backup list` on this target shows its backups',
+  )
+}
+
+/** Returns a text such as "2 backups: 4 of 2027-01-01T03:00:00Z, 5 of 2027-01-02T03:00:00Z". */
+export function backupsText(backups: readonly StoredBackup[]): string {
+  const names = backups.map(
+    ({ id, atMs }) => `${id} of ${new Date(atMs).toISOString().slice(0, 19)}Z`,
+  )
+  return `${counted(names.length, 'backup')}${names.length > 0 ? `: ${names.join(', ')}` : ''}`
+}

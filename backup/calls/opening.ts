@@ -1,0 +1,74 @@
+/** Opens the target that a command or a program names. The schedule has the defaults. */
+import { CommandError, UsageError } from '../../base/command-error.ts'
+import type { Client } from '../../client/client.ts'
+import { currentStatus, persistently } from '../cluster-calls.ts'
+import { Repository, type RepositoryAccess } from '../repository.ts'
+import { BACKUP_STORED_OPERATION, type Schedule, type StoredSchedule } from '../schedule.ts'
+import { isSameLocation } from '../target.ts'
+import { addressOf, type Environment, kindOf } from '../targets/kinds.ts'
+
+const KEY_CHARS = { min: 12, max: 1024 }
+
+export interface NamedTarget {
+  /** Undefined stands for the scheduled target. */
+  readonly target: string | undefined
+  readonly env: Environment
+  /** Whether the caller has given a key, or has said that there is none. */
+  readonly namesKey: boolean
+  /** It is called late, because a new target's key may not exist yet. Throws unless `namesKey`. */
+  key(): string | null
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The same key comes out however an editor has saved it. `what` names it in the error. */
+export function checkedKey(given: string, what: string): string {
+  const key = given.trim().replace(/\r\n?/g, '\n')
+  if (key.length >= KEY_CHARS.min && key.length <= KEY_CHARS.max) return key
+  throw new UsageError(
+    `${what} must have ${KEY_CHARS.min} to ${KEY_CHARS.max} characters, but has ${key.length}`,
+  )
+}
+
+export function accessOf(named: NamedTarget, schedule: Schedule | null): RepositoryAccess {
+  const address = addressOf(named.target, named.env, schedule)
+  const hasStoredKey =
+    schedule && !named.namesKey && isSameLocation(address.location, schedule.location)
+  return { ...address, key: hasStoredKey ? schedule.key : named.key() }
+}
+
+export async function openTarget(client: Client | null, named: NamedTarget): Promise<Repository> {
+  const schedule = client && (await storedOf(client, named.signal)).schedule
+  return Repository.open(accessOf(named, schedule), { stop: named.signal }).catch(
+    async (error: CommandError) => {
+      if (!client || !schedule || named.target !== undefined || error.code !== 'not-found')
+        throw error
+      throw new CommandError(error.code, error.message, await mountHint(client, schedule))
+    },
+  )
+}
+
+/** Asks the cluster for its schedule. A node of 0.4.0 tells only where that goes. */
+export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSchedule> {
+  return persistently(() => client.admin(BACKUP_STORED_OPERATION) as Promise<StoredSchedule>, {
+    signal,
+  }).catch(async (error: CommandError) => {
+    if (error.code !== 'bad-request') throw error
+    const location = (await currentStatus(client)).backup?.target
+    return { schedule: null, targets: location === undefined ? [] : [{ location }] }
+  })
+}
+
+/**
+ * Says what to do about a target that had backups, and has none here. `more` is left out if another
+ * member has the folder.
+ */
+export async function mountHint(
+  client: Client,
+  { location, member }: { readonly location: string; readonly member?: number },
+  more = '',
+): Promise<string> {
+  const { members, memberId } = await currentStatus(client)
+  const other = members.find((one) => one.memberId === member && one.memberId !== memberId)
+  const { isShared, whenEmpty } = kindOf(location)
+  return other && !isShared ? `Run this on ${other.name}, with the disk mounted` : whenEmpty + more
+}

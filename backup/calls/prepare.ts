@@ -1,0 +1,103 @@
+/** Prepares a target for this cluster's backups. */
+import { existsSync, realpathSync } from 'node:fs'
+import { basename, dirname, isAbsolute, join } from 'node:path'
+import { CommandError } from '../../base/command-error.ts'
+import type { Client } from '../../client/client.ts'
+import { currentStatus } from '../cluster-calls.ts'
+import { hasSameBucket, refuseOwnBucket } from '../own-bucket.ts'
+import { Repository, type RepositoryAccess, requireUnused } from '../repository.ts'
+import type { Schedule, UsedTarget } from '../schedule.ts'
+import { CONFIG_FILE, hasConfig, isSameLocation } from '../target.ts'
+import { addressOf, targetAt } from '../targets/kinds.ts'
+import { accessOf, mountHint, type NamedTarget, storedOf } from './opening.ts'
+
+export interface Preparing extends NamedTarget {
+  readonly isTakeOver: boolean
+  /** Whether to begin anew where the cluster had backups before. */
+  readonly isNew: boolean
+  readonly isDryRun: boolean
+  /** It is called before a new target needs its key. */
+  readonly makeKey?: (() => void) | undefined
+  readonly onOwned?: (location: string) => void
+}
+
+/** A target as it was found. Nothing is changed before `prepare`. */
+export interface FoundTarget {
+  readonly location: string
+  readonly schedule: Schedule | null
+  /** Null if the target is new. */
+  readonly repository: Repository | null
+  /** What the operator must agree to. */
+  readonly losses: readonly string[]
+  prepare(): Promise<RepositoryAccess>
+}
+
+export async function findTarget(
+  client: Client,
+  given: Preparing,
+  action: 'init' | 'schedule',
+): Promise<FoundTarget> {
+  const { isTakeOver, signal: stop } = given
+  const status = await currentStatus(client, given)
+  const clusterId = `${status.clusterId}`
+  const { schedule, targets } = await storedOf(client)
+  const address = addressOf(given.target, given.env, schedule)
+  const { location } = address
+  const target = await targetAt(address, stop)
+  const access = (): RepositoryAccess => accessOf(given, schedule)
+  // A missing key is refused before any question, unless one will be made.
+  if (!given.makeKey) access()
+  const repository = (await hasConfig(target)) ? await Repository.open(access(), { stop }) : null
+  const losses: string[] = []
+  if (!given.isDryRun) await refuseOwnBucket(client, { location, target })
+  else if (await hasSameBucket(client, location))
+    losses.push(
+      `The cluster has a bucket of the same name, and refuses ${location} if it is that one. A dry run cannot tell, because it writes nothing.`,
+    )
+  if (repository === null) await requireUnused(location, target, true)
+  else if (!isTakeOver || status.isDrill) repository.requireOwner(status)
+  else if (repository.owner !== clusterId)
+    losses.push(`Cluster ${repository.owner} can no longer back up to ${location}.`)
+
+  if (repository === null && !given.isNew) {
+    const isHere = (one: UsedTarget): boolean => isSameLocation(real(one.location), real(location))
+    const scheduled = schedule && isHere(schedule) ? schedule : null
+    const wasUsed = targets.some(isHere)
+    const isMoved = isTakeOver && status.backup?.isInherited
+    if (scheduled || isMoved || (wasUsed && action === 'schedule'))
+      throw new CommandError(
+        'not-found',
+        `${location} must have the earlier backups, but has no ${CONFIG_FILE}: it is not mounted, or was emptied`,
+        await mountHint(
+          client,
+          scheduled ?? address,
+          '. Only to begin anew without them, add --new',
+        ),
+      )
+    // A script that empties a folder and prepares it again keeps working.
+    if (wasUsed)
+      losses.push(
+        `${location} had backups, and has none now. If its disk is not mounted, the new ones go to the disk below it.`,
+      )
+  }
+
+  const prepare = async (): Promise<RepositoryAccess> => {
+    stop?.throwIfAborted()
+    // A key is made only for a new target, so a mistyped name of the key file is an error.
+    if (repository === null) given.makeKey?.()
+    const opened = repository ?? (await Repository.open(access(), { newOwner: clusterId, stop }))
+    if (isTakeOver) await opened.giveTo(clusterId)
+    opened.requireOwner(status)
+    if (repository === null || isTakeOver) given.onOwned?.(location)
+    return access()
+  }
+  return { location, schedule, repository, losses, prepare }
+}
+
+/** Resolves the symbolic links in the part of a folder's path that exists. */
+function real(location: string): string {
+  if (!isAbsolute(location)) return location
+  return existsSync(location)
+    ? realpathSync(location)
+    : join(real(dirname(location)), basename(location))
+}

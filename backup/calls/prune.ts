@@ -1,0 +1,64 @@
+/** A prune on request. It removes no backup that its plan has not named. */
+import { joinedRetention } from '../../base/retention.ts'
+import type { Client } from '../../client/client.ts'
+import { currentStatus } from '../cluster-calls.ts'
+import { exclusively } from '../exclusive.ts'
+import { planPrune, prune } from '../prune.ts'
+import type { StoredBackup } from '../repository.ts'
+import type { Settings } from '../schedule.ts'
+import { storeSettings, tiersOf } from '../settings.ts'
+import { DEFAULTS } from './defaults.ts'
+import { type NamedTarget, openTarget, storedOf } from './opening.ts'
+import { settingsOf } from './settings.ts'
+import type { PrunedBackups } from './types.ts'
+
+interface PlannedPrune {
+  readonly keep: string
+  readonly removed: readonly StoredBackup[]
+  /** `onPruned` is called before a last step that may still fail. */
+  apply(onPruned?: () => void): Promise<PrunedBackups>
+}
+
+export async function plannedPrune(
+  client: Client,
+  named: NamedTarget,
+  given: Partial<Settings>,
+): Promise<PlannedPrune> {
+  const { signal = client.closed } = named
+  const repository = await openTarget(client, named)
+  const status = await currentStatus(client, named)
+  const { schedule, damaged } = await storedOf(client)
+  const stored = (await settingsOf(repository, schedule, { ...status, ...given })) ?? DEFAULTS
+  const keep = given.keep ?? stored.keep
+  // The plan is made with the lock, so that it counts a running backup. A question holds none.
+  const { removed } = await exclusively(client, repository, signal, (turn) =>
+    planPrune(repository, tiersOf(keep), { ...turn, damaged }),
+  )
+  const warnings: string[] = []
+  // A shorter retention applies once. What a longer one keeps, a later prune without it keeps too.
+  const remember = async (): Promise<void> => {
+    const longer = joinedRetention(stored.keep, keep)
+    if (longer === joinedRetention(stored.keep, '')) return
+    if (stored !== schedule || status.backup?.isInherited)
+      return storeSettings(repository, { ...stored, keep: longer })
+    warnings.push(`this --keep applies once, and the schedule goes on with ${stored.keep}`)
+  }
+  const apply: PlannedPrune['apply'] = async (onPruned) => {
+    const isRemembered = await remember().then(
+      () => true,
+      () => false,
+    )
+    const only = removed.map(({ name }) => name)
+    const pruned = await exclusively(client, repository, signal, async (turn) => {
+      const planning = { ...turn, client, damaged, only }
+      return prune(repository, await planPrune(repository, tiersOf(keep), planning), turn)
+    })
+    onPruned?.()
+    // A full target has room only now.
+    if (!isRemembered) await remember()
+    const left = await repository.names()
+    const gone = removed.filter(({ name }) => !left.includes(name))
+    return { ...pruned, keep, removed: gone.map(({ id }) => id), warnings }
+  }
+  return { keep, removed, apply }
+}

@@ -1,0 +1,41 @@
+/** Makes one backup on request, and tells the cluster of it. */
+import type { Client } from '../../client/client.ts'
+import { BACKUP_DONE_OPERATION } from '../../protocol/points.ts'
+import { persistently, statusAtStart } from '../cluster-calls.ts'
+import { BackupRun, requireWhole } from '../run.ts'
+import type { Settings } from '../schedule.ts'
+import { settingsOn } from '../settings.ts'
+import type { Stage } from '../state-copy.ts'
+import { type NamedTarget, openTarget } from './opening.ts'
+import type { MadeBackup } from './types.ts'
+
+interface Running extends NamedTarget {
+  readonly settings: Partial<Settings>
+  readonly stage: Stage
+  /** Registers a clean-up for a sudden end of the process, and returns what runs it earlier. */
+  readonly atAnyEnd?: (cleanUp: () => unknown) => () => void
+}
+
+export async function runBackup(client: Client, given: Running): Promise<MadeBackup> {
+  const { signal: stop = client.closed, stage } = given
+  await statusAtStart(client, stop)
+  const repository = await openTarget(client, given)
+  // Settings that cannot be read must not prevent a backup.
+  const stored = await settingsOn(repository).catch(() => null)
+  const { bytesPerSecond } = { ...stored, ...given.settings }
+  const running = new BackupRun(client, repository, { stop, bytesPerSecond, stage })
+  const backup = await running.run().finally(given.atAnyEnd?.(() => running.release()))
+  requireWhole(backup)
+  const warnings: string[] = []
+  if (running.mendFailure)
+    warnings.push(
+      `the new backup is whole, but older files on the target still lack a second copy: ${running.mendFailure.message}`,
+    )
+  const { id, atMs, index, stateBytes, chunkBytes } = backup
+  const done = { atMs, location: repository.location, repository: repository.id }
+  await persistently(() => client.admin(BACKUP_DONE_OPERATION, done), given).catch(
+    ({ message }: Error) =>
+      warnings.push(`the backup is whole, but status will not show it: ${message}`),
+  )
+  return { id, atMs, index, stateBytes, chunkBytes, sentBytes: running.sentBytes, warnings }
+}

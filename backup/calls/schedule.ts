@@ -1,0 +1,97 @@
+/** Sets and ends the schedule of backups. Each setting that a caller omits stays as it is. */
+import { CommandError } from '../../base/command-error.ts'
+import { joinedRetention } from '../../base/retention.ts'
+import type { Client } from '../../client/client.ts'
+import { memberOf } from '../../diagnosis/finding.ts'
+import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
+import { currentStatus, persistently, SLOW } from '../cluster-calls.ts'
+import { planPrune } from '../prune.ts'
+import { Repository } from '../repository.ts'
+import { BACKUP_STORED_OPERATION, isSettings, levelProblem, type Settings } from '../schedule.ts'
+import { storeSettings, tiersOf } from '../settings.ts'
+import { isSameLocation } from '../target.ts'
+import { isShared } from '../targets/kinds.ts'
+import { DEFAULTS } from './defaults.ts'
+import { backupsText } from './list.ts'
+import { findTarget, type Preparing } from './prepare.ts'
+import { settingsOf } from './settings.ts'
+
+interface PlannedSchedule {
+  readonly location: string
+  readonly settings: Settings
+  /** The name of the member that makes the backups, or null for whichever leads. */
+  readonly runner: string | null
+  /** Whether the target has had no schedule before. */
+  readonly isFirst: boolean
+  readonly losses: readonly string[]
+  /** Resolves with warnings. */
+  apply(): Promise<string[]>
+}
+
+export async function endSchedule(client: Client, signal?: AbortSignal): Promise<void> {
+  await client.admin(BACKUP_SCHEDULE_OPERATION, { schedule: null }, { signal })
+}
+
+export async function plannedSchedule(
+  client: Client,
+  named: Preparing,
+  given: Partial<Settings>,
+): Promise<PlannedSchedule> {
+  const found = await findTarget(client, named, 'schedule')
+  const { location, repository, schedule: old } = found
+  const status = await currentStatus(client, named)
+  const before = repository && (await settingsOf(repository, old, { ...status, ...given }))
+  // The schedule takes its settings along to a new target, but its retention not to older backups.
+  const hasBackups = repository !== null && (await repository.names()).length > 0
+  const moved = {
+    ...DEFAULTS,
+    ...old,
+    ...(hasBackups && { keep: joinedRetention(DEFAULTS.keep, old?.keep ?? '') }),
+  }
+  const settings = isSettings.pick({ ...(before ?? moved), ...given })
+  // A node of 0.4.0 would ignore the setting and prune. It refuses this operation instead.
+  if (settings.isAppendOnly) await persistently(() => client.admin(BACKUP_STORED_OPERATION), named)
+
+  const isKept = named.target === undefined && !status.backup?.isInherited
+  const member = isKept ? status.backup?.memberId : undefined
+  const problem = levelProblem({ ...settings, location, member }, status)
+  if (problem !== null) throw new CommandError('unsupported', problem)
+  const losses = [...found.losses]
+  const earlier = status.backup?.target
+  if (earlier !== undefined && !isSameLocation(location, earlier))
+    losses.push(`A cluster has one schedule, so that to ${earlier} ends. Its backups stay.`)
+  if (hasBackups)
+    losses.push(...(await shortened(repository, `${status.clusterId}`, before, settings)))
+
+  const apply = async (): Promise<string[]> => {
+    const schedule = { ...(await found.prepare()), ...settings, member }
+    await persistently(() => client.admin(BACKUP_SCHEDULE_OPERATION, { schedule }, SLOW), named)
+    // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
+    return storeSettings(repository ?? (await Repository.open(schedule)), settings).then(
+      () => [],
+      ({ message }: Error) => [`the settings are not stored on the target yet: ${message}`],
+    )
+  }
+  const runner = isShared(found) ? null : (memberOf(status, member ?? null) ?? status).name
+  return { location, settings, runner, isFirst: before === null, losses, apply }
+}
+
+/** Names the backups that go after the first run, and would have stayed by the earlier settings. */
+async function shortened(
+  repository: Repository,
+  clusterId: string,
+  before: Settings | null,
+  after: Settings,
+): Promise<string[]> {
+  if (before?.keep === after.keep && !before.isAppendOnly) return []
+  const planning = { isAlone: false, next: { atMs: Date.now(), clusterId, tickMs: 0 } }
+  const removedBy = async (settings: Settings | null) =>
+    settings === null || settings.isAppendOnly
+      ? []
+      : (await planPrune(repository, tiersOf(settings.keep), planning)).removed
+  const anyway = (await removedBy(before)).map(({ name }) => name)
+  const removed = (await removedBy(after)).filter(({ name }) => !anyway.includes(name))
+  return removed.length === 0
+    ? []
+    : [`After the next backup, the retention ${after.keep} removes ${backupsText(removed)}.`]
+}

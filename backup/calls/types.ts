@@ -1,0 +1,163 @@
+/** The options and results of the library's calls for backups. */
+
+export interface BackupTarget {
+  /** A folder on this machine, or the URL of a bucket. Default: the scheduled target. */
+  readonly target?: string | undefined
+  /** The content of the key file, or null for no encryption. The scheduled target needs none. */
+  readonly key?: string | null | undefined
+  /**
+   * The variables with the target's credentials, such as `process.env`. None is read by default.
+   */
+  readonly env?: Readonly<Record<string, string | undefined>> | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface BackupProgress {
+  /** Each stage counts its bytes from 0. `total` is null if it is unknown. */
+  readonly onProgress?:
+    | ((progress: { stage: string; bytes: number; total: number | null }) => void)
+    | undefined
+}
+
+export interface InitBackupsOptions extends BackupTarget {
+  /** Continues the backups of the cluster that this one replaces. */
+  readonly takeOver?: boolean | undefined
+  /** Begins anew where the cluster had backups before, as on a replaced disk. */
+  readonly new?: boolean | undefined
+  /** Only returns what would happen. */
+  readonly dryRun?: boolean | undefined
+}
+
+export interface RunBackupOptions extends BackupTarget, BackupProgress {
+  /** At least 1024, or null for no limit. Default: as scheduled. */
+  readonly bytesPerSecond?: number | null | undefined
+}
+
+export interface ScheduleBackupsOptions extends InitBackupsOptions {
+  /** In UTC. */
+  readonly cron?: string | undefined
+  /** The retention, such as `1d:14d,7d:84d`. */
+  readonly keep?: string | undefined
+  /** At least 1024, or null for no limit. */
+  readonly bytesPerSecond?: number | null | undefined
+  /** With false, a scheduled run removes nothing. */
+  readonly prune?: boolean | undefined
+}
+
+export interface PruneBackupsOptions extends BackupTarget {
+  /** The retention. Default: as stored on the target. */
+  readonly keep?: string | undefined
+  /** Only returns which backups would go. */
+  readonly dryRun?: boolean | undefined
+}
+
+export interface VerifyBackupsOptions extends BackupTarget, BackupProgress {
+  /** Replaces each damaged file of keys and metadata from its second copy. */
+  readonly repair?: boolean | undefined
+}
+
+export interface ExportOptions extends BackupProgress {
+  /** Also writes the apps' secrets, unencrypted. */
+  readonly secrets?: boolean | undefined
+  /** Reads a backup instead of the cluster: that of the number `id`, or else the newest. */
+  readonly from?: (Omit<BackupTarget, 'signal'> & { readonly id?: number | undefined }) | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface PreparedTarget {
+  readonly target: string
+  /** What the change takes away. The command asks before it goes on. */
+  readonly losses: readonly string[]
+}
+
+export interface ScheduledBackups extends PreparedTarget {
+  readonly cron: string
+  readonly keep: string
+  readonly warnings: readonly string[]
+}
+
+export interface BackupInfo {
+  readonly id: number
+  readonly atMs: number
+  readonly clusterId: string
+  /** The index of the log up to which it has all writes. */
+  readonly index: number
+  readonly stateBytes: number
+  /** The size of the files that are too large to be in the state. */
+  readonly chunkBytes: number
+  /** False if the cluster had lost chunks when it was made. */
+  readonly isWhole: boolean
+}
+
+export interface BackupList {
+  /** The oldest comes first. */
+  readonly backups: readonly BackupInfo[]
+  /** One for each backup that cannot be read. */
+  readonly warnings: readonly string[]
+}
+
+export interface MadeBackup extends Omit<BackupInfo, 'clusterId' | 'isWhole'> {
+  readonly sentBytes: number
+  readonly warnings: readonly string[]
+}
+
+export interface PrunedBackups {
+  readonly keep: string
+  /** The numbers of the backups. */
+  readonly removed: readonly number[]
+  readonly freedBytes: number
+  /** The size of the deleted files that a versioned bucket still stores. */
+  readonly versionedBytes: number
+  readonly warnings: readonly string[]
+}
+
+export interface BackupDamage {
+  readonly backup: number
+  readonly problem: string
+  /** `BUCKET/KEY`, or null if the damage is not to one object. */
+  readonly file: string | null
+  /** Whether the damage is to the state or the manifest, which every restore needs. */
+  readonly isFatal?: true
+}
+
+export interface VerifiedBackups {
+  /** Whether all four lists are empty. */
+  readonly isWhole: boolean
+  readonly backups: number
+  readonly chunks: number
+  readonly damaged: readonly BackupDamage[]
+  /** The problems of files that have a whole second copy. */
+  readonly damagedCopies: readonly string[]
+  /** The errors of files that could not be read, and may be whole. */
+  readonly unreadable: readonly string[]
+  /** The backups that only a later version can read. */
+  readonly newer: readonly number[]
+  readonly repaired: number
+  /** How many files an earlier version has stored without a second copy. */
+  readonly singleCopies: number
+}
+
+/** Something that the export lacks, wholly or in part. */
+export interface ExportProblem {
+  /** The path that it should have had. */
+  readonly name: string
+  readonly problem: string
+}
+
+export interface Exported {
+  readonly clusterId: string
+  /** The instant, as an index of the log and as a time. */
+  readonly index: number
+  readonly atMs: number
+  /** The number of the backup that was read, or null. */
+  readonly backup: number | null
+  readonly isResumed: boolean
+  readonly files: number
+  readonly bytes: number
+  /** How many files are in `renamed/`. */
+  readonly renamed: number
+  /** How many secrets of apps were left out. */
+  readonly omittedSecrets: number
+  /** The export is whole only if there are none. */
+  readonly problems: readonly ExportProblem[]
+}

@@ -1,0 +1,105 @@
+/** Reads each file of each backup once, and names the objects that damage affects. */
+import { CommandError } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
+import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
+import { PATHS, type Repository } from '../repository.ts'
+import type { Stage } from '../state-copy.ts'
+import { objectsIn } from '../state-reader.ts'
+import { TwinCheck } from './twin-check.ts'
+import type { BackupDamage, VerifiedBackups } from './types.ts'
+
+interface Verifying {
+  readonly repairs: boolean
+  readonly stage: Stage
+  readonly signal?: AbortSignal
+}
+
+export async function verifyBackups(
+  repository: Repository,
+  options: Verifying,
+): Promise<VerifiedBackups> {
+  const names = await repository.names()
+  if (names.length === 0)
+    throw new CommandError('not-found', `${repository.location} has no backup`)
+  const seen = new Map<string, string | null>()
+  const damaged: BackupDamage[] = []
+  const unreadable: string[] = []
+  const newer: number[] = []
+  /** A file that cannot be read may be whole. An unreachable target ends the command. */
+  const problemOf = (error: CommandError): string | null => {
+    if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return error.message
+    if (error.code !== 'io') throw error
+    unreadable.push(error.message)
+    return null
+  }
+  const twins = new TwinCheck(repository, options.repairs, problemOf)
+  await twins.checkTarget()
+  for (const name of names) {
+    const found = await damageOf(options, repository, name, { seen, twins }, problemOf).catch(
+      (error) => {
+        if (error.code === 'version') {
+          newer.push(Number.parseInt(name, 10))
+          return []
+        }
+        const problem = problemOf(error)
+        return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
+      },
+    )
+    // A prune may have removed the backup meanwhile.
+    if (found.length === 0 || !(await repository.names()).includes(name)) continue
+    for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
+  }
+  return {
+    isWhole: damaged.length + twins.damaged.length + unreadable.length + newer.length === 0,
+    backups: names.length,
+    chunks: seen.size,
+    damaged,
+    damagedCopies: twins.damaged,
+    unreadable,
+    newer,
+    repaired: twins.repaired,
+    singleCopies: twins.single,
+  }
+}
+
+/** `seen` has the problem, or null, of each chunk that was read for an earlier backup. */
+async function damageOf(
+  { stage, signal }: Verifying,
+  repository: Repository,
+  name: string,
+  { seen, twins }: { readonly seen: Map<string, string | null>; readonly twins: TwinCheck },
+  problemOf: (error: CommandError) => string | null,
+): Promise<Omit<BackupDamage, 'backup'>[]> {
+  signal?.throwIfAborted()
+  const backup = await repository.backup(name)
+  await twins.checkBackup(backup)
+  const chunks = (await repository.stateOf(backup).blobs()).flatMap(chunksOfExtent)
+  await stage(`backup ${backup.id}`, backup.chunkBytes, (advance) =>
+    inParallel(chunks, PARALLEL_CHUNKS, async (chunk) => {
+      signal?.throwIfAborted()
+      if (!seen.has(chunk.name))
+        seen.set(
+          chunk.name,
+          await repository.read(PATHS.chunk(chunk.name)).then(() => null, problemOf),
+        )
+      advance(chunk.size)
+    }),
+  )
+  const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
+  // A restore can do without the list of blobs.
+  const problem = await repository.blobsOf(backup).then(() => null, problemOf)
+  if (problem !== null) unexplained.add(problem)
+  const found: Omit<BackupDamage, 'backup'>[] = []
+  for await (const [file, { extents }] of unexplained.size > 0
+    ? objectsIn(repository.stateOf(backup))
+    : []) {
+    for (const problem of extents
+      .flatMap(chunksOfExtent)
+      .flatMap((chunk) => seen.get(chunk.name) ?? [])) {
+      found.push({ file, problem })
+      unexplained.delete(problem)
+    }
+  }
+  return [...found, ...Array.from(unexplained, (problem) => ({ problem, file: null }))]
+}

@@ -1,0 +1,104 @@
+/** The library's calls for backups. They must agree with the commands. */
+import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Backups } from '../../../backup/calls/backups.ts'
+import { BackupLab, command } from '../../support/backup-lab.ts'
+import { MockS3 } from '../../support/mock-s3.ts'
+import { eventually } from '../../support/wait.ts'
+
+const env = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy' }
+let lab: BackupLab
+let backups: Backups
+
+const failureOf = (call: Promise<unknown>) =>
+  call.then(
+    () => assert.unreachable(),
+    (error) => error,
+  )
+
+test.before(async () => {
+  lab = await BackupLab.start()
+  backups = new Backups(await lab.node.client())
+  // The mock's bucket has this name too.
+  await lab.raft('bucket create vault')
+  await lab.put('vault/file', randomBytes(50_000))
+})
+test.after(() => lab.node.stop())
+
+test('a program backs up with the content of a key file, and the command lists the same', async () => {
+  const named = { target: lab.folder, key: 'a key of two\r\nlines\n' }
+  writeFileSync(`${lab.folder}.key`, named.key)
+  assert.is((await failureOf(backups.run(named))).code, 'not-found')
+  await backups.init(named)
+  let last: object = {}
+  await backups.run({
+    ...named,
+    onProgress: (progress) => {
+      last = progress
+    },
+  })
+  assert.equal(last, { stage: 'copying files', bytes: 50_000, total: 50_000 })
+  const printed = JSON.parse(
+    await lab.raft(`backup list ${lab.folder} --key-file ${lab.folder}.key --json`),
+  )
+  assert.is(printed.backups.length, 1)
+  assert.equal(await new Backups().list(named), { ...printed, warnings: [] })
+})
+
+test('a schedule keeps omitted settings, and the other calls use its target', async () => {
+  const mock = await MockS3.start()
+  await backups.schedule({ target: mock.url, key: null, env, keep: '1w:1y', prune: false })
+  await eventually('a backup', () => lab.node.status().backup?.ageMs != null)
+  const moved = await backups.schedule({ target: `${lab.folder}-2`, key: null, dryRun: true })
+  assert.match(`${moved.keep} ${moved.losses}`, /^7d:365d A cluster has one schedule/)
+  assert.is(lab.node.status().backup?.isAppendOnly, true)
+  assert.is((await backups.run()).id, 2)
+  const ids = async () => (await backups.list()).backups.map(({ id }) => id)
+  for (const dryRun of [true, false]) {
+    const { removed } = await backups.prune({ keep: '1d:1d', dryRun })
+    assert.equal([removed, await ids()], [[1], dryRun ? [1, 2] : [2]])
+  }
+  assert.is((await backups.verify()).isWhole, true)
+  mock.damage(mock.keys('chunks/')[0])
+  mock.damage(mock.keys('segments/')[0])
+  const { isWhole, damaged, repaired } = await backups.verify({ repair: true })
+  assert.equal([isWhole, damaged.map(({ file }) => file), repaired], [false, ['vault/file'], 1])
+  await backups.unschedule()
+  assert.match((await failureOf(backups.list())).message, 'a target is required')
+})
+
+test('a dry run only reads, also where the cluster has a bucket of the same name', async () => {
+  const mock = await MockS3.start()
+  const methods = new Set<string>()
+  mock.fault = (method) => methods.add(method)
+  for (const action of ['init', 'schedule'] as const) {
+    const { losses } = await backups[action]({ target: mock.url, key: null, env, dryRun: true })
+    const { output } = await command(
+      `backup ${action} ${mock.url} --no-encryption --dry-run --data ${lab.data}`,
+      env,
+    )
+    assert.equal([...methods], ['GET'])
+    assert.match(output, `${losses[0]}`)
+  }
+})
+
+test('wrong options are refused, and a signal ends the wait for a target', async () => {
+  const refusals = {
+    'did you mean "dryRun"': () => backups.prune({ dryrun: true } as object),
+    'takes true or false': () => backups.export(lab.folder, { secrets: 'no' } as object),
+    '"keep" takes': () => backups.prune({ keep: '7' }),
+    '"cron" "often"': () => backups.schedule({ cron: 'often' }),
+    '"key" must be': () => backups.init({ target: lab.folder }),
+    '"key" must have': () => backups.init({ target: lab.folder, key: '' }),
+    'without a client': () => new Backups().run(),
+  }
+  for (const [text, call] of Object.entries(refusals))
+    assert.match((await failureOf(call())).message, text)
+  const { url: target } = Object.assign(await MockS3.start(), { fault: () => '503 SlowDown' })
+  const waiting = backups.run({ target, key: null, env, signal: AbortSignal.timeout(50) })
+  assert.is((await failureOf(waiting)).code, 'aborted')
+})
+
+test.run()

@@ -1,6 +1,7 @@
 /** The requests of a long backup or undo. They outlast an election, or a lost connection. */
 
 import { CommandError } from '../base/command-error.ts'
+import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { isTransient, retry } from '../client/retry.ts'
@@ -64,7 +65,7 @@ export function currentStatus(client: Client, retrying: Retrying = {}): Promise<
     throw new CommandError(
       'unsupported',
       `a backup needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
-      'Upgrade all members first. Until then there is: raft-p2p snapshot save',
+      advice`Upgrade all members first. Until then there is: ${onCluster('snapshot save')}`,
     )
   }
   return persistently(attempt, retrying)

@@ -11,7 +11,7 @@ import './signals.ts'
 import './exact-arguments.ts'
 import './hide-arguments.ts'
 import { CommanderError } from 'commander'
-import { aimOf, programAim } from './advice.ts'
+import { aimOf } from './advice.ts'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { unwritable } from './output/unwritable.ts'
 import { parseCommandLine } from './program.ts'
@@ -26,7 +26,6 @@ process.env.UV_THREADPOOL_SIZE ??= '32'
 // A command that the shell runs must not outlive it.
 if (process.env[IN_SHELL]) process.once('disconnect', () => process.kill(process.pid, 'SIGINT'))
 
-const withProgram = programAim(process.env, TABLE)
 const io: Io = {
   // This is a getter because Node creates the stdin stream at its first use, and most commands
   // never read it.
@@ -36,7 +35,7 @@ const io: Io = {
   stdout: standardOutput(),
   stderr: process.stderr,
   env: process.env,
-  ...(!process.env[IN_SHELL] && { aim: withProgram }),
+  ...(!process.env[IN_SHELL] && { aim: aimOf({ flags: {} }, process.env) }),
 }
 
 async function perform(argv: readonly string[]): Promise<number> {
@@ -44,10 +43,7 @@ async function perform(argv: readonly string[]): Promise<number> {
   const run = await spec.load(TABLE)
   if (!('context NAME' in spec.flags) || spec.isOffline?.(invocation)) return run(invocation)
   // The shell runs a pasted hint on its own cluster, and refuses these flags.
-  if (!io.env[IN_SHELL]) {
-    const withFlags = aimOf(invocation, TABLE)
-    io.aim = (text, lead) => withProgram(withFlags(text, lead))
-  }
+  if (!io.env[IN_SHELL]) io.aim = aimOf(invocation, io.env)
   const { withContext } = await import('../locate/saved-contexts.ts')
   return run(withContext(invocation))
 }

@@ -4,7 +4,7 @@
  */
 
 import { EXIT, type Failure, failureOf, failureText, shownFailure } from '../base/command-error.ts'
-import { plain, type Text } from '../base/pure/advice.ts'
+import { isAdvice, plain, type Text, textIn } from '../base/pure/advice.ts'
 import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
 import type { Aim } from './output/types.ts'
@@ -92,30 +92,27 @@ export function aimed({ aim }: { readonly aim?: Aim | undefined }, text: Text): 
 
 /** Prints the result of a successful command: `value` with --json, and otherwise `lines`. */
 export function report(
-  invocation: Pick<Invocation, 'io' | 'json'>,
+  { io, json }: Pick<Invocation, 'io' | 'json'>,
   value: unknown,
   lines: readonly Text[],
 ): ExitCode {
-  return reportData(
-    invocation,
-    value,
-    lines.map((line) => aimed(invocation.io, line)),
-  )
-}
-
-/** Like `report`, for lines with the user's data, in which no command is advice. */
-export function reportData(
-  { io, json }: Pick<Invocation, 'io' | 'json'>,
-  value: unknown,
-  lines: readonly string[],
-): ExitCode {
   if (json) printJson(io, value)
-  else for (const line of lines) io.stdout.write(`${line}\n`)
+  else for (const line of lines) io.stdout.write(`${aimed(io, line)}\n`)
   return EXIT.ok
 }
 
+/** Like `JSON.stringify`, but the commands in advice are completed as they are in text. */
+export function aimedJson(where: Parameters<typeof aimed>[0], value: unknown): string {
+  return JSON.stringify(value, function (this: Record<string, unknown>, name, field) {
+    const text = typeof field === 'string' ? textIn(this, name) : null
+    return isAdvice(text) ? aimed(where, text) : field
+  })
+}
+
+export const reportData = report
+
 export function printJson(io: Io, value: unknown): void {
-  io.stdout.write(`${JSON.stringify(value)}\n`)
+  io.stdout.write(`${aimedJson(io, value)}\n`)
 }
 
 export function switchFlag(invocation: Invocation, flag: string): boolean {

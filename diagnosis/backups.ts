@@ -1,5 +1,6 @@
 /** What `status` says about restore points and backups. */
 import { advice, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
+import { receivedText } from '../protocol/advice.ts'
 import type { BackupStatus, NodeStatus, PointsStatus } from '../protocol/status.ts'
 import {
   durationText,
@@ -47,7 +48,7 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
     where === '' ? onCluster(words) : onMachine(runner?.name ?? 'a member', words)
   const again = step(`To try at once, with the same settings, run${where}`, there(AGAIN))
   const findings: Finding[] = []
-  const add = (kind: FindingKind, problem: string, ...steps: Step[]): void =>
+  const add = (kind: FindingKind, problem: Text, ...steps: Step[]): void =>
     void findings.push(finding(kind, { problem, steps }))
   const last =
     ageMs === null
@@ -56,7 +57,7 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
   if (failure)
     add(
       'backup-failed',
-      `The backup to ${target} has failed: ${failure}. ${last}`,
+      advice`The backup to ${target} has failed: ${receivedText(failure)}. ${last}`,
       ...(backup.isInherited
         ? [step(`If the old cluster is gone for good, run${where}`, there(`${AGAIN} --take-over`))]
         : [step('Fix the cause. A failed run is repeated by itself'), again]),

@@ -324,9 +324,7 @@ interface Listening extends NodeDirectory {
 function targetOf(nodes: readonly Listening[], token: string | null, env: Env): Target {
   const topics = new Set(nodes.map(({ discovery }) => discovery)).size
   if (topics > 1) {
-    throw new UsageError(
-      `nodes of ${topics} topics run on this machine: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`,
-    )
+    throw new SeveralTopicsError(topics, nodes)
   }
   // Members are tried first, because a node that still waits for admission knows neither the
   // members nor the leader.
@@ -355,6 +353,18 @@ function credentialsOf(
   return token !== null || recorded === undefined
     ? { token }
     : { token: recorded, local: adminAccess(nodes) }
+}
+
+/** The nodes of this machine belong to several clusters, and the caller has named none. */
+export class SeveralTopicsError extends UsageError {
+  /** The message without its remedy, which names flags of the command line. */
+  readonly problem: string
+
+  constructor(topics: number, nodes: readonly NodeDirectory[]) {
+    const problem = `nodes of ${topics} topics run on this machine`
+    super(`${problem}: say which with --topic T or --data DIR\n  ${pathsOf(nodes)}`)
+    this.problem = problem
+  }
 }
 
 export function pathsOf(nodes: readonly NodeDirectory[]): string {

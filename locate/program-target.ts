@@ -23,6 +23,7 @@ import {
   nodesOfUser,
   type Target,
 } from './find-cluster.ts'
+import { SeveralTopicsError } from './known-cluster.ts'
 import { endpointsOf, passAmong } from './local-pass.ts'
 import { withContext } from './saved-contexts.ts'
 import type { Wanted } from './wanted.ts'
@@ -132,9 +133,9 @@ async function wantedWith(flags: Wanted['flags']): Promise<Wanted> {
  * Rethrows an error with advice for programs, because the original advice names command-line flags.
  */
 function explain(cause: unknown): never {
-  if (!(cause instanceof CommandError)) throw cause
-  if (cause.code !== 'unreachable' && !cause.message.includes('--data DIR')) throw cause
-  const message = `${cause.message.replace(/: say which.*/s, '')}. ${ADVICE}`
-  if (cause.code !== 'unreachable') throw new CommandError(cause.code, message)
+  if (cause instanceof SeveralTopicsError)
+    throw new CommandError(cause.code, `${cause.problem}. ${ADVICE}`)
+  if (!(cause instanceof CommandError) || cause.code !== 'unreachable') throw cause
+  const message = `${cause.message}. ${ADVICE}`
   throw new RaftError({ code: 'unreachable', message, retriable: true, maybeApplied: false, cause })
 }

@@ -66,6 +66,11 @@ export function receivedText(text: string, commands: unknown = olderCommands(tex
   return done === 0 ? text : adviceOf([...parts, text.slice(done)])
 }
 
+/** Rebuilds a command for the cluster that is stored as plain text. */
+export function storedCommand(text: string): Text {
+  return receivedText(text, [{ start: 0, end: text.length, on: 'cluster' }])
+}
+
 /**
  * Nodes quote the user's data in double quotes, which the first alternative skips. They put a
  * command between backticks, or after a colon or "with".

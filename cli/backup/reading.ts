@@ -8,7 +8,7 @@ import { CONFIG_FILES } from '../../backup/target.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { isBucketName } from '../../protocol/objects.ts'
-import { CommandError, type Run, report, reportData, warn } from '../command.ts'
+import { CommandError, type Run, report, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { pathOf, pathText } from '../objects/paths.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -56,7 +56,7 @@ export const ls: Run = async (invocation) => {
         files.push({ path, size, etag, modifiedMs })
       if (at && files.length === 0)
         throw new CommandError('not-found', `backup ${backup.id} has no files at ${pathText(at)}`)
-      return reportData(
+      return report(
         invocation,
         { id: backup.id, files },
         files.map(

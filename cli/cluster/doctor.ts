@@ -2,7 +2,7 @@
 
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { advice, locally, onMachine, textIn } from '../../base/pure/advice.ts'
+import { advice, locally, messageIn, onMachine, textIn } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
@@ -154,14 +154,14 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
       return { check: check('node', 'skipped', message), status: null }
     }
     if (failureOf(error).exitCode !== EXIT.unavailable) {
-      return { check: check('node', 'failed', `${name}: ${message}`), status: null }
+      return { check: check('node', 'failed', advice`${name}: ${messageIn(error)}`), status: null }
     }
     const steps = [
       step('See that this is its process, and whether it is paused', `ps -l -p ${endpoint.pid}`),
       step('End it; no acknowledged write is lost', `kill -9 ${endpoint.pid}`),
       start,
     ]
-    const detail = `${name} runs, but does not answer: ${message}`
+    const detail = advice`${name} runs, but does not answer: ${messageIn(error)}`
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
 }

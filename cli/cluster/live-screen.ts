@@ -2,7 +2,9 @@
  * `status --watch` and `top`: a screen that is redrawn periodically. It keeps running while no node
  * answers, and must never show a stale status as the current one.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import {
@@ -56,12 +58,12 @@ async function repeat(
   const source = new StatusSource(invocation)
   const ask = async (): Promise<string> => {
     const status = await source.status()
-    return view.json ? statusJson(status) : `${screenOf(status, view)}\n`
+    return view.json ? statusJson(status, view) : `${screenOf(status, view)}\n`
   }
   const failed = (error: unknown): string => {
     const { exitCode: _, ...failure } = failureOf(error)
     if (view.json) return `${JSON.stringify(failure)}\n`
-    const lines = wrapped('NO ANSWER ', `${(error as Error).message}; asking again`, view)
+    const lines = wrapped('NO ANSWER ', advice`${messageIn(error)}; asking again`, view)
     return `${paintOf(view).red(lines.join('\n'))}\n\n`
   }
   try {

@@ -4,7 +4,7 @@
  * on the rest.
  */
 
-import { advice, onCluster } from '../../base/pure/advice.ts'
+import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
@@ -84,10 +84,10 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
       )
   }
   await withClient(invocation, 'admin', replace, STAYING).catch((error) => {
-    const { code, message } = failureOf(error)
+    const { code } = failureOf(error)
     throw new CommandError(
       code,
-      `the secret is revoked, but ${exposedText(left)} (${message})`,
+      advice`the secret is revoked, but ${exposedText(left)} (${messageIn(error)})`,
       advice`${REMEDY}, beside a running member`,
     )
   })

@@ -14,6 +14,7 @@ import { hasAlarm } from '../../diagnosis/hosts.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
+import { aimedJson } from '../command.ts'
 import type { AsAdmin } from '../functions/last-errors.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
@@ -34,7 +35,7 @@ export async function showStatus(
   let status = await client.status({ signal: view.signal })
   if (diagnose(status).findings.some(({ kind }) => kind === 'function-down'))
     status = await (await import('../functions/last-errors.ts')).withLastErrors(status, asAdmin)
-  await view.print(view.json ? statusJson(status) : statusScreen(status, view))
+  await view.print(view.json ? statusJson(status, view) : statusScreen(status, view))
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable
   // A lost link becomes a finding only after a moment.
@@ -43,8 +44,8 @@ export async function showStatus(
 }
 
 /** Returns the line of `status --json`: the node's status, and its diagnosis in further fields. */
-export function statusJson(status: NodeStatus): string {
-  return jsonLine({ ...status, ...diagnose(status) })
+export function statusJson(status: NodeStatus, view: Pick<View, 'aim'> = {}): string {
+  return `${aimedJson(view, { ...status, ...diagnose(status) })}\n`
 }
 
 export async function showMembers(client: ShellClient, view: View): Promise<number> {

@@ -10,7 +10,7 @@ import {
   EXIT,
   type Invocation,
   type Run,
-  reportData,
+  report,
   switchFlag,
   textFlag,
 } from '../command.ts'
@@ -53,7 +53,7 @@ export const execute: Run = async (invocation) => {
           columns.map(textOf),
           rows.map((row) => row.map(textOf)),
         )
-  return reportData(invocation, value, lines)
+  return report(invocation, value, lines)
 }
 
 async function run(

@@ -3,6 +3,7 @@
  */
 
 import { statSync } from 'node:fs'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { checkName } from '../../functions/build/names.ts'
@@ -53,10 +54,10 @@ export const vacuumFunction: Run = (invocation) => {
     if (record === null) throw new CommandError('not-found', `there is no function ${name}`)
     for (const { kept, keeper } of sharedStores(record.bindings.workerd)) {
       if (kept.type !== 'd1') continue
-      const command = `raft-p2p d1 vacuum ${pastable(kept.database)} --function ${keeper}`
+      const command = onCluster(`d1 vacuum ${pastable(kept.database)} --function ${keeper}`)
       warn(
         invocation.io,
-        `the ${storeText(kept)} is left out, because ${keeper} keeps it. Vacuum it with: ${command}`,
+        advice`the ${storeText(kept)} is left out, because ${keeper} keeps it. Vacuum it with: ${command}`,
       )
     }
     return vacuum(invocation, access, name, OBJECTS_PREFIX)

@@ -5,7 +5,7 @@
  * deleted.
  */
 
-import { advice, locally, type Text } from '../../base/pure/advice.ts'
+import { advice, locally, messageIn, type Text } from '../../base/pure/advice.ts'
 import {
   LOG_FOLDER,
   OBJECTS_FOLDER,
@@ -170,7 +170,7 @@ async function importedStateOf(
     if (!isDamaged) throw error
     // The default hint for these codes suggests --salvage, which cannot read the preview's data.
     const hint = advice`Run recover on another node of the old cluster, or restore a snapshot with: ${locally('snapshot restore <file> --data <new directory>')}`
-    throw new CommandError(error.code, error.message, hint)
+    throw new CommandError(error.code, messageIn(error), hint)
   }
 }
 

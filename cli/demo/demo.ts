@@ -3,7 +3,9 @@
  * processes and files when it ends. After a kill -9 of the demo, the nodes that still run do that
  * instead (lifeline.ts).
  */
+
 import { rmSync } from 'node:fs'
+import { locally, plain } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
 import { dashboardLink } from '../cluster/dashboard.ts'
@@ -98,7 +100,7 @@ async function welcome(cluster: DemoCluster, client: Client, io: Io): Promise<st
     ...nodeLines(cluster),
     '',
     `Dashboard: ${await dashboardLink(client, cluster.urls, 'admin')}`,
-    `From another terminal: raft-p2p status${flags}`,
+    `From another terminal: ${plain(locally(`status${flags}`))}`,
     'For S3: BUCKET CREATE photos, then BUCKET ACCESS photos. For a Workers app: DEPLOY ./my-app',
     '',
     'Try: PUT pizzatoppings pepperoni cheddar, then .kill leader, then GET pizzatoppings.',

@@ -12,7 +12,7 @@ import {
   aimed,
   EXIT,
   type Invocation,
-  reportData,
+  report,
   switchFlag,
   textFlag,
   UsageError,
@@ -49,7 +49,7 @@ export async function printLogs(
   }
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
   all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
-  return reportData(invocation, all, all.map(shown))
+  return report(invocation, all, all.map(shown))
 }
 
 /**
@@ -72,7 +72,7 @@ export async function printOwnLogs(
   if (lines.length === 0) throw failure
   warn(invocation.io, `these are only the lines on the disk of ${node}: ${failure.message}`)
   const all = lines.map((line) => ({ node, ...line }))
-  return reportData(invocation, all, all.map(shown))
+  return report(invocation, all, all.map(shown))
 }
 
 function wantedOf(invocation: Invocation, name: string): WantedLines {
@@ -91,7 +91,7 @@ async function follow(
   const end = new AbortController()
   onEndingSignal(() => end.abort())
   for await (const { node, lines } of followLogs(access, wanted, end.signal)) {
-    for (const line of lines) reportData(invocation, { node, ...line }, [shown({ node, ...line })])
+    for (const line of lines) report(invocation, { node, ...line }, [shown({ node, ...line })])
   }
   return EXIT.ok
 }

@@ -5,7 +5,7 @@
  */
 
 import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
-import { type Run, reportData } from '../command.ts'
+import { type Run, report } from '../command.ts'
 import { commandsOf, type Entry, wordOf } from '../declaration.ts'
 import { type Flags, flagName, placeholderOf } from '../flags.ts'
 import { routeOf } from '../route.ts'
@@ -42,12 +42,12 @@ type Offer = readonly [word: string, help: string]
 export function completion(shell: ShellName, table: readonly Entry[]): Run {
   return async (invocation) => {
     const [script, words] = [SCRIPTS[shell], invocation.args]
-    if (words.length === 0) return reportData(invocation, { script }, [script])
+    if (words.length === 0) return report(invocation, { script }, [script])
     const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
     const offers = offersFor(table, words, contexts)
     const separator = SEPARATORS[shell]
     const lines = offers.map(([word, help]) => (separator && help ? word + separator + help : word))
-    return reportData(invocation, Object.fromEntries(offers), lines)
+    return report(invocation, Object.fromEntries(offers), lines)
   }
 }
 

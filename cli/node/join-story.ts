@@ -4,7 +4,15 @@
  */
 
 import pc from 'picocolors'
-import { advice, isAdvice, joined, plain, type Text, textIn } from '../../base/pure/advice.ts'
+import {
+  advice,
+  isAdvice,
+  joined,
+  locally,
+  plain,
+  type Text,
+  textIn,
+} from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { type Log, type LogFields, logInto } from '../../options/log.ts'
@@ -64,7 +72,7 @@ export class JoinStory {
     this.#say(`${membersText(now)} ${leaderText(now)}`)
     // Print the command and not the link, because the link contains a token and this output may be
     // saved or shared.
-    this.#say(`For a link to the dashboard: raft-p2p dashboard${flags}`)
+    this.#say(advice`For a link to the dashboard: ${locally(`dashboard${flags}`)}`)
     this.#say(advice`${now.name} is ready. ${next}`, this.#colors.green)
   }
 

@@ -1,5 +1,6 @@
 /** `files ls` and `files rm`. */
 
+import { messageIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { versionOf } from '../../client/files/requests.ts'
@@ -75,7 +76,7 @@ export const rm: Run = async (invocation) => {
     // The node accepts the removal of an absent key, which would hide a misspelt one.
     await ask(client, 'where', path).catch((error) => {
       if (error?.code !== 'not-found' || !isFolder(path)) throw error
-      throw new CommandError(error.code, error.message, RECURSIVE)
+      throw new CommandError(error.code, messageIn(error), RECURSIVE)
     })
     const value = { ...path, removed: 1 }
     if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`], value }))

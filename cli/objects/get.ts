@@ -1,5 +1,7 @@
 /** `files get`: fetches an object or a folder. A file gets its name only when it is whole. */
+
 import { lstatSync, type Stats, statSync } from 'node:fs'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
@@ -88,7 +90,7 @@ function look(path: string, stat: typeof lstatSync): Stats | undefined {
 /** Returns the path that is named after the key's last part. It must not lead out of the folder. */
 function nameIn(folder: string, key: string): string {
   const name = key.slice(key.lastIndexOf('/') + 1)
-  const hint = 'Name the file: raft-p2p files get BUCKET/KEY FILE'
+  const hint = advice`Name the file: ${onCluster('files get BUCKET/KEY FILE')}`
   if (['', '.', '..'].includes(name))
     throw new UsageError(`the key ${JSON.stringify(key)} does not end with a file name`, hint)
   const file = `${folder.replace(/\/+$/, '')}/${name}`

@@ -1,5 +1,5 @@
 /** Runs the file client for a command: with `--timeout`, `--stale`, a progress bar and hints. */
-import { advice, onCluster } from '../../base/pure/advice.ts'
+import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { DamagedDownloadError, Download, type DownloadPlan } from '../../client/files/download.ts'
 import { STALL_MS_DEFAULT } from '../../client/files/pipeline.ts'
@@ -53,8 +53,8 @@ export async function receive(
 }
 
 function explained(error: unknown): unknown {
-  const { code, message, maybeApplied } = failureOf(error)
+  const { code, maybeApplied } = failureOf(error)
   if (!isTransient(error) || maybeApplied) return error
   const hint = advice`No object or file was replaced. See the state of the cluster with: ${onCluster('status')}`
-  return Object.assign(new CommandError(code, message, hint), { isUnavailable: true })
+  return Object.assign(new CommandError(code, messageIn(error), hint), { isUnavailable: true })
 }

@@ -1,6 +1,7 @@
 /** The input of `files put`: a regular file, which can be read again, or a stream. */
 
 import { type FileHandle, open } from 'node:fs/promises'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { sourceOf, type UploadSource } from '../../client/files/sources.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import { CommandError, type Io } from '../command.ts'
@@ -46,6 +47,6 @@ async function* contentOf(name: string, handle: FileHandle): AsyncGenerator<Uint
   throw new CommandError(
     'io',
     `${name} changed while it was read, so nothing was stored`,
-    `To store it as it is read, use stdin: raft-p2p files put - BUCKET/KEY < FILE`,
+    advice`To store it as it is read, use stdin: ${onCluster('files put - BUCKET/KEY')} < FILE`,
   )
 }

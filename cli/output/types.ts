@@ -61,11 +61,8 @@ export interface ShellOptions {
  */
 export type Confirm = ((what: readonly Text[]) => Promise<boolean>) | null
 
-/**
- * Adds the command's cluster flags to the commands that `text` advises (advice.ts). `lead` is the
- * sentence that introduces the text.
- */
-export type Aim = (text: Text, lead?: string) => string
+/** Shows `text` with its commands completed for this front end (cli/advice.ts). */
+export type Aim = (text: Text) => string
 
 /**
  * A command's interface to the user: output, confirmation and cancellation. The command line and

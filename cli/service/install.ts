@@ -15,7 +15,6 @@ import {
   type Invocation,
   type Run,
   report,
-  reportData,
   switchFlag,
   warn,
 } from '../command.ts'
@@ -34,7 +33,7 @@ export const install: Run = async (invocation) => {
   const [{ data, user }, unit] = [plan.unit, unitText(plan.unit)]
   if (switchFlag(invocation, 'print')) {
     invocation.io.stderr.write(`This unit reads the topic from ${systemd.topicPath}.\n`)
-    return reportData(invocation, { unit }, [unit.trimEnd()])
+    return report(invocation, { unit }, [unit.trimEnd()])
   }
   systemd.find()
   systemd.refuseOther(data, plan.account.env)

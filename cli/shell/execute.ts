@@ -1,16 +1,15 @@
 /** Runs one line of the shell and shows its result or its failure. Never throws. */
+
 import pc from 'picocolors'
-import { EXIT, failureOf, failureText } from '../../base/command-error.ts'
+import { EXIT, failureOf, failureText, shownFailure } from '../../base/command-error.ts'
+import { type Command, plainCommand, render } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
 
-/**
- * Matches `raft-p2p status` and the like in hints, so that the shell can show its own command
- * (`STATUS`) instead.
- */
-const OWN_COMMAND = /raft-p2p (status|members|leader)\b(?! -)/g
+/** An advised command that begins so is shown as the shell's own, such as `STATUS`. */
+const OWN_COMMAND = /^(status|members|leader)\b(?! -)/
 
 /**
  * The context that all lines of one shell run in. It is unrelated to a client's session in the log.
@@ -45,13 +44,18 @@ export async function execute(
   }
 }
 
+function inShell(command: Command): string {
+  if (command.on !== 'cluster' || !OWN_COMMAND.test(command.words)) return plainCommand(command)
+  return command.words.replace(OWN_COMMAND, (name) => name.toUpperCase())
+}
+
 async function showFailure({ view, printError }: Session, error: unknown): Promise<number> {
   const failure = failureOf(error)
   const { exitCode, ...shown } = failure
   if (view.json) await view.print(jsonLine(shown))
   else {
     const { red, yellow } = pc.createColors(view.color)
-    const text = failureText(failure).replace(OWN_COMMAND, (_, name) => name.toUpperCase())
+    const text = failureText(shownFailure(error, (one) => render(one, inShell)))
     const [first = '', ...more] = escapeControls(text, 'layout').split('\n')
     await printError([(exitCode === EXIT.absent ? yellow : red)(first), ...more].join('\n'))
   }

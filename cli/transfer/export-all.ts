@@ -7,7 +7,7 @@ import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { openBackup, showWaits, stageOf } from '../backup/given.ts'
-import { EXIT, type Run, reportData, switchFlag, textFlag, UsageError } from '../command.ts'
+import { EXIT, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { withFiles } from '../objects/requests.ts'
 import { isStdout } from '../output/output-file.ts'
@@ -34,7 +34,7 @@ export const exportEverything: Run = async (invocation) => {
     : write(
         backupSource(...(await openBackup(invocation, [from])), 'id' in (whenOf(invocation) ?? {})),
       ))
-  reportData(
+  report(
     invocation,
     { folder, ...exported },
     linesOf(folder, exported).map((one) => escapeControls(one)),

@@ -6,6 +6,7 @@
 import { fstatSync } from 'node:fs'
 import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/export/key-lines.ts'
 import { isLasting } from '../../backup/user-keys.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import {
   CommandError,
@@ -116,6 +117,6 @@ function explain(error: unknown): never {
   throw new CommandError(
     'compacted',
     'the keys change faster than the export reads them, and the watch history has overflowed',
-    'Export into a local file, raise the limit with raft-p2p config set history-size=BYTES, or add --inconsistent',
+    advice`Export into a local file, raise the limit with ${onCluster('config set history-size=BYTES')}, or add --inconsistent`,
   )
 }

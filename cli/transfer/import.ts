@@ -2,6 +2,8 @@
  * `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys.
  */
 
+import { hintIn } from '../../base/command-error.ts'
+import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
 import {
@@ -107,11 +109,12 @@ async function putAll(
     done += ends.filter((end) => end.status === 'fulfilled' && end.value).length
     for (const [at, end] of ends.entries()) {
       if (end.status === 'fulfilled') continue
-      const { code, message, hint, retriable, maybeApplied } = failureOf(end.reason)
+      const { code, retriable, maybeApplied } = failureOf(end.reason)
+      const hint = hintIn(end.reason)
       if (done > 0) markDone(invocation, 'a part of the import')
       const state = `${done} keys are imported, among them all before this line. It is safe to import again`
-      const what = `${input.name}, line ${batch[at]?.line}: ${message}`
-      const error = new CommandError(code, what, hint === null ? state : `${state}\n${hint}`)
+      const what = advice`${input.name}, line ${batch[at]?.line}: ${messageIn(end.reason)}`
+      const error = new CommandError(code, what, hint === null ? state : advice`${state}\n${hint}`)
       throw Object.assign(error, { retriable, maybeApplied })
     }
     advance(batch.length)

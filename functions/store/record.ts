@@ -8,6 +8,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { storedCommand } from '../../protocol/advice.ts'
 import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
@@ -92,7 +93,7 @@ export function stoppedText(name: string, stopped: Stopped): Text {
     return advice`${name} is stopped for a vacuum or an import. If that was interrupted: ${onCluster(`functions start ${name}`)}`
   return stopped.is === 'copy'
     ? advice`${name} is a copy, which runs after: ${onCluster(`functions start ${name}`)}`
-    : `${name} is being restored. If that was interrupted, finish it with: ${stopped.command}`
+    : advice`${name} is being restored. If that was interrupted, finish it with: ${storedCommand(stopped.command)}`
 }
 
 export interface FunctionRecord {

@@ -45,7 +45,17 @@ export interface Database {
 type Step =
   | ({ readonly type: 'asked'; readonly lease: number; readonly digest: string } & Database)
   | { readonly type: 'taken' | 'answered' }
-  | { readonly type: 'failed'; readonly message: string }
+  | ({ readonly type: 'failed' } & Failure)
+
+interface Failure {
+  readonly message: string
+  readonly maybeApplied?: boolean
+}
+
+class InDoubtError extends Error {}
+
+/** The commands up to 0.5.0 search a host's message for these words. */
+const IN_DOUBT = 'the request may have been applied'
 
 export const REQUESTS_PREFIX = `${FUNCTIONS_PREFIX}.requests/`
 /**
@@ -126,13 +136,13 @@ async function untilAnswered(
   for await (const event of events) {
     const step = stepIn(event, adminToken)
     if (step?.type === 'answered') return
-    if (step?.type === 'failed') throw errorOf(step.message)
+    if (step?.type === 'failed') throw errorOf(step)
     if (step === undefined) break
     isTaken = true
   }
   throw isTaken
     ? errorOf(
-        'the node that ran the request was lost, and the request may have been applied',
+        { message: `the node that ran the request was lost, and ${IN_DOUBT}`, maybeApplied: true },
         'unreachable',
       )
     : new CommandError(
@@ -142,14 +152,17 @@ async function untilAnswered(
       )
 }
 
-function errorOf(message: string, code = 'command-failed'): CommandError {
-  if (message.includes(NEEDS_UPGRADE))
+function errorOf(failure: Failure, code = 'command-failed'): CommandError {
+  const { message } = failure
+  // A host up to 0.5.0 sends only the message.
+  const isOlderHost = failure.maybeApplied === undefined
+  if (isOlderHost && message.includes(NEEDS_UPGRADE))
     return new CommandError(
       'unsupported',
       'a dry run, and DROP TABLE with foreign keys off, need a version after 0.4.0, but the node of the database has an older one. Nothing was changed',
       'Upgrade all nodes that run functions',
     )
-  const maybeApplied = message.includes('the request may have been applied')
+  const maybeApplied = failure.maybeApplied ?? message.includes(IN_DOUBT)
   return Object.assign(new CommandError(code, message), { maybeApplied })
 }
 
@@ -198,7 +211,13 @@ export async function answerRequest(
   }
   const outcome = await connect()
     .then((own) => run(own).finally(() => own.close()))
-    .catch(({ message }: Error): Step => ({ type: 'failed', message }))
+    .catch(
+      (error: Error): Step => ({
+        type: 'failed',
+        message: error.message,
+        maybeApplied: error instanceof InDoubtError,
+      }),
+    )
   // The put fails if the command has ended meanwhile.
   await client
     .put(key, sealed(outcome), { lease: asked.lease })
@@ -211,8 +230,8 @@ export async function answerRequest(
  */
 function failInDoubt(error: Error & { readonly status?: number }): never {
   if (error.status === 400) throw error
-  throw new Error(
-    `the request may have been applied, so check the database before you repeat it: ${error.message}`,
+  throw new InDoubtError(
+    `${IN_DOUBT}, so check the database before you repeat it: ${error.message}`,
   )
 }
 

@@ -7,7 +7,7 @@ import type { Client } from '../../../client/client.ts'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { counted } from '../../../diagnosis/objects.ts'
 import type { Target } from '../../../locate/find-cluster.ts'
-import { EXIT, failureOf, type Invocation, reportData, warn } from '../../command.ts'
+import { EXIT, failureOf, type Invocation, report, warn } from '../../command.ts'
 import { openClient, timeoutOf } from '../../connect/with-client.ts'
 import { type Advance, withProgress } from '../../output/progress.ts'
 import { type ObjectPath, pathText } from '../paths.ts'
@@ -91,7 +91,7 @@ export async function copyAll(
     ...(replaced > 0 ? [`${replaced} replaced`] : []),
     ...(present > 0 ? [`${present} already there`] : []),
   ]
-  reportData(
+  report(
     invocation,
     { bucket: prefix.bucket, prefix: prefix.key, folder, files, size, replaced, present, failed },
     [

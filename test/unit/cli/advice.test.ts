@@ -1,41 +1,91 @@
 /** Advice goes to the cluster of the command that has printed it. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { advice, locally, messageIn, onCluster, onMachine } from '../../../base/pure/advice.ts'
 import { aimOf } from '../../../cli/advice.ts'
-import { CommandError, type Io, markDone, reportFailure } from '../../../cli/command.ts'
+import {
+  CommandError,
+  type Io,
+  markDone,
+  report,
+  reportFailure,
+  warn,
+} from '../../../cli/command.ts'
 import { CHEAT_SHEETS } from '../../../cli/help/cheat-sheets.ts'
-import { TABLE } from '../../../cli/table.ts'
+import { RaftError, readErrorBody } from '../../../protocol/errors.ts'
+import { errorBody } from '../../../protocol/protocol.ts'
 
 const test = suite('advice')
 
-test('the flags go to the end of each command for the cluster, here marked by @', () => {
-  const aim = aimOf({ flags: { context: 'prod' } }, TABLE)
-  for (const text of [
-    'See which members are missing with: raft-p2p status@',
-    'Look with: raft-p2p members@, then try again',
-    'Run `raft-p2p bucket set a.b --zones 1@` first, or: raft-p2p layout drain 1 2@.',
-    'raft-p2p functions secret shop KEY@ < FILE; for dev, a line',
-    'raft-p2p members add <whole key>@ && raft-p2p files check@',
-    "  raft-p2p deploy .@\n  raft-p2p d1 execute DB --command 'a, b;\n'\\''c'\\'''@",
-    'raft-p2p backup schedule ../b --keep 1d:7d,1w:1y@',
-    'raft-p2p lock a@ -- true',
-    'An operator admits it on a member: raft-p2p members add abc',
-    'On a member, run: raft-p2p invite',
-    'raft-p2p stop && raft-p2p rejoin',
-    'raft-p2p status --connect URL, or: raft-p2p txn --help',
-    'raft-p2p 0.4.0, because raft-p2p does not provide it',
-  ]) {
-    const expected = text.replaceAll('@', ' --context prod')
-    assert.is(aim(text.replaceAll('@', '')), expected)
-    assert.is(aim(expected), expected)
+const inProd = aimOf({ flags: { context: 'prod' } }, {})
+const DATA = 'my: raft-p2p status, `raft-p2p points`.txt'
+
+/** Returns an error's message as the command line shows it after the way over the wire. */
+function received(body: object): string {
+  return inProd(messageIn(new RaftError(readErrorBody(Buffer.from(JSON.stringify(body))))))
+}
+
+test('only a command for the cluster gets its flags', () => {
+  const text = advice`${onCluster('lock a')} -- true; ${onMachine('n2', 'status')}; ${locally('stop')}`
+  assert.is(inProd(text), 'raft-p2p lock a --context prod -- true; raft-p2p status; raft-p2p stop')
+})
+
+test("the user's data is altered in no report, warning or error", () => {
+  const text = advice`${DATA} ${onCluster('points')}`
+  for (const json of [false, true]) {
+    const printed: string[] = []
+    const stdout = { write: (one: string) => printed.push(one) }
+    const io = { stdout, stderr: stdout, aim: inProd } as unknown as Io
+    report({ io, json }, { text }, [text])
+    warn(io, text)
+    for (const error of [new CommandError('io', text), new CommandError('io', '', text)])
+      reportFailure(error, { io, json, debug: false })
+    assert.is(printed.length, 4)
+    for (const one of [...printed, received(errorBody('quota', text))])
+      assert.match(one, `${DATA} raft-p2p points --context prod`)
   }
-  assert.is(aim('raft-p2p status', 'Ask on another machine'), 'raft-p2p status')
+})
+
+test('a program gets plain text', () => {
+  const { message, hint } = new CommandError('io', onCluster('status'), onCluster('points'))
+  assert.equal([message, hint], ['raft-p2p status', 'raft-p2p points'])
+  assert.is(errorBody('quota', onCluster('status')).message, 'raft-p2p status')
+})
+
+test('the commands in the errors of 0.5.0 get the flags, here marked by @', () => {
+  for (const text of [
+    'delete keys, or see `raft-p2p status@`',
+    'bring the other zone back, or run `raft-p2p bucket set a.b --zones 1@`',
+    'let them in with: raft-p2p members add <whole key>@',
+    'it enters again with: raft-p2p rejoin',
+    'get it beside a node with raft-p2p token --role admin, or connect with the topic',
+    'Look at `raft-p2p members` on another machine',
+    `"${DATA}": there is no user of this name; \`raft-p2p user list@\` shows all`,
+    'this version of raft-p2p supports levels up to 5',
+  ])
+    assert.is(
+      received({ code: 'quota', message: text.replace('@', '') }),
+      text.replace('@', ' --context prod'),
+    )
+})
+
+test('malformed commands from a node leave its message as it is', () => {
+  const message = 'see raft-p2p status'
+  const span = { start: 4, end: 19, on: 'cluster' }
+  const faults = [{ start: 0 }, { start: -15 }, { end: 20 }, { end: -1 }, { end: '19' }, { on: 1 }]
+  for (const commands of [7, [null], ...faults.map((one) => [{ ...span, ...one }])])
+    assert.is(received({ code: 'quota', message, commands }), message)
+  assert.is(
+    received({ code: 'quota', message, commands: [span, span] }),
+    `${message} --context prod`,
+  )
 })
 
 test('paths are quoted, and secrets are never printed', () => {
-  const aim = aimOf({ flags: { token: 'secret', topic: 'secret', data: '/a $&' } }, TABLE)
+  const aim = aimOf({ flags: { token: 'secret', topic: 'secret', data: '/a $&' } }, {})
   assert.is(
-    aim('raft-p2p points'),
+    aim(onCluster('points')),
     "raft-p2p points --data '/a $&' --topic <topic> --token <token>",
   )
 })

@@ -46,9 +46,9 @@ finding('members are asked before one that waits for admission, whatever its slo
 finding(
   'what starts a node again names its directory, but not a slot, which the topic finds',
   () => {
-    assert.is(joinCommand('/srv/raft'), 'raft-p2p join <topic> --data /srv/raft')
+    assert.is(plain(joinCommand('/srv/raft')), 'raft-p2p join <topic> --data /srv/raft')
     const slot = `/home/me/.local/share/raft-p2p/${'0a'.repeat(8)}/1`
-    assert.is(joinCommand(slot, 'word'), 'raft-p2p join word')
+    assert.is(plain(joinCommand(slot, 'word')), 'raft-p2p join word')
   },
 )
 

@@ -11,7 +11,6 @@ import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
-import { TABLE as COMMANDS } from '../../../cli/table.ts'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
 import { isSender } from '../../../node/alerts/ledger.ts'
@@ -309,7 +308,7 @@ diagnosis('each declared kind arises in some situation, with a declared severity
 })
 
 diagnosis('under --context, findings and default hints advise the recorded commands', () => {
-  const aim = aimOf({ flags: { context: 'prod' } }, COMMANDS)
+  const aim = aimOf({ flags: { context: 'prod' } }, {})
   const look = { color: false, isTerminal: false, width: () => 100, aim }
   const screens = ALL_SITUATIONS.map((one) => statusScreen(statusOf(one), look))
   const hints = [...ERROR_CODES, 'unreachable', 'locked', 'corrupt-log'].map(
@@ -320,6 +319,16 @@ diagnosis('under --context, findings and default hints advise the recorded comma
   const path = new URL('../../fixtures/advice.txt', import.meta.url)
   if (process.env.REWRITE) writeFileSync(path, text)
   assert.fixture(text, readFileSync(path, 'utf8'))
+})
+
+diagnosis('the commands in status --json have the flags too, and a name is never altered', () => {
+  const name = 'raft-p2p status'
+  const aim = aimOf({ flags: { context: 'prod' } }, {})
+  const text = statusJson(statusOf({ n2: raises('alerts-failing'), n3: { ...DOWN, name } }), {
+    aim,
+  })
+  assert.match(text, '"command":"raft-p2p alerts set <url> --context prod"')
+  assert.not.match(text, `${name} --context`)
 })
 
 diagnosis('each alarm of another member keeps the leader from saying healthy', () => {

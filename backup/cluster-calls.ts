@@ -5,8 +5,8 @@ import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { isTransient, retry } from '../client/retry.ts'
-import { BATCH_MAX } from '../objects/catalog/changes.ts'
 import { ChunkLostError } from '../protocol/errors.ts'
+import { BATCH_MAX } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, RENEW_MS } from '../protocol/points.ts'
 
 const PAUSE_MS = { first: 100, max: 5000 }

@@ -11,8 +11,10 @@ import { advice, onCluster } from '../base/pure/advice.ts'
 import { RateLimit } from '../base/pure/rate-limit.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
-import { type Extent, ID_DIGITS } from '../objects/catalog/records.ts'
-import { EARLIER_TOKENS_OPERATION, type EarlierTokens } from '../protocol/host-ports.ts'
+import type { Extent } from '../objects/catalog/records.ts'
+import type { EarlierTokens } from '../protocol/host-answers.ts'
+import { EARLIER_TOKENS_OPERATION } from '../protocol/host-ports.ts'
+import { ID_DIGITS } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import {
   currentStatus,

@@ -7,7 +7,7 @@ import { inParallel } from '../base/in-parallel.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { FEATURE_LEVEL } from '../node/members/feature-level.ts'
-import { CHUNK_BYTES, type Extent, encodeExtents, ID_DIGITS } from '../objects/catalog/records.ts'
+import { CHUNK_BYTES, type Extent, encodeExtents } from '../objects/catalog/records.ts'
 import { cutSegments } from '../objects/segments/cutter.ts'
 import {
   decodeIndex,
@@ -16,6 +16,7 @@ import {
   PARALLEL_SEGMENTS,
   type Segment,
 } from '../objects/segments/segment-index.ts'
+import { ID_DIGITS } from '../protocol/object-names.ts'
 import type { Cutting } from '../protocol/points.ts'
 import { SLOW } from './cluster-calls.ts'
 import {

@@ -136,11 +136,13 @@ export type {
   Alarm,
   ChangeResult,
   LeaderInfo,
+  Loss,
   MemberStatus,
   NodeStatus,
   StateHash,
 } from '../protocol/status.ts'
-export * from './admin.ts'
+export { administer } from './admin/call.ts'
+export * from './admin/members.ts'
 export type {
   GetOptions,
   GrantOptions,

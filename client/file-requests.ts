@@ -1,12 +1,8 @@
 /** Sends the requests for buckets and files. `client/files/` builds transfers from them. */
-import {
-  decodeMessage,
-  encodeMessage,
-  FILES_OPERATION,
-  type FileRequests,
-  type Message,
-} from '../protocol/objects.ts'
-import type { StateRequests } from '../protocol/points.ts'
+
+import type { StateRequests } from '../protocol/admin/table.ts'
+import { ADMIN_TABLE, type FileRequests } from '../protocol/admin/table.ts'
+import { decodeMessage, encodeMessage, FILES_OPERATION, type Message } from '../protocol/objects.ts'
 import { type CallOptions, SINGLE } from './connection/call.ts'
 
 /** A client, or one of its connections for transfers. */
@@ -16,16 +12,9 @@ export interface FileConnection {
 
 type Requests = FileRequests & StateRequests
 
-/**
- * A second attempt at one of these would hide why the transfer has failed, or would skip a piece.
- */
-const STEPS: readonly (keyof Requests)[] = [
-  'write',
-  'commit',
-  'read',
-  'nextSegments',
-  'readSegment',
-]
+const STEPS = Object.values(ADMIN_TABLE).flatMap((row) =>
+  row.effect === 'step' ? row.filesType : [],
+)
 
 /**
  * A transfer needs a client that stays with its node: `followLeader: false`. A request that may

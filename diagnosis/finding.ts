@@ -1,4 +1,5 @@
 /** What a finding is, and the words and steps that several findings share. */
+
 import {
   advice,
   locally,
@@ -7,6 +8,7 @@ import {
   plainFields,
   type Text,
 } from '../base/pure/advice.ts'
+import { durationText, sizeText } from '../base/pure/amounts.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type FindingKind, type KINDS, type Severity, specOf } from './kinds.ts'
 
@@ -119,19 +121,4 @@ export function shellWord(text: string, placeholder: string): string {
   return /^[\w/][\w./@:+ -]*$/.test(text) ? `'${text}'` : placeholder
 }
 
-export function durationText(ms: number): string {
-  if (ms < 10) return `${ms.toFixed(1)} ms`
-  if (ms < 1000) return `${Math.round(ms)} ms`
-  const seconds = Math.round(ms / 1000)
-  if (seconds < 120) return `${seconds} s`
-  if (seconds < 2 * 3600) return `${Math.round(seconds / 60)} min`
-  const hours = Math.round(seconds / 3600)
-  return hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`
-}
-
-export function sizeText(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
-  const amount = bytes / 1024 ** power
-  return `${amount.toFixed(power > 0 && amount < 10 ? 1 : 0)} ${units[power]}`
-}
+export { durationText, sizeText }

@@ -2,7 +2,9 @@
  * What the object data survives, and the findings about its copies. A copy counts only on a member
  * that the reporting node reaches.
  */
+
 import { advice, onCluster } from '../base/pure/advice.ts'
+import { counted } from '../base/pure/amounts.ts'
 import type { BucketLimits } from '../protocol/objects.ts'
 import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
 import {
@@ -107,10 +109,6 @@ export function diskState(
   if (disk.isDraining) return disk.bytes ? 'draining' : 'drained'
   if (disk.capacityBytes === 0) return disk.bytes ? 'draining' : 'no chunks'
   return disk.isFull ? 'full' : 'has room'
-}
-
-export function counted(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en')} ${count === 1 ? one : many}`
 }
 
 export function objectFindings(status: NodeStatus): Finding[] {
@@ -422,3 +420,5 @@ function heldCollection(_: NodeStatus, { isCollectionHeld }: ObjectsStatus): Fin
   ]
   return [finding('collection-held', { problem, steps })]
 }
+
+export { counted }

@@ -18,8 +18,11 @@ export interface Feature {
   report?(): Partial<Gauged>
   /** Raises or clears its alarms. This runs at each tick of consensus, so it must be cheap. */
   showAlarms?(alarms: Pick<Alarms, 'show'>): void
-  /** Runs an admin operation. Returns null for an operation that is not its own. */
-  admin?(name: string, args: unknown): Promise<unknown> | null
+  /**
+   * Its admin operations, declared as the `Handlers` of its rows in protocol/admin/. The role, the
+   * arguments and the feature level are checked before one runs.
+   */
+  readonly operations?: Readonly<Record<string, (args: never) => Promise<unknown>>>
   /** Wraps every admin operation, which it may refuse by not calling `run`. */
   guard?(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
   /** Takes the node's renewed certificate. */
@@ -35,7 +38,7 @@ export interface Feature {
   close?(): void | Promise<void>
 }
 
-export class Features implements Required<Feature> {
+export class Features implements Required<Omit<Feature, 'operations'>> {
   readonly #all: Feature[] = []
 
   /** A feature may use those that were added before it: they listen first, and close last. */
@@ -64,12 +67,10 @@ export class Features implements Required<Feature> {
     for (const one of this.#all) one.showAlarms?.(alarms)
   }
 
+  /** Returns null if no feature has the operation. */
   admin(name: string, args: unknown): Promise<unknown> | null {
-    for (const one of this.#all) {
-      const result = one.admin?.(name, args)
-      if (result) return result
-    }
-    return null
+    const owner = this.#all.find(({ operations = {} }) => Object.hasOwn(operations, name))
+    return owner?.operations?.[name]?.(args as never) ?? null
   }
 
   guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {

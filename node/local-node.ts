@@ -68,12 +68,12 @@ import { addIPv6 } from './local/ipv6.ts'
 import { listenOnPort } from './local/listen.ts'
 import { leaveEndpoint } from './local/local-endpoint.ts'
 import { accessSettingOf, accessStatusOf, revokedLinksOf } from './local/node-access.ts'
-import { runNodeOperation } from './local/node-admin.ts'
+import { nodeOperations, runFeatureOperation } from './local/node-admin.ts'
 import { checkStoredData, memoryGauge } from './local/node-memory.ts'
 import { NodeNetwork } from './local/node-network.ts'
 import { NodePurge } from './local/node-purge.ts'
 import { NodeRestored } from './local/node-restored.ts'
-import { runNoteOperation } from './local/note-admin.ts'
+import { noteOperations } from './local/note-admin.ts'
 import { Sightings } from './local/sightings.ts'
 import { StartError } from './local/start-error.ts'
 import { findTraces, type MakeTraces } from './metrics/find-traces.ts'
@@ -637,7 +637,15 @@ export class LocalNode extends EventEmitter<NodeEvents> {
           ),
       }),
     )
-    features.add({ admin: (name, args) => runNoteOperation(runtime, name, args) })
+    features.add({ operations: noteOperations(runtime) })
+    features.add({
+      operations: nodeOperations({
+        flags: this.#options.explicit,
+        sharedFlags: () => sharedFlags(this.#options, this.url),
+        tokens: () => this.#tokens(),
+        stop: () => this.stop(),
+      }),
+    })
     features.add({
       status: () => ({ access: accessStatusOf(runtime, this.#options) }),
     })
@@ -688,18 +696,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       fatal: (code, message) => this.#fail(code, message),
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
-      admin: (name, args) =>
-        this.#features.admin(name, args) ??
-        runNodeOperation(
-          {
-            flags: options.explicit,
-            sharedFlags: () => sharedFlags(options, this.url),
-            tokens: () => this.#tokens(),
-            stop: () => this.stop(),
-          },
-          name,
-          args,
-        ),
+      admin: (name, args) => runFeatureOperation(this.#runtime, this.#features, name, args),
       features: this.#features,
       rekey: async () => this.#functions?.rekeying.run(),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },

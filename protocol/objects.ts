@@ -3,8 +3,6 @@
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
-import type { PointRequests } from './points.ts'
-import type { DiskStatus } from './status.ts'
 
 export const OBJECTS_LEVEL = 3
 /** The feature level of zones, capacities and the limits of buckets. */
@@ -106,16 +104,12 @@ export interface BucketLimits {
 export type FileConsistency = (typeof FILE_CONSISTENCIES)[number]
 export const FILE_CONSISTENCIES = ['stale', 'fallback'] as const
 
-interface Reading {
-  readonly consistency?: FileConsistency | undefined
-}
-
 /** An answer may lack the writes of the last `ageMs`, which is null if the node cannot tell. */
 export interface Staleness {
   readonly ageMs: number | null
 }
 
-interface MaybeStale {
+export interface MaybeStale {
   readonly stale?: Staleness
 }
 
@@ -161,10 +155,6 @@ export interface FileInfo {
   readonly mediaType?: string
 }
 
-interface Lookup extends Path, Reading {
-  readonly isDetailed?: boolean
-}
-
 /** A complete version of a file or database whose newest one has lost a chunk. */
 export interface EarlierVersion {
   /** The key of the file, or the folder of the database. */
@@ -181,164 +171,42 @@ export interface DamagedFile extends Path {
   readonly holders: readonly number[]
 }
 
-/**
- * The requests of FILES_OPERATION by their `type`, each with its arguments and its answer. A
- * connection's requests run in their order, and it has one transfer at a time: `create`, `write`
- * and `commit`, or `open` and `read`. The next transfer, or the end of the connection, ends the
- * last.
- */
-export interface FileRequests extends PointRequests {
-  buckets: [Reading & { readonly listsGrants?: boolean }, readonly BucketInfo[]]
-  createBucket: [{ readonly bucket: string; readonly isPublic: boolean }, null]
-  setPublic: [{ readonly bucket: string; readonly isPublic: boolean }, null]
+export interface FilePage extends MaybeStale {
+  readonly files: readonly FileInfo[]
+  readonly prefixes: readonly string[]
+  /** The `after` of the next page. */
+  readonly next: string | null
+}
+
+export interface FileCopies {
+  /** An inline object has no chunks: it is in the state of every member. */
+  readonly isInline: boolean
+  /** From 0.5.0 on, an object that was uploaded in parts has it. */
+  readonly partSizes?: readonly number[]
+  /** From 0.5.0 on, it is set if some chunk has no reachable copy. */
+  readonly isUnreadable?: true
+  /** Counts the chunks by the members that hold them. */
+  readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
+}
+
+export interface CheckedPage {
+  readonly checked: number
   /**
-   * This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
+   * With `listsSingle`: the readable objects with a chunk that lacks a second copy. Absent on older
+   * nodes.
    */
-  setPublicPrefix: [Path & { readonly isPublic: boolean }, null]
-  /** Takes the ACL `public-read` from one object. */
-  closeObject: [Path, null]
-  /** Adds or removes origins for CORS, and returns all. */
-  origins: [
-    { readonly bucket: string; readonly origins: readonly string[]; readonly isAllowed: boolean },
-    readonly string[],
-  ]
-  deleteBucket: [{ readonly bucket: string }, null]
-  /** `next` is the `after` of the next page. */
-  list: [
-    Reading & {
-      readonly bucket: string
-      readonly prefix: string
-      readonly delimiter: string
-      readonly after: string
-      readonly listsVersions?: boolean
-    },
-    MaybeStale & {
-      readonly files: readonly FileInfo[]
-      readonly prefixes: readonly string[]
-      readonly next: string | null
-    },
-  ]
-  /**
-   * It takes at most 1,000 keys, and an absent one is no error. With `versions`, which has one for
-   * each key, an object of another version stays, and the answer lists its key. Nodes before 0.6.0
-   * ignore that, and answer null.
-   */
-  remove: [
-    {
-      readonly bucket: string
-      readonly keys: readonly string[]
-      readonly versions?: readonly number[]
-    },
-    readonly string[] | null,
-  ]
-  /**
-   * `copies` counts the chunks by the members that hold them. An inline object has no chunks: it is
-   * in the state of every member.
-   */
-  where: [
-    Lookup,
-    FileInfo & {
-      readonly isInline: boolean
-      /** From 0.5.0 on, an object that was uploaded in parts has it. */
-      readonly partSizes?: readonly number[]
-      /** From 0.5.0 on, it is set if some chunk has no reachable copy. */
-      readonly isUnreadable?: true
-      readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
-    },
-  ]
-  /**
-   * `size` is null if it is not known yet. With `keepsExisting` the upload fails if the key exists;
-   * nodes before 0.5.0 ignore that. From 0.6.0 on, the answer confirms it. With `etag` it fails
-   * unless the object has that ETag; a node that obeys this repeats it in its answer.
-   */
-  create: [
-    Path & {
-      readonly size: number | null
-      readonly mediaType: string
-      readonly keepsExisting?: boolean
-      readonly etag?: string | undefined
-    },
-    { readonly keepsExisting?: true; readonly etag?: string } | null,
-  ]
-  /** The body of the request is the next piece. */
-  write: [object, null]
-  commit: [{ readonly md5: string }, FileInfo]
-  /** It reads from the offset `start` to before `end`. Nodes before 0.6.0 ignore `end`. */
-  open: [
-    Lookup & { readonly start?: number; readonly end?: number | undefined },
-    FileInfo & MaybeStale,
-  ]
-  /** The body of the answer is the next piece, and is empty at the end. */
-  read: [object, null]
-  /**
-   * This and the following need the admin role. `endpoints` are the S3 addresses of the reachable
-   * members.
-   */
-  credentials: [
-    { readonly user: string },
-    {
-      readonly accessKey: string
-      readonly secretKey: string
-      readonly endpoints: readonly string[]
-    },
-  ]
-  /** Checks one page of a bucket. */
-  check: [
-    { readonly bucket: string; readonly after: string; readonly listsSingle?: boolean },
-    {
-      readonly checked: number
-      /**
-       * With `listsSingle`: the readable objects with a chunk that lacks a second copy. Absent on
-       * older nodes.
-       */
-      readonly single?: readonly DamagedFile[]
-      readonly damaged: readonly DamagedFile[]
-      readonly next: string | null
-    },
-  ]
-  /**
-   * Looks for the newest complete version of a damaged file, or of the database that it belongs to.
-   * With the `version` of that answer, it stores that version again, and answers null.
-   */
-  salvage: [Path & { readonly version?: number }, EarlierVersion | null]
-  /**
-   * Deletes the empty Durable Objects in one page of a function's bucket. `next` is the `after` of
-   * the next page, and `owned` counts those that stay because their owner runs. It answers null
-   * below feature level 6.
-   */
-  sweep: [
-    { readonly bucket: string; readonly after: string },
-    { readonly next: string | null; readonly owned: number } | null,
-  ]
-  resumeCollection: [object, null]
-  /** Changes the given limits, of which null removes one, and returns all that are set. */
-  limitBucket: [
-    { readonly bucket: string } & {
-      readonly [Name in keyof BucketLimits]?: NonNullable<BucketLimits[Name]> | null
-    },
-    BucketLimits,
-  ]
-  /**
-   * Tells what a change would do, for one page of the chunks. `movingBytes` is the size of the
-   * copies to make. `copies` and `zones` are the numbers before and after the change.
-   */
-  planLayout: [
-    LayoutChange & { readonly after: string },
-    {
-      readonly memberIds: readonly number[]
-      readonly movingBytes: number
-      readonly copies: readonly [number, number]
-      readonly zones: readonly [number, number]
-      /**
-       * The capacity for files with all their copies; null if unknown. A node of 0.4.0 omits it.
-       */
-      readonly usableBytes?: readonly [before: number | null, after: number | null]
-      readonly next: string | null
-    },
-  ]
-  /** Unlike the status, this also answers before the first bucket. */
-  disks: [object, readonly DiskStatus[]]
-  setLayout: [LayoutChange, null]
-  /** Lets a member use the disk that is now at its folder of chunks. */
-  acceptDisk: [{ readonly member: string }, { readonly wasFailed: boolean }]
+  readonly single?: readonly DamagedFile[]
+  readonly damaged: readonly DamagedFile[]
+  readonly next: string | null
+}
+
+/** What a LayoutChange would do. */
+export interface LayoutPlan {
+  readonly memberIds: readonly number[]
+  /** The size of the copies to make. */
+  readonly movingBytes: number
+  readonly copies: readonly [before: number, after: number]
+  readonly zones: readonly [before: number, after: number]
+  /** The capacity for files with all their copies; null if unknown. A node of 0.4.0 omits it. */
+  readonly usableBytes?: readonly [before: number | null, after: number | null]
 }

@@ -632,4 +632,16 @@ export interface ChangeResult {
   readonly voters: readonly number[]
   /** The memberIds of the learners after the change. */
   readonly learners: readonly number[]
+  /** What a change of members or settings destroys or puts at risk. Nodes before 0.6.0 omit it. */
+  readonly losses?: readonly Loss[]
+}
+
+/** One thing that an admin operation destroys or puts at risk. */
+export interface Loss {
+  /** What it concerns, such as `copies`, `points` or `credentials`. A release may add kinds. */
+  readonly kind: string
+  /** What to show to the user. It may have several lines. */
+  readonly text: string
+  /** For `points`: the numbers of the restore points that go, if the node can say. */
+  readonly points?: readonly number[]
 }

@@ -3,14 +3,9 @@ import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
-import {
-  type Chunk,
-  chunksOfExtent,
-  encodeChunk,
-  ID_DIGITS,
-  KEYS,
-} from '../../objects/catalog/records.ts'
+import { type Chunk, chunksOfExtent, encodeChunk, KEYS } from '../../objects/catalog/records.ts'
 import { addTo, createStore } from '../../objects/catalog/rows.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { APP_BUCKET_PREFIX, encodeMessage } from '../../protocol/objects.ts'
 
 /**

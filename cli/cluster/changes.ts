@@ -6,63 +6,20 @@ import { addHint, CommandError, EXIT, UsageError } from '../../base/command-erro
 import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import { retentionWarning } from '../../base/retention.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import {
-  addMember,
-  type ChangeOptions,
-  getConfig,
-  markMemberAway,
-  promoteMember,
-  type RemovalOptions,
-  removeMember,
-  replaceMember,
-  setConfig,
-  transferLeadership,
-} from '../../client/admin.ts'
-import type { ChangeResult } from '../../client/client.ts'
+import { callAdmin, dryRun } from '../../client/admin/call.ts'
+import { type ChangeOptions, getConfig, transferLeadership } from '../../client/admin/members.ts'
+import type { ChangeResult, Loss } from '../../client/client.ts'
 import { pick } from '../../node/members/membership.ts'
-import { readSettings, SETTING_FLAGS, settingOf } from '../../options/settings.ts'
-import { GAPS, type Gap } from '../../protocol/access-setting.ts'
+import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
+import { linesOf } from '../../protocol/admin/plans.ts'
 import { jsonLine } from '../keys/keys.ts'
-import { undrainedText } from '../objects/drain.ts'
-import type { Action, ShellClient, View } from '../output/types.ts'
-import type { PointLoss } from '../undo/settings.ts'
+import type { Action, View } from '../output/types.ts'
 import { printLeader } from './status.ts'
 import { leaderName } from './status-screen.ts'
 
 const POLL_MS = 50
-const ONE_VOTER = 'One member then has the only vote, and acknowledges writes from its own disk.'
-
-interface MemberOperation {
-  /**
-   * True if the operation removes a member permanently. The user must confirm such an operation.
-   */
-  readonly isForGood: boolean
-  run(client: ShellClient, named: MemberChange, options: RemovalOptions): Promise<ChangeResult>
-}
 
 export type MemberOperationName = 'add' | 'remove' | 'promote' | 'replace' | 'away'
-
-/** The actions of `members` that change one, on the command line and in the shell. */
-const MEMBER_OPERATIONS: Readonly<Record<MemberOperationName, MemberOperation>> = {
-  add: { isForGood: false, run: (client, { id }, options) => addMember(client, id, options) },
-  remove: {
-    isForGood: true,
-    run: (client, { id, revoke }, options) =>
-      removeMember(client, id, revoke === true ? { ...options, revoke } : options),
-  },
-  promote: {
-    isForGood: false,
-    run: (client, { id }, options) => promoteMember(client, id, options),
-  },
-  replace: {
-    isForGood: true,
-    run: (client, { id, standBy }, options) => replaceMember(client, id, standBy, options),
-  },
-  away: {
-    isForGood: false,
-    run: (client, { id, off }, options) => markMemberAway(client, id, { ...options, off }),
-  },
-}
 
 export interface MemberChange {
   readonly operation: MemberOperationName
@@ -81,57 +38,60 @@ type MembersArguments = { readonly change: MemberChange; readonly options: Chang
 
 export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
   const { change, options } = given
-  const { isForGood, run } = MEMBER_OPERATIONS[change.operation]
-  const { loseData } = change
-  const make = (how: ChangeOptions): Promise<ChangeResult> =>
-    withHint(
-      run(client, change, { signal: view.signal, ...(loseData && { loseData }), ...how }),
-      'members',
+  const { operation } = change
+  const name = `members.${operation}` as const
+  const call = { signal: view.signal }
+  const args = {
+    id: change.id,
+    with: change.standBy ?? undefined,
+    revoke: change.revoke || undefined,
+    off: change.off || undefined,
+    ifConfig: options.ifConfig,
+    loseData: change.loseData || undefined,
+  }
+  const isForGood = operation === 'remove' || operation === 'replace'
+  const isMarking = operation === 'away' && !change.off
+  if (options.dryRun || isForGood || (isMarking && view.confirm !== null)) {
+    const plan = await withHint(dryRun(client, name, args, call), 'members')
+    if (options.dryRun || view.confirm === null) {
+      // A script that removes a member knows the rest.
+      const told = plan.losses.filter(
+        ({ kind }) => kind === 'copies' || (options.dryRun && !view.json),
+      )
+      for (const line of told.map(withAdvice)) view.remark(line)
+      if (options.dryRun) return printChange(plan, view)
+    } else if (plan.losses.length > 0) {
+      await requireConsent(view, isForGood ? 'removal' : 'mark', [
+        ...plan.changes,
+        ...plan.losses.map(withAdvice),
+      ])
+      // The change must fail if the configuration is no longer the one that the user has seen.
+      args.ifConfig = plan.configIndex
+    }
+  }
+  const result = await withHint(callAdmin(client, name, args, call), 'members')
+  const code = await printMemberChange(result, change, view)
+  if (isMarking && !view.json)
+    view.remark(
+      advice`If it holds files, leave it on until \`${onCluster('status')}\` shows no missing copies.`,
     )
-  const before = isForGood ? await client.status({ signal: view.signal }) : null
-  const warningsOf = ({ voters, learners }: ChangeResult): Text[] => {
-    const running =
-      before?.members.filter(({ link }) => link !== 'down').map(({ memberId }) => memberId) ?? []
-    const text =
-      before &&
-      undrainedText(
-        before,
-        running.filter((one) => ![...voters, ...learners].includes(one)),
-      )
-    return text
-      ? [advice`${text} \`${onCluster('layout drain')}\` moves them before a removal.`]
-      : []
-  }
-  if (change.operation === 'away' && !change.off && !options.dryRun && view.confirm !== null) {
-    const { changes, voters } = await make({ ...options, dryRun: true })
-    const takesVotes = changes.length > 1 && voters.length === 1
-    if (takesVotes && !(await view.confirm([...changes, ONE_VOTER])))
-      throw new CommandError('not-confirmed', 'the mark was not confirmed, so nothing was changed')
-  }
-  if (!isForGood || options.dryRun === true || view.confirm === null) {
-    const result = await make(options)
-    for (const warning of warningsOf(result)) view.remark(warning)
-    const code = await printMemberChange(result, change, view)
-    if (change.operation === 'away' && !change.off && !result.dryRun && !view.json)
-      view.remark(
-        advice`If it holds files, leave it on until \`${onCluster('status')}\` shows no missing copies.`,
-      )
-    return code
-  }
-  // The user confirms the result of a dry run. `ifConfig` then makes the change fail if the
-  // configuration has changed since.
-  const planned = await make({ ...options, dryRun: true })
-  const isAgreed = await view.confirm([
-    ...planned.changes,
-    ...warningsOf(planned),
-    advice`A removed member stops for good and loses its vote. It can return only as a new member: ${locally('rejoin')}`,
-    ...(loseData
-      ? ['With --lose-data, objects whose last copy is on this member become unreadable.']
-      : []),
-  ])
-  if (!isAgreed)
-    throw new CommandError('not-confirmed', 'the removal was not confirmed, so nothing was changed')
-  return printMemberChange(await make({ ifConfig: planned.configIndex }), change, view)
+  return code
+}
+
+function withAdvice({ kind, text }: Loss): Text {
+  if (kind === 'copies')
+    return advice`${text} \`${onCluster('layout drain')}\` moves them before a removal.`
+  if (kind === 'member')
+    return advice`${text} It can return only as a new member: ${locally('rejoin')}`
+  return text
+}
+
+async function requireConsent(view: View, subject: string, lines: readonly Text[]): Promise<void> {
+  if (await view.confirm?.(lines)) return
+  throw new CommandError(
+    'not-confirmed',
+    `the ${subject} was not confirmed, so nothing was changed`,
+  )
 }
 
 async function printMemberChange(
@@ -228,27 +188,27 @@ interface SettingsArguments {
 
 export const changeSettings: Action<SettingsArguments> = async (client, given, view) => {
   const { settings, options } = given
-  const wanted = { signal: view.signal, ...options }
+  const call = { signal: view.signal }
   const ofPoints = Object.entries(settings).filter(([name]) => /^restore-?points/i.test(name))
-  const set = (how: ChangeOptions): Promise<ChangeResult> =>
-    withHint(setConfig(client, settings, { ...wanted, ...how }), 'settings')
-  let loss: PointLoss | undefined
-  if (ofPoints.length > 0) {
-    // The cluster judges the values before anybody is asked.
-    await set({ dryRun: true })
-    for (const warning of ofPoints.flatMap(([, text]) => retentionWarning(text) ?? []))
-      view.remark(warning)
-    const { pointLossOf } = await import('../undo/settings.ts')
-    loss = await pointLossOf(client, readSettings(Object.fromEntries(ofPoints), {}))
-    await showLoss(loss, options, view)
+  const args = { settings, ifConfig: options.ifConfig }
+  const isPlanned = options.dryRun || ofPoints.length > 0 || 'access' in settings
+  const plan = isPlanned
+    ? await withHint(dryRun(client, 'config.set', args, call), 'settings')
+    : null
+  for (const warning of ofPoints.flatMap(([, text]) => retentionWarning(text) ?? []))
+    view.remark(warning)
+  const lines = linesOf(plan?.losses ?? [])
+  if (lines.length > 0 && !view.json) {
+    // A script that was started on a terminal is not asked, as in the releases.
+    if (options.dryRun || !view.isTerminal || view.confirm === null)
+      await view.print(`${lines.join('\n')}\n`)
+    else await requireConsent(view, 'setting', lines)
   }
-  if (settings.access?.trim().toLowerCase() === 'strict') {
-    await set({ dryRun: true })
-    const open = (await client.status()).access?.open ?? []
-    const lines = open.map((gap) => `This ends: ${GAPS[gap as Gap] ?? gap}.`)
-    await showLoss({ lines }, options, view)
+  const result = {
+    ...((options.dryRun && plan) ||
+      (await withHint(callAdmin(client, 'config.set', args, call), 'settings'))),
+    ...(ofPoints.length > 0 && { removedPoints: removedPoints(plan?.losses ?? []) }),
   }
-  const result = { ...(await set({})), ...(loss && { removedPoints: loss.ids }) }
   await printChange(result, view)
   const late = Object.keys(settings).filter((name) => /^(heartbeat|election)(Ms)?$/.test(name))
   if (late.length > 0 && !view.json && !result.dryRun) {
@@ -257,17 +217,10 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
   return EXIT.ok
 }
 
-/** A script that was started on a terminal is not asked, as in the releases. */
-async function showLoss(
-  { lines }: Pick<PointLoss, 'lines'>,
-  { dryRun }: ChangeOptions,
-  view: View,
-): Promise<void> {
-  if (lines.length === 0 || view.json) return
-  if (dryRun || !view.isTerminal || view.confirm === null)
-    return view.print(`${lines.join('\n')}\n`)
-  if (await view.confirm(lines)) return
-  throw new CommandError('not-confirmed', 'the setting was not confirmed, so nothing was changed')
+/** Returns null if the node cannot say which points go. */
+function removedPoints(losses: readonly Loss[]): number[] | null {
+  if (losses.some(({ kind, points }) => kind === 'points' && !points)) return null
+  return losses.flatMap(({ points = [] }) => points).sort((a, b) => a - b)
 }
 
 async function printChange(result: ChangeResult, view: View): Promise<number> {

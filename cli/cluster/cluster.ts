@@ -3,7 +3,7 @@
  * in status.ts and changes.ts.
  */
 import { advice, onMachine } from '../../base/pure/advice.ts'
-import type { ChangeOptions } from '../../client/admin.ts'
+import type { ChangeOptions } from '../../client/admin/members.ts'
 import { settingOf } from '../../options/settings.ts'
 import {
   CommandError,

@@ -6,7 +6,7 @@
 import { hostname } from 'node:os'
 import { advice, locally, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { makeInvitation, rotateTokens } from '../../client/admin.ts'
+import { makeInvitation, rotateTokens } from '../../client/admin/members.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
 import { durationText } from '../../diagnosis/finding.ts'

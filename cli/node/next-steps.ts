@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { makeInvitation } from '../../client/admin.ts'
+import { makeInvitation } from '../../client/admin/members.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'

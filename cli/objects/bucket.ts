@@ -1,6 +1,7 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
 
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { timeText } from '../../base/pure/amounts.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
@@ -147,7 +148,4 @@ export const remove: Run = async (invocation) => {
   })
 }
 
-/** Formats a time in UTC, to the second. */
-export function timeText(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`
-}
+export { timeText }

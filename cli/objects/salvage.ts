@@ -11,7 +11,8 @@ import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { FALLBACKS_LEVEL } from '../../objects/catalog/changes.ts'
 import { unitOf } from '../../objects/catalog/fallbacks.ts'
-import type { EarlierVersion, FileRequests } from '../../protocol/objects.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import type { EarlierVersion } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,

@@ -1,7 +1,8 @@
 /** `--stale` of `files get` and `files ls`. It holds for each read on the command's connections. */
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
-import type { FileRequests, Staleness } from '../../protocol/objects.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import type { Staleness } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation, type Run, switchFlag, warn } from '../command.ts'
 
 const READS: readonly (keyof FileRequests)[] = ['buckets', 'list', 'where', 'open']

@@ -2,25 +2,13 @@
  * Formats tables: with borders and colour in the shell on a terminal, and as plain aligned columns
  * elsewhere.
  */
+
 import Table from 'cli-table3'
+import { alignedLines, widthsOf } from '../../base/text/columns.ts'
 import type { View } from './types.ts'
 
 /** Larger tables get no borders, because cli-table3 takes seconds for many thousand rows. */
 const DRAWN_ROWS_MAX = 1000
-
-/** Columns of text without colour or borders: the same on a terminal and in a pipe. */
-export function alignedLines(
-  head: readonly string[],
-  rows: readonly (readonly string[])[],
-): string[] {
-  const widths = widthsOf(head, rows)
-  return [head, ...rows].map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('  ')
-      .trimEnd(),
-  )
-}
 
 /**
  * Formats a table, ending in a newline. The caller must have escaped control characters in the
@@ -59,13 +47,9 @@ function spareRoom(
   return Math.max(0, view.width() - 3 * head.length - 1 - narrow)
 }
 
-function widthsOf(head: readonly string[], rows: readonly (readonly string[])[]): number[] {
-  return head.map((name, column) =>
-    rows.reduce((most, row) => Math.max(most, row[column]?.length ?? 0), name.length),
-  )
-}
-
 function cut(text: string, lengthMax: number): string {
   const symbols = [...text]
   return symbols.length <= lengthMax ? text : `${symbols.slice(0, lengthMax - 1).join('')}…`
 }
+
+export { alignedLines }

@@ -2,45 +2,18 @@
 
 import { persistently } from '../../backup/cluster-calls.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
-import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
-import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
+import { pointLines } from '../../protocol/point-text.ts'
 import { holdName, type PointInfo } from '../../protocol/points.ts'
 import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
-import { timeText } from '../objects/bucket.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { alignedLines } from '../output/tables.ts'
 import { ifKnown, insist, withPoints } from './calls.ts'
 import { takePoint } from './safety-point.ts'
 
-export function reasonOf({ reason }: PointInfo): string {
-  return escapeControls(reason || 'scheduled')
-}
-
 function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }
-}
-
-export function pointLines(points: readonly PointInfo[], holds: readonly string[] = []): string[] {
-  const rows = [
-    ...points.map((one) => [
-      `${one.id}`,
-      timeText(one.atMs),
-      `${one.objects}`,
-      sizeText(one.size),
-      reasonOf(one),
-    ]),
-    ...holds.map((blob) => [
-      holdName(blob),
-      '-',
-      '-',
-      '-',
-      'a backup or a point, running or interrupted',
-    ]),
-  ]
-  return rows.length > 0 ? alignedLines(['POINT', 'TAKEN', 'OBJECTS', 'STATE', 'REASON'], rows) : []
 }
 
 function holdsOf(client: Client): Promise<readonly string[] | null> {

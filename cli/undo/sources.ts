@@ -7,8 +7,8 @@ import { decodeJsonObject } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
 import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import { reasonOf } from '../../protocol/point-text.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { reasonOf } from './points.ts'
 import type { UndoKind } from './wanted.ts'
 
 /** The reasons of the points that `d1 migrate` and `deploy` take by themselves. */

@@ -8,10 +8,11 @@ import {
   type Rules,
   TEXT,
 } from '../../base/options/check.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
 import { compareBytes } from '../../protocol/bytes.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
-import type { FileInfo, FileRequests } from '../../protocol/objects.ts'
+import type { FileInfo } from '../../protocol/objects.ts'
 import { errorBody, isMediaType } from '../../protocol/protocol.ts'
 import type { CallOptions } from '../connection/call.ts'
 import { askFiles, type FileConnection } from '../file-requests.ts'

@@ -1,6 +1,8 @@
 /** The requests for files that are safe to repeat, and the listing of a bucket. */
+
+import type { FileRequests } from '../../protocol/admin/table.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
-import type { FileInfo, FileRequests } from '../../protocol/objects.ts'
+import type { FileInfo } from '../../protocol/objects.ts'
 import type { CallOptions } from '../connection/call.ts'
 import { askFiles, type FileConnection } from '../file-requests.ts'
 import { isTransient, retry } from '../retry.ts'
@@ -11,23 +13,26 @@ export type FilePath = Readonly<Record<'bucket' | 'key', string>>
 type ListQuery = FileRequests['list'][0]
 type ListPage = FileRequests['list'][1]
 
-/**
- * Sends a request again if its connection was lost. A request is bound to its node, so it also
- * fails early when the client moves. With `timeoutMs` it is repeated then too, while time is left.
- */
 export function askRepeatedly<Type extends keyof FileRequests>(
   connection: FileConnection,
   type: Type,
   args: FileRequests[Type][0],
   options: CallOptions = {},
 ): Promise<FileRequests[Type][1]> {
+  return repeatedly(async () => (await askFiles(connection, type, args, options)).head, options)
+}
+
+/**
+ * Sends a request again if its connection was lost. A request is bound to its node, so it also
+ * fails early when the client moves. With `timeoutMs` it is repeated then too, while time is left.
+ */
+export function repeatedly<T>(attempt: () => Promise<T>, options: CallOptions): Promise<T> {
   const endMs = performance.now() + (options.timeoutMs ?? 0)
   const mayPass = (error: unknown): boolean => {
     const { code, maybeApplied } = error as RaftError
     const wasLost = code === 'unreachable' && maybeApplied
     return wasLost || (isTransient(error) && performance.now() < endMs)
   }
-  const attempt = async () => (await askFiles(connection, type, args, options)).head
   return retry(attempt, { attemptsMax: ATTEMPTS_MAX, mayPass })
 }
 

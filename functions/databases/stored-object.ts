@@ -12,7 +12,7 @@ import { DamagedDownloadError, Download } from '../../client/files/download.ts'
 import { askToRead, type FilePath } from '../../client/files/requests.ts'
 import type { UploadSource } from '../../client/files/sources.ts'
 import { upload } from '../../client/files/upload.ts'
-import { BATCH_MAX } from '../../objects/catalog/changes.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import {
   type DatabaseFile,
   databaseFileOf,

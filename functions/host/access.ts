@@ -6,11 +6,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
-import {
-  appTokenOf,
-  EARLIER_TOKENS_OPERATION,
-  type EarlierTokens,
-} from '../../protocol/host-ports.ts'
+import type { EarlierTokens } from '../../protocol/host-answers.ts'
+import { appTokenOf, EARLIER_TOKENS_OPERATION } from '../../protocol/host-ports.ts'
 
 export interface Access {
   readonly client: Client

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client, ReadOptions, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import type { HostPorts } from '../../protocol/host-answers.ts'
 import {
   type Entrance,
   HOST_REPORT_OPERATION,
-  type HostPorts,
   type HostReport,
   logPathOf,
   REPORTED_FUNCTIONS_MAX,

@@ -6,10 +6,10 @@ import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
 import { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import type { HostPorts } from '../../protocol/host-answers.ts'
 import {
   type BucketKeys,
   HOST_PORTS_OPERATION,
-  type HostPorts,
   loopbackKeysOf,
   TUNNEL_HEAD_BYTES,
 } from '../../protocol/host-ports.ts'

@@ -7,7 +7,6 @@
 import { withOwnPlaces } from '../../backup/folder-places.ts'
 import {
   BACKUP_NOTES,
-  BACKUP_STORED_OPERATION,
   isOutcome,
   isPlaces,
   isSameTarget,
@@ -25,20 +24,16 @@ import {
 } from '../../backup/schedule.ts'
 import { isSameLocation } from '../../backup/target.ts'
 import { isShared } from '../../backup/targets/kinds.ts'
-import { type Checked, integer, isObject } from '../../base/pure/shapes.ts'
+import { type Checked, integer } from '../../base/pure/shapes.ts'
 import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import type { Log } from '../../options/log.ts'
+import type { BACKUP_OPERATIONS } from '../../protocol/admin/features.ts'
+import type { Handlers } from '../../protocol/admin/row.ts'
 import { noteValue } from '../../protocol/notes.ts'
-import {
-  BACKUP_DONE_OPERATION,
-  BACKUP_SCHEDULE_OPERATION,
-  POINTS_LEVEL,
-} from '../../protocol/points.ts'
 import type { BackupStatus, FolderRisks } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
 import { refused } from '../local/note-admin.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 const INHERITED =
@@ -68,34 +63,21 @@ export class NodeBackups implements Feature {
     this.#parts = parts
   }
 
-  admin(name: string, args: unknown): Promise<unknown> | null {
-    if (name === BACKUP_STORED_OPERATION) {
+  readonly operations: Handlers<typeof BACKUP_OPERATIONS> = {
+    'backup.stored': async (): Promise<StoredSchedule> => {
       const { schedule, targets, outcome } = this.#stored
-      return Promise.resolve({
-        schedule,
-        targets,
-        damaged: outcome.readBack?.damaged,
-      } satisfies StoredSchedule)
-    }
-    if (name !== BACKUP_SCHEDULE_OPERATION && name !== BACKUP_DONE_OPERATION) return null
-    const { runtime } = this.#parts
-    if (featureLevelOf(runtime.replica?.committed ?? null) < POINTS_LEVEL)
+      return { schedule, targets, damaged: outcome.readBack?.damaged }
+    },
+    'backup.done': (done) =>
+      this.#noteDone(done.atMs, isUsedTarget(done) ? isUsedTarget.pick(done) : null),
+    'backup.schedule': ({ schedule }) => {
+      if (schedule === null) return this.#replace(null)
+      if (isWanted(schedule)) return this.#begin(isWanted.pick(schedule))
       return refused(
-        'unsupported',
-        `backups need feature level ${POINTS_LEVEL}: upgrade all members first`,
+        'bad-request',
+        '"schedule" must be null, or have a location, a key, cron and keep within their limits',
       )
-    const { atMs, schedule } = isObject(args) ? args : ({} as Record<string, unknown>)
-    if (name === BACKUP_DONE_OPERATION)
-      return integer(0)(atMs)
-        ? this.#noteDone(atMs, isUsedTarget(args) ? isUsedTarget.pick(args) : null)
-        : refused('bad-request', '"atMs" must be a time in milliseconds')
-    if (schedule === null) return this.#replace(null)
-    return isWanted(schedule)
-      ? this.#begin(isWanted.pick(schedule))
-      : refused(
-          'bad-request',
-          '"schedule" must be null, or have a location, a key, cron and keep within their limits',
-        )
+    },
   }
 
   status(): { backup?: BackupStatus } {

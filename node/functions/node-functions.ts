@@ -1,19 +1,11 @@
 /** What a node does for functions. The host beside it (`raft-p2p serve`) runs them. */
 
-import { LogFile, type LogLine, linesSince } from '../../base/files/log-file.ts'
-import {
-  EARLIER_TOKENS_OPERATION,
-  HOST_PORTS_OPERATION,
-  HOST_REPORT_OPERATION,
-  type HostReport,
-  isHostReport,
-  isLogQuery,
-  logPathOf,
-  STORED_LOG_OPERATION,
-} from '../../protocol/host-ports.ts'
+import { LogFile, linesSince } from '../../base/files/log-file.ts'
+import type { FUNCTION_OPERATIONS } from '../../protocol/admin/features.ts'
+import type { Handlers } from '../../protocol/admin/row.ts'
+import { type HostReport, isHostReport, logPathOf } from '../../protocol/host-ports.ts'
 import type { MemberReport } from '../../protocol/status.ts'
 import type { Feature } from '../features.ts'
-import { refused } from '../local/note-admin.ts'
 import type { Alarms } from '../runtime/monitors/alarms.ts'
 import { LoopbackPorts, type LoopbackPortsParts } from './loopback-ports.ts'
 import { Rekeying, type RekeyingParts } from './rekeying.ts'
@@ -72,28 +64,20 @@ export class NodeFunctions implements Feature {
     return { functions }
   }
 
-  admin(name: string, args: unknown): Promise<unknown> | null {
-    if (name === HOST_PORTS_OPERATION) return this.#ports.open()
-    if (name === EARLIER_TOKENS_OPERATION) return this.rekeying.earlierTokens()
-    if (name === STORED_LOG_OPERATION) return this.#storedLog(args)
-    if (name !== HOST_REPORT_OPERATION) return null
-    this.#report = isHostReport(args) ? args : null
-    this.#reportedMs = performance.now()
-    if (this.#report?.crowdedBy) this.crowded('at the ports of functions', this.#report.crowdedBy)
-    return Promise.resolve({ folder: this.#ports.folder })
+  readonly operations: Handlers<typeof FUNCTION_OPERATIONS> = {
+    'functions.ports': () => this.#ports.open(),
+    'functions.earlier-tokens': () => this.rekeying.earlierTokens(),
+    'functions.log': ({ name, sinceMs }) =>
+      new LogFile(logPathOf(this.#ports.folder, name)).read((lines) => linesSince(lines, sinceMs)),
+    'functions.report': async (report) => {
+      this.#report = isHostReport(report) ? report : null
+      this.#reportedMs = performance.now()
+      if (this.#report?.crowdedBy) this.crowded('at the ports of functions', this.#report.crowdedBy)
+      return { folder: this.#ports.folder }
+    },
   }
 
   close(): void {
     this.#ports.close()
-  }
-
-  #storedLog(query: unknown): Promise<LogLine[]> {
-    if (!isLogQuery(query))
-      return refused(
-        'bad-request',
-        `${STORED_LOG_OPERATION} takes a function's "name", and optionally "sinceMs"`,
-      )
-    const file = new LogFile(logPathOf(this.#ports.folder, query.name))
-    return file.read((lines) => linesSince(lines, query.sinceMs))
   }
 }

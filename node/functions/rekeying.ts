@@ -13,7 +13,7 @@ import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/for
 import { nodeDisk } from '../../directory/node-disk.ts'
 import type { Log } from '../../options/log.ts'
 import { type DerivedTopic, deriveTopic } from '../../options/topic.ts'
-import type { EarlierTokens } from '../../protocol/host-ports.ts'
+import type { EarlierTokens } from '../../protocol/host-answers.ts'
 import { type Epoch, knownEpochs } from '../members/member-secret.ts'
 import type { ConfigurationRecord } from '../raft/types.ts'
 import type { Runtime } from '../runtime/runtime.ts'

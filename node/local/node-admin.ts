@@ -2,7 +2,16 @@
  * The admin operations that concern only this node. Those that change the cluster are in
  * runtime/member-admin.ts.
  */
-import type { clientTokens, Tokens } from '../gateway/access/client-tokens.ts'
+
+import type { NODE_OPERATIONS } from '../../protocol/admin/features.ts'
+import type { Handlers } from '../../protocol/admin/row.ts'
+import { ADMIN_TABLE, isOperationName } from '../../protocol/admin/table.ts'
+import type { Features } from '../features.ts'
+import type { clientTokens } from '../gateway/access/client-tokens.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
+import { catchUp, inNativeForm } from '../objects/node-host.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { refused } from './note-admin.ts'
 
 interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
@@ -13,33 +22,44 @@ interface AdminTarget {
   readonly stop: () => Promise<void>
 }
 
-export async function runNodeOperation(
-  node: AdminTarget,
+export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIONS> {
+  return {
+    async token({ role = 'write' }) {
+      const { tokens, epoch, access } = node.tokens()
+      return { role, epoch, token: tokens[role], ...(access === 'strict' && { isStrict: true }) }
+    },
+    flags: async ({ shared }) =>
+      shared === true ? { shared: node.sharedFlags() } : [...node.flags],
+    async stop() {
+      // The delay lets the answer be sent first.
+      setTimeout(() => void node.stop(), 50)
+      return { stopping: true }
+    },
+  }
+}
+
+/** Runs the operation of any feature, if the cluster has the feature level of its row. */
+export async function runFeatureOperation(
+  runtime: Runtime,
+  features: Features,
   name: string,
   args: unknown,
 ): Promise<unknown> {
-  if (name === 'token') {
-    const { role = 'write' } = (args ?? {}) as { readonly role?: keyof Tokens }
-    const { tokens, epoch, access } = node.tokens()
-    return { role, epoch, token: tokens[role], ...(access === 'strict' && { isStrict: true }) }
-  }
-  if (name === 'flags')
-    return (args as { readonly shared?: unknown } | null)?.shared === true
-      ? { shared: node.sharedFlags() }
-      : [...node.flags]
-  if (name !== 'stop') {
-    throw Object.assign(
-      new Error(
-        `unknown admin operation: ${name}. Check its spelling, or upgrade this node if the client is newer`,
-      ),
-      {
-        code: 'bad-request',
-        retriable: false,
-        maybeApplied: false,
-      },
+  const { level = 0 } = isOperationName(name) ? ADMIN_TABLE[name] : {}
+  const present = (): number => featureLevelOf(runtime.replica?.committed ?? null)
+  // A node that replays its log still sees an earlier level.
+  if (present() < level && runtime.replica !== null)
+    await catchUp(runtime).catch((error) => Promise.reject(inNativeForm(error)))
+  if (present() < level)
+    return refused(
+      'unsupported',
+      `this needs feature level ${level}, but the cluster uses ${present()}; start or upgrade all members first`,
     )
-  }
-  // The delay lets the answer be sent first.
-  setTimeout(() => void node.stop(), 50)
-  return { stopping: true }
+  return (
+    features.admin(name, args) ??
+    refused(
+      'bad-request',
+      `unknown admin operation: ${name}. Check its spelling, or upgrade this node if the client is newer`,
+    )
+  )
 }

@@ -2,21 +2,16 @@
  * Rids this node's log and snapshots of all that was deleted before `snapshot purge`. The request
  * is a note, so a member that is down, or restarts meanwhile, does its part later.
  */
+
 import { randomBytes } from 'node:crypto'
+import type { PURGE_OPERATIONS } from '../../protocol/admin/features.ts'
+import type { Handlers } from '../../protocol/admin/row.ts'
 import { noteValue } from '../../protocol/notes.ts'
-import {
-  isPurge,
-  PURGE_LEVEL,
-  PURGE_NOTE,
-  PURGE_OPERATION,
-  PURGE_PENDING_OPERATION,
-  type Purge,
-} from '../../protocol/purge.ts'
+import { isPurge, PURGE_NOTE, type Purge } from '../../protocol/purge.ts'
 import type { Feature } from '../features.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
 import type { PurgeNeed } from '../snapshots/snapshot-driver.ts'
-import { refused } from './note-admin.ts'
 
 export class NodePurge implements Feature {
   readonly #runtime: Runtime
@@ -29,10 +24,9 @@ export class NodePurge implements Feature {
     this.#memberId = memberId
   }
 
-  admin(name: string): Promise<unknown> | null {
-    if (name === PURGE_OPERATION) return this.#begin()
-    if (name !== PURGE_PENDING_OPERATION) return null
-    return Promise.resolve({ pending: this.#purge?.pending ?? [] })
+  readonly operations: Handlers<typeof PURGE_OPERATIONS> = {
+    'snapshot.purge': () => this.#begin(),
+    'snapshot.purge-pending': async () => ({ pending: this.#purge?.pending ?? [] }),
   }
 
   tick(): void {
@@ -78,12 +72,7 @@ export class NodePurge implements Feature {
         (error) => reject(Object.assign(new Error(), error)),
       ),
     )
-    const { featureLevel, members } = runtime.status()
-    if (featureLevel < PURGE_LEVEL)
-      return refused(
-        'unsupported',
-        `a purge needs feature level ${PURGE_LEVEL}, but the cluster uses ${featureLevel}: upgrade all members first`,
-      )
+    const { members } = runtime.status()
     const purge: Purge = {
       id: randomBytes(8).toString('hex'),
       revision: runtime.replica?.keyHistory?.revision ?? 0,

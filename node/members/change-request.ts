@@ -152,7 +152,7 @@ function idOf(value: unknown): unknown {
 }
 
 const isIds = listOf(integer(0), Number.POSITIVE_INFINITY)
-const isReport = objectOf<ChangeResult>({
+const isReport = objectOf<Omit<ChangeResult, 'losses'>>({
   configIndex: integer(0),
   changes: listOf(text(BYTES_MAX), Number.POSITIVE_INFINITY),
   dryRun: flag,

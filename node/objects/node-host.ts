@@ -1,7 +1,6 @@
 /** Gives the object store (objects/) this node's replicated state, links, disk and clocks. */
 import { randomBytes } from 'node:crypto'
 import type { Catalog } from '../../objects/catalog/catalog.ts'
-import { ID_DIGITS } from '../../objects/catalog/records.ts'
 import { clusterError, ObjectError } from '../../objects/errors.ts'
 import type {
   ChunkDisk,
@@ -16,6 +15,7 @@ import type {
 import { LIMITS, type NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import type { MemberCalls } from '../../protocol/member-calls.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Staleness } from '../../protocol/objects.ts'
 import { type Consistency, errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'

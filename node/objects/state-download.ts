@@ -6,7 +6,6 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { integer, isObject, objectOf, oneOf, optional } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
-import { ID_DIGITS, isId } from '../../objects/catalog/records.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
 import {
   type CutSegment,
@@ -15,8 +14,10 @@ import {
   UNIT_BYTES,
 } from '../../objects/segments/cutter.ts'
 import { encodeIndex, type Segment } from '../../objects/segments/segment-index.ts'
+import type { StateRequests } from '../../protocol/admin/table.ts'
+import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import { type Cutting, SEGMENTS_LEVEL, type StateRequests } from '../../protocol/points.ts'
+import { type Cutting, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
 import { atLevel, ClientLevel } from './client-level.ts'
 import type { DownloadParts } from './earlier-snapshot.ts'

@@ -11,6 +11,7 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
+import type { MEMBER_OPERATIONS } from '../../protocol/admin/members.ts'
 import type { NoteChange } from '../../protocol/notes.ts'
 import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
@@ -30,20 +31,14 @@ import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
 import { OwnRemoval, type OwnRemovalParts } from './own-removal.ts'
 
-const CHANGE_OF_OPERATION: Readonly<Record<string, ChangeRequest['verb']>> = {
-  'members.add': 'add',
-  'members.remove': 'remove',
-  'members.promote': 'promote',
-  'members.replace': 'replace',
-  'members.away': 'away',
-  'config.set': 'settings',
-}
+type MemberOperation = keyof typeof MEMBER_OPERATIONS
+
 const MEMBER = 'a member id, a name or a key prefix'
 const PERIOD = `an integer from 0 to ${ACCESS_MS_MAX}`
 const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a short string'
 /**
- * What an operation requires of its arguments, for the error message. An operation that is not
- * listed takes a member as "id".
+ * The leader's limits are narrower than the types in an operation's row, and an error names them.
+ * An operation that is not listed takes a member as "id".
  */
 const REQUIREMENTS: Readonly<Record<string, string>> = {
   'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
@@ -52,7 +47,6 @@ const REQUIREMENTS: Readonly<Record<string, string>> = {
   'leader.transfer': `if given, "to" must be ${MEMBER}, ${COMMON}`,
   'config.set': `"settings" must be an object of names and short values; if given, ${COMMON}`,
   'token.rotate': `if given, "graceMs" must be ${PERIOD}, and "revoke" a boolean`,
-  leave: 'if given, "oneVoter" must be a boolean',
   invite: `if given, "validMs" must be ${PERIOD}, and "once" a boolean`,
 }
 /** A change may have to wait for a leader, and for both majorities of a joint configuration. */
@@ -99,24 +93,41 @@ export class MemberAdmin {
    * errors shaped as an ErrorBody.
    */
   run(name: string, args: unknown): Promise<unknown> | null {
-    if (name === 'leave') return this.#leave(args)
-    if (name === 'config.get') return this.#config()
-    if (name === 'token.rotate') return this.#rotate(args).then(this.#afterRekeying)
-    if (name === 'invite') return this.#invite(args)
-    if (name === 'members.remove' && isRevoking(args)) return this.#removeAndRevoke(args)
-    if (name === 'leader.transfer') {
-      const { to, ...more } = (args ?? {}) as { readonly to?: unknown }
-      return this.#change(name, { ...more, verb: 'transfer', ...(to == null ? {} : { id: to }) })
-    }
-    const verb = CHANGE_OF_OPERATION[name]
-    if (verb === undefined) return null
-    const given: Record<string, unknown> = { ...(args as object | null) }
-    if (verb === 'settings') return this.#set(given)
-    const record = this.#parts.config()?.record
-    // A leader of an earlier release would call the request malformed.
-    if (verb === 'away' && record !== undefined && featureLevelOf(record) < AWAY_LEVEL)
-      return needsLevel(AWAY_LEVEL, record)
-    return this.#change(name, { ...given, verb, revoke: undefined })
+    if (!Object.hasOwn(this.#operations, name)) return null
+    return this.#operations[name as MemberOperation]({ ...(args as object | null) })
+  }
+
+  readonly #operations: Record<
+    MemberOperation,
+    (args: Record<string, unknown>) => Promise<unknown>
+  > = {
+    'members.add': (args) => this.#changeMember('add', args),
+    'members.promote': (args) => this.#changeMember('promote', args),
+    'members.replace': (args) => this.#changeMember('replace', args),
+    'members.remove': (args) =>
+      args.revoke === true ? this.#removeAndRevoke(args) : this.#changeMember('remove', args),
+    'members.away': (args) => {
+      const record = this.#parts.config()?.record
+      // A leader of an earlier release would call the request malformed.
+      if (record !== undefined && featureLevelOf(record) < AWAY_LEVEL)
+        return needsLevel(AWAY_LEVEL, record)
+      return this.#changeMember('away', args)
+    },
+    'leader.transfer': ({ to, ...more }) =>
+      this.#change('leader.transfer', {
+        ...more,
+        verb: 'transfer',
+        ...(to == null ? {} : { id: to }),
+      }),
+    leave: (args) => this.#leave(args),
+    'token.rotate': (args) => this.#rotate(args).then(this.#afterRekeying),
+    invite: (args) => this.#invite(args),
+    'config.get': () => this.#config(),
+    'config.set': (args) => this.#set(args),
+  }
+
+  #changeMember(verb: ChangeRequest['verb'], args: object): Promise<unknown> {
+    return this.#change(`members.${verb}`, { ...args, verb, revoke: undefined })
   }
 
   #change(name: string, args: object): Promise<unknown> {
@@ -295,9 +306,7 @@ export class MemberAdmin {
    * (own-removal.ts).
    */
   #leave(args: unknown): Promise<unknown> {
-    const { oneVoter } = (args ?? {}) as { readonly oneVoter?: unknown }
-    if (oneVoter !== undefined && typeof oneVoter !== 'boolean')
-      return invalidArguments('leave', args as object)
+    const { oneVoter } = (args ?? {}) as { readonly oneVoter?: boolean }
     const memberId = this.#parts.memberId()
     if (memberId === null)
       return rejected('this node cannot leave: it is not a member of a cluster')
@@ -322,10 +331,6 @@ export class MemberAdmin {
       throw error
     })
   }
-}
-
-function isRevoking(args: unknown): args is Readonly<Record<string, unknown>> {
-  return typeof args === 'object' && args !== null && 'revoke' in args && args.revoke === true
 }
 
 function invalidArguments(name: string, args: { readonly id?: unknown }): Promise<never> {

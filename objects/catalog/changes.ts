@@ -2,8 +2,10 @@
  * The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message whose body is
  * the data of an inline object. Pure.
  */
+
 import { type Checked, flag, integer, isObject } from '../../base/pure/shapes.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
+import { BATCH_MAX, isChunkName, isId, isObjectKey } from '../../protocol/object-names.ts'
 import {
   decodeMessage,
   encodeMessage,
@@ -28,12 +30,9 @@ import {
   BUCKET_SETTINGS,
   isAttributes,
   isBucketSettings,
-  isChunkName,
   isContent,
   isExtent,
-  isId,
   isMemberRecord,
-  isObjectKey,
   isPairs,
   isPointSummary,
   isUploadSummary,
@@ -41,9 +40,6 @@ import {
   PART_CHECKSUMS,
   PARTS_MAX,
 } from './records.ts'
-
-/** The most objects or blobs that one change names. */
-export const BATCH_MAX = 1000
 
 /** The feature level from which the catalog knows which chunks belong to apps. */
 export const APP_CHUNKS_LEVEL = 4

@@ -2,8 +2,10 @@
  * Pages of a bucket's objects or uploads, in which the keys below a delimiter are rolled up into
  * common prefixes. Pure.
  */
+
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { type Catalog, headOf } from './catalog.ts'
-import { ID_DIGITS, KEYS, type ObjectSummary, type UploadSummary } from './records.ts'
+import { KEYS, type ObjectSummary, type UploadSummary } from './records.ts'
 import type { ScanStart } from './table.ts'
 
 export const PAGE_ENTRIES_MAX = 1000

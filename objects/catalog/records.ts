@@ -5,23 +5,22 @@
  * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in
  * *chunks* of CHUNK_BYTES.
  */
+
 import { fromHex, toHex } from '../../base/pure/hex.ts'
-import { type Checked, flag, hex, integer, type Shape, text } from '../../base/pure/shapes.ts'
-import { utf8Length } from '../../base/pure/utf8.ts'
+import { type Checked, flag, integer, type Shape, text } from '../../base/pure/shapes.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { ID_DIGITS, isId, isObjectKey } from '../../protocol/object-names.ts'
 import { list, optional, record } from '../../protocol/schema.ts'
 
 export const CHUNK_BYTES = 2 * 1024 * 1024
 /** The chunks of one blob are listed in one log entry, which this limit keeps below 3 MiB. */
 export const BLOB_CHUNKS_MAX = 65_536
 export const INLINE_BYTES_MAX = 16 * 1024
-export const OBJECT_KEY_BYTES_MAX = 1024
 export const PARTS_MAX = 10_000
 export const BUCKETS_MAX = 1000
 export const RULES_MAX = 100
 export const POLICY_BYTES_MAX = 20 * 1024
 export const TAGS_MAX = 10
-export const ID_DIGITS = 24
 
 export const KEYS = {
   /** The StoreRecord. */
@@ -82,15 +81,6 @@ export const KEYS = {
   bucketChanges: 'x',
 } as const
 
-export const isId = hex(ID_DIGITS)
-
-/** Accepts a key, or a prefix of keys. */
-export const isObjectKey: Shape<string> = (value): value is string =>
-  typeof value === 'string' &&
-  value.length <= OBJECT_KEY_BYTES_MAX &&
-  (!/[^ -~]/.test(value) ||
-    (!/\p{Surrogate}/u.test(value) && utf8Length(value) <= OBJECT_KEY_BYTES_MAX))
-
 export type Pair = readonly [name: string, value: string]
 const isTexts = list(text(16_384), 1024)
 const isPair: Shape<Pair> = (value): value is Pair => isTexts(value) && value.length === 2
@@ -149,8 +139,6 @@ export interface Part extends Content {
   readonly isCounted?: true
 }
 
-/** An origin or a header of a rule is printable ASCII with at most one star. */
-export const CORS_PATTERN = /^[!-)+-~]*(\*[!-)+-~]*)?$/
 const isCorsRule = record({
   id: [3, optional(text(255))],
   origins: [3, isTexts],
@@ -317,10 +305,6 @@ export interface Chunk {
 
 export function chunkName(blob: string, index: number): string {
   return `${blob}-${index.toString(16).padStart(4, '0')}`
-}
-
-export function isChunkName(name: unknown): name is string {
-  return typeof name === 'string' && /^[0-9a-f]{24}-[0-9a-f]{4}$/.test(name)
 }
 
 export function blobOf(chunk: string): string {

@@ -11,10 +11,10 @@ import {
   optional,
 } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { BATCH_MAX, isChunkName, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
 import { isRetained } from '../catalog/fallbacks.ts'
-import { blobOf, CHUNK_BYTES, type Chunk, isChunkName, isId } from '../catalog/records.ts'
+import { blobOf, CHUNK_BYTES, type Chunk } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'

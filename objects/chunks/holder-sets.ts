@@ -1,5 +1,5 @@
 /** Counts the chunks of an object by the members that hold them. It reads no disk. */
-import type { FileRequests } from '../../protocol/objects.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { Extent } from '../catalog/records.ts'
 import type { Host } from '../host.ts'
 

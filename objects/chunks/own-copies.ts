@@ -4,8 +4,9 @@
  */
 import { crc32 } from 'node:zlib'
 import { mark } from '../../base/pure/marks.ts'
+import { isChunkName } from '../../protocol/object-names.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import { CHUNK_BYTES, type Chunk, isChunkName } from '../catalog/records.ts'
+import { CHUNK_BYTES, type Chunk } from '../catalog/records.ts'
 import type { Host, LogRoom, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
 import { Packs } from '../packs/packs.ts'

@@ -13,8 +13,9 @@
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { decodeJsonObject } from '../../base/json.ts'
-import type { FileRequests } from '../../protocol/objects.ts'
-import { BATCH_MAX, WHOLE_FOLDER_LEVEL } from '../catalog/changes.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
+import { WHOLE_FOLDER_LEVEL } from '../catalog/changes.ts'
 import {
   DATABASES_PREFIX,
   type DatabaseFile,

@@ -3,7 +3,9 @@
  * the log with a request of its own, which would double the log operations of a durable write. A
  * request is still answered only after its commit, and no write waits for that answer.
  */
-import { BATCH_MAX, type Change, type Outcome } from '../catalog/changes.ts'
+
+import { BATCH_MAX } from '../../protocol/object-names.ts'
+import type { Change, Outcome } from '../catalog/changes.ts'
 import { requireDone } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

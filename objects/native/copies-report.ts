@@ -2,7 +2,9 @@
  * Finds the objects with a chunk that no reachable member holds, or only one, by the catalog. It
  * reads no disk.
  */
-import type { DamagedFile, FileRequests } from '../../protocol/objects.ts'
+
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import type { DamagedFile } from '../../protocol/objects.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'

@@ -3,58 +3,33 @@
  * native protocol.
  */
 
-import {
-  flag,
-  hex,
-  integer,
-  isObject,
-  listOf,
-  oneOf,
-  optional,
-  orNull,
-  type Shape,
-  text,
-} from '../../base/pure/shapes.ts'
+import { isObject } from '../../base/pure/shapes.ts'
 import { unpackUtf8 } from '../../base/pure/utf8.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { checkNativeArguments } from '../../protocol/admin/arguments.ts'
+import { FILE_ROWS, type FileRequests } from '../../protocol/admin/table.ts'
 import {
-  BUCKET_NAME_RULE,
   type BucketInfo,
   decodeMessage,
   encodeMessage,
-  FILE_CONSISTENCIES,
   type FileInfo,
-  type FileRequests,
-  isBucketName,
-  parseZone,
 } from '../../protocol/objects.ts'
-import { isMediaType } from '../../protocol/protocol.ts'
-import { levelOf, NO_LEVEL } from '../../protocol/schema.ts'
 import type { StoredObject } from '../catalog/catalog.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
 import { versionCondition } from '../catalog/conditions.ts'
 import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import { isPublicObject } from '../catalog/public.ts'
-import {
-  CORS_PATTERN,
-  type Content,
-  isChunkName,
-  isId,
-  isMemberSettings,
-  isObjectKey,
-  OBJECT_KEY_BYTES_MAX,
-} from '../catalog/records.ts'
+import type { Content } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'
 import { found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, type Host, propose } from '../host.ts'
-import { type PointRequest, PointSession } from '../points/requests.ts'
+import { PointSession } from '../points/requests.ts'
 import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage } from './copies-report.ts'
-import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
+import { acceptDisk, limitBucket, planLayout, requireLevel, setLayout } from './layout-requests.ts'
 import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
@@ -66,107 +41,6 @@ type FileRequest = {
 }[RequestType]
 
 const QUEUED_MAX = 32
-
-const isKey: Shape<string> = (value): value is string => isObjectKey(value) && value !== ''
-const TEXT = [`text of at most ${OBJECT_KEY_BYTES_MAX} bytes`, isObjectKey] as const
-const QUOTA = ['a whole number, or null', optional(orNull(integer(0)))] as const
-const isSettings = (value: unknown): boolean =>
-  isMemberSettings(value) &&
-  levelOf(isMemberSettings, value) !== NO_LEVEL &&
-  (!value.zone || parseZone(value.zone) === value.zone)
-const FIELDS = {
-  bucket: [BUCKET_NAME_RULE, isBucketName],
-  key: [`text of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`, isKey],
-  keys: [
-    `a list of at most ${BATCH_MAX} keys of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`,
-    listOf(isKey, BATCH_MAX),
-  ],
-  prefix: TEXT,
-  delimiter: TEXT,
-  after: TEXT,
-  user: TEXT,
-  isPublic: ['true or false', flag],
-  size: ['a number of bytes, or null', orNull(integer(0))],
-  mediaType: [
-    'a media type such as text/plain',
-    (value: unknown) => typeof value === 'string' && isMediaType(value),
-  ],
-  start: ['a number of bytes', (value: unknown) => value === undefined || integer(0)(value)],
-  end: ['a number of bytes', optional(integer(0))],
-  etag: ['an ETag', optional(text(1024))],
-  isDetailed: ['true or false', optional(flag)],
-  version: ['a whole number', optional(integer(0))],
-  md5: ['an MD5 in hex', hex(32)],
-  reason: ['text of 1 to 200 characters', (value: unknown) => text(200)(value) && value !== ''],
-  schedule: ['a value of restore-points', optional(text(200))],
-  percent: ['a whole number from 1 to 100', optional(integer(1, 100))],
-  blob: ['24 hex digits', isId],
-  blobs: [`a list of at most ${BATCH_MAX} ids of 24 hex digits`, listOf(isId, BATCH_MAX)],
-  chunk: ['the name of a chunk', isChunkName],
-  step: ['begin, taken or renew', oneOf(['begin', 'taken', 'renew'])],
-  origins: [
-    'a list of at most 100 origins, each with at most one *',
-    listOf((one): one is string => text(300)(one) && CORS_PATTERN.test(one), 100),
-  ],
-  isAllowed: ['true or false', flag],
-  isDryRun: ['true or false', flag],
-  isMissingOnly: ['true or false', flag],
-  listsSingle: ['true or false', optional(flag)],
-  listsVersions: ['true or false', optional(flag)],
-  versions: ['a list of whole numbers', optional(listOf(integer(0), BATCH_MAX))],
-  listsGrants: ['true or false', optional(flag)],
-  keepsExisting: ['true or false', optional(flag)],
-  quotaBytes: QUOTA,
-  quotaObjects: QUOTA,
-  zonesMin: ['1, 2 or null', optional(orNull(integer(1, 2)))],
-  staleReads: ['true, false or null', optional(orNull(flag))],
-  consistency: ['stale or fallback', optional(oneOf(FILE_CONSISTENCIES))],
-  member: ['the number, name or key of a member', text(128)],
-  members: ['a list of at most 64 numbers, names or keys of members', listOf(text(128), 64)],
-  settings: ['an object with a "zone" in lower case, a "capacity" or "isDraining"', isSettings],
-} as const
-
-export const REQUEST_FIELDS: Readonly<Record<RequestType, readonly (keyof typeof FIELDS)[]>> = {
-  buckets: ['listsGrants', 'consistency'],
-  createBucket: ['bucket', 'isPublic'],
-  setPublic: ['bucket', 'isPublic'],
-  setPublicPrefix: ['bucket', 'key', 'isPublic'],
-  closeObject: ['bucket', 'key'],
-  origins: ['bucket', 'origins', 'isAllowed'],
-  deleteBucket: ['bucket'],
-  list: ['bucket', 'prefix', 'delimiter', 'after', 'listsVersions', 'consistency'],
-  remove: ['bucket', 'keys', 'versions'],
-  where: ['bucket', 'key', 'isDetailed', 'consistency'],
-  create: ['bucket', 'key', 'size', 'mediaType', 'keepsExisting', 'etag'],
-  write: [],
-  commit: ['md5'],
-  open: ['bucket', 'key', 'start', 'end', 'isDetailed', 'consistency'],
-  read: [],
-  credentials: ['user'],
-  check: ['bucket', 'after', 'listsSingle'],
-  salvage: ['bucket', 'key', 'version'],
-  sweep: ['bucket', 'after'],
-  resumeCollection: [],
-  disks: [],
-  limitBucket: ['bucket', 'quotaBytes', 'quotaObjects', 'zonesMin', 'staleReads'],
-  planLayout: ['members', 'settings', 'after'],
-  setLayout: ['members', 'settings'],
-  acceptDisk: ['member'],
-  points: [],
-  holds: [],
-  acknowledgeEviction: [],
-  planPoints: ['schedule', 'percent'],
-  importFile: ['bucket', 'key', 'isMissingOnly', 'version'],
-  takePoint: ['reason'],
-  removePoint: ['blob'],
-  holdPoint: ['blob', 'step'],
-  usedBlobs: ['blobs'],
-  readChunk: ['chunk'],
-  reviveBucket: ['bucket'],
-  reviveFiles: ['bucket', 'keys', 'isDryRun', 'isMissingOnly', 'versions'],
-  lostChunks: ['after'],
-  refillChunk: ['chunk', 'start'],
-}
 
 export interface SessionParts {
   readonly store: ObjectStore
@@ -210,7 +84,11 @@ export class FileSession {
     this.#queued++
     return this.#order.run(async () => {
       try {
-        const answer = await this.#run(checked(head), body)
+        const request = checked(head)
+        const { role, level } = FILE_ROWS[request.type]
+        if (role === 'admin') await this.#requireAdmin(request)
+        if (level !== undefined) requireLevel(this.#parts.store.host, level)
+        const answer = await this.#run(request, body)
         return answer instanceof Uint8Array
           ? encodeMessage(null, answer)
           : encodeMessage(answer ?? null)
@@ -241,9 +119,20 @@ export class FileSession {
     )
   }
 
+  async #requireAdmin(request: FileRequest): Promise<void> {
+    const { store, isAdmin, ownName } = this.#parts
+    await store.host.catchUp()
+    if (isAdmin() || (request.type === 'credentials' && request.user === ownName?.())) return
+    throw new ObjectError(
+      'AccessDenied',
+      'this needs the admin role; connect with the topic or the admin token',
+    )
+  }
+
   async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {
-    const { caller } = this.#parts
-    const reads = readsOf(this.#parts.store.host, request)
+    const { caller, credentialsOf, memberIdOf } = this.#parts
+    const { host } = this.#parts.store
+    const reads = readsOf(host, request)
     const store = reads ? this.#parts.store.withReads(reads) : this.#parts.store
     const stale = (): object | null | undefined => reads?.staleness && { stale: reads.staleness }
     switch (request.type) {
@@ -334,22 +223,6 @@ export class FileSession {
       }
       case 'read':
         return this.#current(PiecewiseDownload).read()
-      default:
-        return this.#runAsAdmin(request, body)
-    }
-  }
-
-  async #runAsAdmin(request: FileRequest, body: Uint8Array): Promise<unknown> {
-    const { store, caller, isAdmin, credentialsOf, memberIdOf } = this.#parts
-    await store.host.catchUp()
-    const isOwn = request.type === 'credentials' && request.user === this.#parts.ownName?.()
-    if (!isOwn && !isAdmin())
-      throw new ObjectError(
-        'AccessDenied',
-        'this needs the admin role; connect with the topic or the admin token',
-      )
-    const { host } = store
-    switch (request.type) {
       case 'credentials':
         return credentialsOf(request.user)
       case 'check':
@@ -375,29 +248,31 @@ export class FileSession {
       case 'importFile':
         return this.#begin(await this.#points.beginImport(request, body))
       default:
-        return this.#points.run(request as PointRequest, body)
+        return this.#points.run(request, body)
     }
   }
 }
 
 function checked(head: unknown): FileRequest {
   const request = isObject(head) ? head : {}
-  const types = Object.keys(REQUEST_FIELDS) as RequestType[]
+  const types = Object.keys(FILE_ROWS) as RequestType[]
   const type = types.find((one) => one === request.type)
   if (type === undefined) throw invalid('"type"', `one of ${types.join(', ')}`, request.type)
-  for (const name of REQUEST_FIELDS[type]) {
-    const [required, fits] = FIELDS[name]
-    if (!fits(request[name])) throw invalid(`"${name}"`, required, request[name])
+  try {
+    checkNativeArguments(FILE_ROWS[type], request)
+  } catch (error) {
+    throw new ObjectError('InvalidArgument', (error as Error).message)
   }
+  if (request.dryRun) throw invalid('"dryRun"', 'absent in a request for files', request.dryRun)
   const { keys, versions } = request as Partial<FileRequests['remove'][0]>
-  if (REQUEST_FIELDS[type].includes('versions') && versions && versions.length !== keys?.length)
+  if ('versions' in FILE_ROWS[type].args && versions && versions.length !== keys?.length)
     throw invalid('"versions"', 'a list with one version for each key', versions)
   return request as FileRequest
 }
 
 /** Only the requests that read declare `consistency`. Any other is always linearizable. */
 function readsOf(host: Host, request: FileRequest): StaleReads | null {
-  if (!REQUEST_FIELDS[request.type].includes('consistency')) return null
+  if (!('consistency' in FILE_ROWS[request.type].args)) return null
   const { consistency, bucket } = request as Partial<FileRequests['open'][0]>
   return consistency === undefined ? null : new StaleReads(host, consistency, allowedBy(bucket))
 }

@@ -1,8 +1,8 @@
 /** An administrator's changes of the layout and of the limits of buckets. */
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
 import {
   type BucketLimits,
-  type FileRequests,
   LAYOUT_LEVEL,
   type MemberSettings,
   STALE_READS_LEVEL,

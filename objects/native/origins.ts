@@ -2,7 +2,7 @@
  * `bucket cors`: the origins whose pages may use a bucket. They are one CORS rule, beside those of
  * PutBucketCors.
  */
-import type { FileRequests } from '../../protocol/objects.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
 import { invalid } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

@@ -4,9 +4,10 @@
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
-import type { EarlierVersion, FileRequests } from '../../protocol/objects.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
+import type { EarlierVersion } from '../../protocol/objects.ts'
 import type { Catalog, StoredObject } from '../catalog/catalog.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
 import {
   type DatabaseFile,
   filesUnder,

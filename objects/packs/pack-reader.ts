@@ -1,6 +1,6 @@
 /** Reads the packs of one store, and builds their table (docs/internals/packs.md, "Recovery"). */
 import { mark } from '../../base/pure/marks.ts'
-import { isId } from '../catalog/records.ts'
+import { isId } from '../../protocol/object-names.ts'
 import { EXHAUSTED, type WatchedDisk } from '../chunks/watched-disk.ts'
 import {
   BLOCK_BYTES,

@@ -1,6 +1,7 @@
 /** Measures what the removal of restore points would free, and chooses as few as are enough. */
+
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
 import { isNamedBy } from '../catalog/points.ts'
 import { BLOB_CHUNKS_MAX, type Point } from '../catalog/records.ts'
 import type { Host } from '../host.ts'

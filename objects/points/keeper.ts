@@ -1,11 +1,12 @@
 /**
  * On the leader, removes the points that have expired or must make room, and releases their blobs.
  */
+
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { holdName, POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
 import type { PointsStatus } from '../../protocol/status.ts'
 import { bytesOfPoints, crampedOf } from '../admission.ts'
 import type { Catalog } from '../catalog/catalog.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
 import { isNamedBy } from '../catalog/points.ts'
 import { KEYS, type Point } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'

@@ -1,8 +1,9 @@
 /** Answers an administrator's requests about restore points, for `undo` and `backup`. */
 import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
+import type { PointRequests } from '../../protocol/admin/table.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
-import type { PointRequests, Revival } from '../../protocol/points.ts'
+import type { Revival } from '../../protocol/points.ts'
 import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
 import { versionCondition } from '../catalog/conditions.ts'
@@ -20,7 +21,6 @@ import { layoutOf } from '../chunks/placement.ts'
 import { Spreader } from '../chunks/spreader.ts'
 import { invalid, ObjectError } from '../errors.ts'
 import { type Caller, propose } from '../host.ts'
-import { requireLevel } from '../native/layout-requests.ts'
 import { PiecewiseUpload } from '../native/pieces.ts'
 import type { ObjectStore, PutRequest } from '../store.ts'
 import { changePoint, pointGone } from './changing.ts'
@@ -52,7 +52,6 @@ export class PointSession {
   /** The node has caught up, and the caller is an administrator. */
   async run(request: PointRequest, body: Uint8Array): Promise<unknown> {
     const { host } = this.#store
-    requireLevel(host)
     switch (request.type) {
       case 'points':
         return host.read(storedPoints)
@@ -116,6 +115,8 @@ export class PointSession {
         })
       case 'refillChunk':
         return this.#refillWith(request, body)
+      default:
+        return request satisfies never
     }
   }
 
@@ -123,7 +124,6 @@ export class PointSession {
     { bucket, key, isMissingOnly, version }: PointRequests['importFile'][0],
     row: Uint8Array,
   ): Promise<PiecewiseUpload> {
-    requireLevel(this.#store.host)
     const old = objectIn(row, key)
     const request = putOf({ bucket, key }, old, isMissingOnly ? 0 : version)
     return new PiecewiseUpload({ key, size: old.size }, ({ bytes }) =>

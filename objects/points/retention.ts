@@ -1,6 +1,6 @@
 /** Decides which restore points the settings keep. No point expires by the wall clock. */
 import { parseRetention, retained } from '../../base/retention.ts'
-import type { PointRequests } from '../../protocol/points.ts'
+import type { PointRequests } from '../../protocol/admin/table.ts'
 import type { Point } from '../catalog/records.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import type { Host } from '../host.ts'

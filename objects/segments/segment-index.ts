@@ -3,8 +3,8 @@
  */
 import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Cutting } from '../../protocol/points.ts'
-import { ID_DIGITS } from '../catalog/records.ts'
 
 const HASH_BYTES = 32
 /** Segments are small, so it takes this many at a time to hide the round trips. */

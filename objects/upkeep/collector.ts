@@ -4,7 +4,7 @@
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { PendingBlobs } from '../chunks/pending-blobs.ts'

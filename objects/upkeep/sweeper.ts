@@ -1,6 +1,6 @@
 /** Deletes this node's files of the blobs that the catalog no longer knows. */
 import { mark } from '../../base/pure/marks.ts'
-import { BATCH_MAX } from '../catalog/changes.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { isRetained } from '../catalog/fallbacks.ts'
 import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'

@@ -2,7 +2,9 @@
  * Finds the handler of each HTTP request, and checks role and cluster before it runs
  * (docs/reference/http.md).
  */
+
 import type { IncomingMessage } from 'node:http'
+import { ADMIN_TABLE, PUBLIC_NAMES, routeOf } from '../../../protocol/admin/table.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service } from '../../service.ts'
 import { type Access, type Caller, refusalWithout } from '../access/access.ts'
@@ -15,14 +17,7 @@ import { sendDashboard } from './dashboard.ts'
 import { requireDeclared, requireEmptyBody } from './openapi/declared-inputs.ts'
 import { openApiOf, operationsWith, type RouteRow } from './openapi/openapi.ts'
 import type { Operation } from './openapi/openapi-parts.ts'
-import {
-  ADMIN_OPERATIONS,
-  type AdminOperation,
-  type AdminParts,
-  pathOfAdminOperation,
-  runAdminOperation,
-  showConfig,
-} from './routes/admin.ts'
+import { type AdminParts, serveAdminRoute } from './routes/admin.ts'
 import { type AppParts, sendApps } from './routes/apps.ts'
 import { sendBackup } from './routes/backup.ts'
 import {
@@ -152,16 +147,13 @@ export function createDispatch(parts: RouteParts): Dispatch {
       run: (one) => sendFile(parts, one),
     })
   }
-  const adminRoute = (name: AdminOperation): Route => ({
-    role: 'admin',
-    run: (exchange) => runAdminOperation(parts, exchange, name),
-  })
-  for (const name of ADMIN_OPERATIONS) {
-    if (name !== 'config.set') add(['POST'], pathOfAdminOperation(name), adminRoute(name))
+  for (const name of PUBLIC_NAMES) {
+    const [method, path] = routeOf(name)
+    add(method === 'GET' ? [method, 'HEAD'] : [method], path, {
+      role: ADMIN_TABLE[name].role,
+      run: (exchange) => serveAdminRoute(parts, exchange, name),
+    })
   }
-  // The settings hold no secret, so the role that reads the status may read them.
-  show('/v1/config', 'read', (exchange) => showConfig(parts, exchange))
-  add(['PUT'], '/v1/config', adminRoute('config.set'))
 
   const find: FindRoute = (method, path) => {
     if (path.startsWith(KEY_PATH)) return routes.get(KEY_ROUTE)?.get(method) ?? null

@@ -4,6 +4,13 @@
  */
 
 import { decodeJson, encodeJson } from '../../../base/json.ts'
+import { checkNativeArguments } from '../../../protocol/admin/arguments.ts'
+import {
+  ADMIN_TABLE,
+  DRY_RUN_PREFIX,
+  isOperationName,
+  type OperationName,
+} from '../../../protocol/admin/table.ts'
 import { ByteReader, invalidRequestText, MalformedError } from '../../../protocol/bytes.ts'
 import { FILES_OPERATION } from '../../../protocol/objects.ts'
 import {
@@ -30,6 +37,7 @@ import {
 import type { TokenEpochs } from '../access/client-tokens.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
+import { NO_FILES, type RunningOperation, startOperation } from '../requests/admin-operations.ts'
 import { refusalOfAppKeys } from '../requests/app-keys.ts'
 import { answerClaimPoll } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
@@ -39,7 +47,7 @@ import { errorBody, errorBodyOf, refuse } from '../requests/refusal.ts'
 import { type Checks, refusalOf, requireBound, requireSize } from '../requests/request-checks.ts'
 import type { RequestShares } from '../requests/request-shares.ts'
 import { isOpening, SessionOpenings } from '../requests/session-openings.ts'
-import { isUserOperation, type UserOperation } from '../requests/users/user-operations.ts'
+import type { UserOperation } from '../requests/users/user-operations.ts'
 import { ALL_KEYS, PERMISSION_DENIED, type User } from '../requests/users/user-service.ts'
 import { answerWatch, type Push, pushWithin } from '../requests/watch-answers.ts'
 import { ClientBackup } from './client-backup.ts'
@@ -84,7 +92,7 @@ export interface AdmittedClient {
   readonly openFiles?: OpenFiles | undefined
   readonly user?: User | undefined
   /** Runs an operation on users in the name of this client. */
-  readonly manageUsers?: (operation: UserOperation, args: unknown) => Promise<object>
+  readonly manageUsers?: (operation: UserOperation, args: object) => Promise<object>
   readonly role: ClientRole
   /** Set for a local program without a token. */
   readonly isSameUser?: true | undefined
@@ -503,21 +511,31 @@ export class ClientConnection {
     }
     if (name === 'metrics') return this.#report(requestId, name)
     if (name === HOLD_LEASES) return this.#holdLeases(requestId, args)
-    const pending: Pending = { requestId, isWrite: true, cancel: () => {} }
+    const { result, cancel } = this.#startOperation(name, args)
+    const pending: Pending = { requestId, isWrite: true, cancel }
     this.#pending.add(pending)
     const settle = (answer: Answer): void => {
       if (this.#pending.delete(pending)) this.send(answer)
       this.#closeIfExpired()
     }
-    const { manageUsers } = this.#admitted
-    const running =
-      manageUsers && isUserOperation(name)
-        ? manageUsers(name, args)
-        : this.#parts.service.admin(name, args)
-    running.then(
+    result.then(
       (result) => settle({ type: 'json', requestId, json: encodeJson(result ?? null) }),
       (failure) => settle(errorAnswer(requestId, errorBodyOf(failure))),
     )
+  }
+
+  #startOperation(wireName: string, given: unknown): RunningOperation {
+    const { service } = this.#parts
+    const { manageUsers, openFiles, user } = this.#admitted
+    const name = rowNameOf(wireName)
+    try {
+      if (name === null) return { result: service.admin(wireName, given), cancel() {} }
+      const args = checkNativeArguments(ADMIN_TABLE[name], given)
+      const caller = { service, manageUsers, openFiles: () => openFiles?.(() => this.#role, user) }
+      return startOperation(caller, name, name === wireName ? args : { ...args, dryRun: true })
+    } catch (error) {
+      return { result: Promise.reject(error), cancel() {} }
+    }
   }
 
   #openFiles(): ReturnType<OpenFiles> | undefined {
@@ -528,15 +546,7 @@ export class ClientConnection {
   #askFiles(requestId: number, message: Uint8Array): void {
     const files = this.#openFiles()
     if (files === undefined)
-      return this.send(
-        errorAnswer(
-          requestId,
-          errorBody(
-            'bad-request',
-            'files need the key-value store, but this cluster runs another state machine',
-          ),
-        ),
-      )
+      return this.send(errorAnswer(requestId, errorBody('bad-request', NO_FILES)))
     const pending: Pending = { requestId, isWrite: true, cancel: () => {} }
     this.#pending.add(pending)
     const settle = (answer: ServiceAnswer): void => {
@@ -625,13 +635,21 @@ function isGathered({ type }: Request): boolean {
   return type === 'command' || type === 'query'
 }
 
-/**
- * Returns the role that an admin operation needs. As over HTTP, the read role may read settings and
- * metrics.
- */
-function roleFor(name: string): ClientRole {
-  if (name === 'config.get' || name === 'metrics') return 'read'
-  return name === HOLD_LEASES ? 'write' : 'admin'
+/** Returns null for a name without a row, and for one that is only a request for files. */
+function rowNameOf(wireName: string): OperationName | null {
+  const isDryRun = wireName.startsWith(DRY_RUN_PREFIX)
+  const name = isDryRun ? wireName.slice(DRY_RUN_PREFIX.length) : wireName
+  if (!isOperationName(name)) return null
+  const { hasPlan, filesType } = ADMIN_TABLE[name]
+  return (isDryRun ? hasPlan : filesType === undefined) ? name : null
+}
+
+/** Metrics, leases and snapshots belong to the connection, and have no row. */
+function roleFor(wireName: string): ClientRole {
+  if (wireName === 'metrics') return 'read'
+  if (wireName === HOLD_LEASES) return 'write'
+  const name = rowNameOf(wireName)
+  return name === null ? 'admin' : ADMIN_TABLE[name].role
 }
 
 function errorAnswer(requestId: number, error: ErrorBody): Answer {

@@ -1,5 +1,5 @@
 /** The operations that write, copy, tag and delete objects. */
-import { BATCH_MAX } from '../../catalog/changes.ts'
+import { BATCH_MAX } from '../../../protocol/object-names.ts'
 import { touches } from '../../catalog/grants.ts'
 import type { ObjectPath } from '../../catalog/objects.ts'
 import type { Content } from '../../catalog/records.ts'

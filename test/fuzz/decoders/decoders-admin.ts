@@ -5,7 +5,7 @@
 
 import fc from 'fast-check'
 import * as assert from 'uvu/assert'
-import { parseArguments } from '../../../node/gateway/http/routes/admin.ts'
+import { parseBody } from '../../../node/gateway/http/routes/admin.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'
 import { UsageError } from '../../../options/config.ts'
 import { readSettings } from '../../../options/settings.ts'
@@ -46,12 +46,12 @@ const settings = fc
 export const ADMIN_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Record<string, unknown>>({
     name: 'arguments of a privileged verb',
-    covers: ['node/gateway/http/routes/admin.ts#parseArguments'],
+    covers: ['node/gateway/http/routes/admin.ts#parseBody'],
     kind: 'bytes',
     inner: 'json',
     values: replaceArguments,
     encode: (args) => new TextEncoder().encode(JSON.stringify(args)),
-    decode: throwing((bytes) => parseArguments('members.replace', bytes), Refusal),
+    decode: throwing((bytes) => parseBody('members.replace', bytes), Refusal),
     sound: ({ id, with: standBy, dryRun, ifConfig, ...rest }) => {
       assert.equal(rest, {})
       assert.ok(typeof id === 'string' && id.length >= 1 && id.length <= 128)

@@ -9,8 +9,8 @@ import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
 import { chunkName } from '../../../objects/catalog/records.ts'
-import { REQUEST_FIELDS } from '../../../objects/native/file-session.ts'
 import { ROUTES } from '../../../objects/s3/routes.ts'
+import { FILE_ROWS } from '../../../protocol/admin/table.ts'
 import { cleanUp, eventually, http, type NodeProcess } from '../../support/process/harness.ts'
 import {
   addUser,
@@ -143,7 +143,7 @@ access('every native request needs a grant or a role', async () => {
   const answered = async ({ token }: { token: string }) => {
     const client = await connect(await node.url(), { token })
     const types = []
-    for (const type of Object.keys(REQUEST_FIELDS) as (keyof typeof REQUEST_FIELDS)[]) {
+    for (const type of Object.keys(FILE_ROWS) as (keyof typeof FILE_ROWS)[]) {
       const error = await askFiles(client, type, args).then(
         () => null,
         (thrown) => thrown,

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { transferLeadership } from '../../../client/admin.ts'
+import { transferLeadership } from '../../../client/admin/members.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { failure, StandInCluster, within } from '../../support/stand-in-cluster.ts'
 import { eventually } from '../../support/wait.ts'

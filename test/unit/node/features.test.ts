@@ -41,7 +41,7 @@ features('an admin operation goes to its owner, and each guard may refuse it', a
   const all = new Features()
   for (const own of ['a', 'b']) {
     all.add({
-      admin: (name) => (name === own ? Promise.resolve(own) : null),
+      operations: { [own]: async () => own },
       guard: async (name, _, run) => (name === `not ${own}` ? 'refused' : `${own}(${await run()})`),
     })
   }

@@ -10,8 +10,8 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
-import { ID_DIGITS } from '../../../objects/catalog/records.ts'
 import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../objects/host.ts'
+import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { absent, edited, namesIn } from '../../sim/objects/cached-files.ts'
 
 export class FakeHost implements Host {

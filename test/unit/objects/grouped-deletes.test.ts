@@ -1,10 +1,10 @@
 /** Deletes that share a log operation have the outcomes that they would have alone. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { BATCH_MAX } from '../../../objects/catalog/changes.ts'
 import { GroupedDeletes } from '../../../objects/databases/grouped-deletes.ts'
 import { ANONYMOUS, type Caller } from '../../../objects/host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
+import { BATCH_MAX } from '../../../protocol/object-names.ts'
 import { FakeHost } from './fake-host.ts'
 
 const bucket = 'fn-shop'

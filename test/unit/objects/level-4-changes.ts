@@ -6,7 +6,8 @@
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import { CHANGES, type Change, type Outcome } from '../../../objects/catalog/changes.ts'
-import { ID_DIGITS, KEYS } from '../../../objects/catalog/records.ts'
+import { KEYS } from '../../../objects/catalog/records.ts'
+import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { CatalogModel } from './catalog-model.ts'
 import { BUCKETS, drawChange, drawText } from './random-changes.ts'
 

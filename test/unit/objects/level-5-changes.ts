@@ -5,7 +5,7 @@
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import type { Change, Outcome } from '../../../objects/catalog/changes.ts'
-import { ID_DIGITS } from '../../../objects/catalog/records.ts'
+import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { Level4Changes } from './level-4-changes.ts'
 
 export class Level5Changes {

@@ -11,9 +11,9 @@ import {
   CHUNK_BYTES,
   type Content,
   chunkName,
-  ID_DIGITS,
   MARKS,
 } from '../../../objects/catalog/records.ts'
+import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { bytesOf, type CatalogModel } from './catalog-model.ts'
 
 /** One name begins with the other. */

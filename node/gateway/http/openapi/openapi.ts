@@ -1,10 +1,12 @@
 /**
  * The HTTP interface as an OpenAPI 3.1 document, which `GET /v1/openapi.json` answers. Paths,
  * methods and roles come from the router, and the rest from the tables of the gateway. The routes
- * of the store describe themselves (store-routes.ts), as does that of tickets. The others are
- * described here.
+ * of the store describe themselves (store-routes.ts), as do those of tickets and admin operations.
+ * The others are described here.
  */
 
+import { CHANGE } from '../../../../protocol/admin/members.ts'
+import { PUBLIC_NAMES, routeOf } from '../../../../protocol/admin/table.ts'
 import { CARRIERS } from '../../../../protocol/carriers.ts'
 import { STEP_TYPES } from '../../../../protocol/kv/operation-table.ts'
 import { ERROR_CODES, type ErrorCode, RELATIONS } from '../../../../protocol/protocol.ts'
@@ -12,14 +14,7 @@ import type { ClientRole } from '../../../../protocol/secure/client-hello.ts'
 import type { LostQuorum, NetworkStatus } from '../../../../protocol/status.ts'
 import type { MemberReport, MemberStatus, NodeStatus } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
-import {
-  ADMIN_FIELDS,
-  ADMIN_OPERATIONS,
-  type AdminOperation,
-  type Field,
-  pathOfAdminOperation,
-  REQUIRED,
-} from '../routes/admin.ts'
+import { describeAdminRoute } from '../routes/admin.ts'
 import { APPS_OPERATION } from '../routes/apps.ts'
 import { FILE_OPERATION, FILE_PATH, LINK_OPERATION, LINK_PATH } from '../routes/files.ts'
 import { STORE_ROUTES } from '../routes/store-routes.ts'
@@ -366,13 +361,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     >,
     { bucketsWithoutZone: list(TEXT), keepsFoundChunks: FLAG },
   ),
-  Change: object({
-    configIndex: WHOLE,
-    changes: { ...list(TEXT), description: 'one sentence each' },
-    dryRun: FLAG,
-    voters: list(COUNT),
-    learners: list(COUNT),
-  }),
+  Change: CHANGE.schema,
   Problem: object({
     type: TEXT,
     title: TEXT,
@@ -410,94 +399,6 @@ const COMMON_ERRORS: readonly ErrorCode[] = [
   ...(['bad-request', 'unauthorised', 'forbidden-origin', 'wrong-cluster'] as const),
   ...(['overloaded', 'internal', 'no-leader', 'not-founded', 'closing', 'timeout'] as const),
 ]
-const GRANTED_KEYS = {
-  oneOf: [TEXT, object({ from: TEXT, to: orNull(TEXT) }), object({ bucket: TEXT })],
-}
-const FIELDS: Readonly<Record<Field, Json>> = {
-  id: { type: ['string', 'integer'], description: 'a member: its id, name, or start of its key' },
-  with: { type: ['string', 'integer'], description: 'the stand-by that votes instead' },
-  to: { type: ['string', 'integer'], description: 'the next leader' },
-  dryRun: { ...FLAG, description: 'change nothing' },
-  ifConfig: { ...COUNT, description: 'only if the configuration is still the one at this index' },
-  settings: { type: 'object' },
-  revoke: { ...FLAG, description: 'renew the secret, and give it to no client' },
-  loseData: { ...FLAG, description: 'even if the member has the last copy of an object' },
-  once: { ...FLAG, description: 'for one machine only' },
-  graceMs: { ...WHOLE, description: 'how long the old tokens stay valid' },
-  validMs: { ...WHOLE, description: 'how long the invitation is valid' },
-  role: oneOfWords('read', 'write', 'admin'),
-  off: { ...FLAG, description: 'end the mark' },
-  name: { ...TEXT, description: 'the name of a user' },
-  roaming: {
-    ...FLAG,
-    description: 'make a token that also finds the cluster (default: as before)',
-  },
-  s3Secret: { ...TEXT, description: 'the secret key of its S3 requests' },
-  read: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read' },
-  write: { ...list(GRANTED_KEYS), description: 'prefixes, ranges and buckets to read and write' },
-}
-
-const USER = object(
-  {
-    ...{ name: TEXT, isRevoked: FLAG, hasToken: FLAG, hasPassword: FLAG, roles: list(TEXT) },
-    grants: list(
-      object(
-        { access: oneOfWords('read', 'write', 'readwrite'), keys: GRANTED_KEYS },
-        { role: TEXT },
-      ),
-    ),
-  },
-  { roaming: FLAG },
-)
-const CHANGED_USER = object({ name: TEXT })
-const USER_TOKEN = object({ name: TEXT, token: TEXT })
-const CHANGE = ref('Change')
-const ADMIN_ANSWERS: Readonly<Record<AdminOperation, readonly [summary: string, answer: Json]>> = {
-  'members.add': ['admit a node that waits, as a stand-by', CHANGE],
-  'members.remove': ['a member leaves for good', CHANGE],
-  'members.promote': ['a stand-by becomes a voter', CHANGE],
-  'members.replace': ['a stand-by votes in place of a voter', CHANGE],
-  'members.away': ['mark a member as often away', CHANGE],
-  'leader.transfer': ['hand leadership over', CHANGE],
-  leave: ['this node leaves the cluster and stops', CHANGE],
-  token: ['a client token', object({ role: TEXT, epoch: WHOLE, token: TEXT })],
-  'token.rotate': ['renew the secret, and with it all tokens', CHANGE],
-  invite: ['an invitation for new machines', object({ clusterId: TEXT, key: orNull(TEXT) })],
-  'config.set': ['change the settings that all nodes share', CHANGE],
-  'users.list': ['the named users', object({ users: list(USER) })],
-  'users.show': ['one user with its grants', USER],
-  'users.add': ['add a user; its token is shown only here', USER_TOKEN],
-  'users.grant': ['give a user more grants', CHANGED_USER],
-  'users.revoke': ['take these grants away or, if none is named, lock the user out', CHANGED_USER],
-  'users.token': ['replace the token of a user, and readmit a revoked one', USER_TOKEN],
-  'users.secret': ['give a user an S3 secret of your choice, until its next token', CHANGED_USER],
-  'users.remove': ['remove a user', CHANGED_USER],
-}
-
-const ADMIN_DESCRIPTIONS = Object.fromEntries(
-  ADMIN_OPERATIONS.map((name): [string, Operation] => {
-    const [summary, answer] = ADMIN_ANSWERS[name]
-    const fields: readonly Field[] = ADMIN_FIELDS[name]
-    const [needed = {}, optional = {}] = [true, false].map((isNeeded) =>
-      Object.fromEntries(
-        fields
-          .filter((field) => REQUIRED.includes(field) === isNeeded)
-          .map((field) => [field, FIELDS[field]]),
-      ),
-    )
-    const operation: Operation = {
-      summary,
-      body: json(request(needed, optional)),
-      isBodyOptional: Object.keys(needed).length === 0,
-      answer: json(answer),
-      errors: ['not-found', 'unsafe', 'too-large', 'disk-full'],
-    }
-    return [
-      name === 'config.set' ? 'PUT /v1/config' : `POST ${pathOfAdminOperation(name)}`,
-      operation,
-    ]
-  }),
-)
 
 /** Returns the description of every route, by method and path, such as `GET /v1/status`. */
 export function operationsWith(limits: GatewayLimits): Readonly<Record<string, Operation>> {
@@ -511,7 +412,9 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
     [`POST ${LINK_PATH}`]: LINK_OPERATION,
     [`GET ${FILE_PATH}`]: FILE_OPERATION,
     'GET /v1/apps': APPS_OPERATION,
-    ...ADMIN_DESCRIPTIONS,
+    ...Object.fromEntries(
+      PUBLIC_NAMES.map((name) => [routeOf(name).join(' '), describeAdminRoute(name)]),
+    ),
     'GET /': { summary: 'the dashboard', answer: { 'text/html': { schema: TEXT }, ...PLAIN } },
     'GET /healthz': { summary: 'the process lives', answer: PLAIN },
     'GET /readyz': {
@@ -536,10 +439,6 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
       answer: { 'application/octet-stream': {} },
       headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
       errors: ['disk-full'],
-    },
-    'GET /v1/config': {
-      summary: 'the settings that all nodes share',
-      answer: json(object({ configIndex: WHOLE, settings: { type: 'object' } })),
     },
   }
 }

@@ -1,164 +1,111 @@
-/**
- * Changes of the cluster itself, over HTTP: members, leader, settings, users. This file checks the
- * shape of a request and passes it on by name. The leader decides whether the change may be made
- * now.
- */
+/** The routes of the admin operations, and their descriptions. Both come from protocol/admin/. */
 import { decodeJsonObject } from '../../../../base/json.ts'
-import { flag, integer, isInteger, isObject, oneOf, text } from '../../../../base/pure/shapes.ts'
-import { CLIENT_ROLES } from '../../../../protocol/secure/client-hello.ts'
+import { parseArguments } from '../../../../protocol/admin/arguments.ts'
+import { schemaOf } from '../../../../protocol/admin/fields.ts'
+import { CHANGE } from '../../../../protocol/admin/members.ts'
+import { PLAN } from '../../../../protocol/admin/row.ts'
+import {
+  ADMIN_TABLE,
+  fieldsOf,
+  type PublicName,
+  routeOf,
+} from '../../../../protocol/admin/table.ts'
 import type { Service } from '../../../service.ts'
 import type { GatewayLimits } from '../../limits.ts'
+import { type AdminCaller, startOperation } from '../../requests/admin-operations.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
-import { errorBody, errorBodyOf, invalidField, Refusal, refuse } from '../../requests/refusal.ts'
+import { errorBody, errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
 import type { Store } from '../../requests/store.ts'
-import {
-  isUserOperation,
-  runUserOperation,
-  USER_FIELDS,
-} from '../../requests/users/user-operations.ts'
+import { isUserOperation, runUserOperation } from '../../requests/users/user-operations.ts'
+import type { OpenFiles } from '../../ws/client-connection.ts'
+import { json, type Operation, ref } from '../openapi/openapi-parts.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
 /** The size limit of a body. A request only names members and settings, so it needs far less. */
 const BODY_BYTES_MAX = 16 * 1024
-/** The longest reference to a member: a memberId, a name, or the first digits of a node key. */
-const ID_CHARS_MAX = 128
 
 export interface AdminParts {
   readonly service: Service
   readonly store: Store
   readonly limits: GatewayLimits
+  readonly openFiles?: OpenFiles | undefined
 }
 
-type Check = readonly [what: string, isRight: (value: unknown) => boolean]
-
-const MEMBER: Check = [
-  "a member's id, name, or the start of its key",
-  (value) => value !== '' && text(ID_CHARS_MAX)(value),
-]
-const SWITCH: Check = ['true or false', flag]
-const PERIOD: Check = ['a non-negative integer of milliseconds', integer(0)]
-const GRANTED: Check = ['a list of prefixes and ranges', Array.isArray]
-const FIELDS = {
-  ...{ id: MEMBER, with: MEMBER, to: MEMBER },
-  ...{
-    dryRun: SWITCH,
-    revoke: SWITCH,
-    loseData: SWITCH,
-    once: SWITCH,
-    off: SWITCH,
-    roaming: SWITCH,
-    graceMs: PERIOD,
-    validMs: PERIOD,
-  },
-  name: ['a string', (value) => typeof value === 'string'],
-  s3Secret: ['a string', (value) => typeof value === 'string'],
-  ...{ read: GRANTED, write: GRANTED },
-  role: ['read, write or admin', oneOf(CLIENT_ROLES)],
-  ifConfig: ['the index of a configuration', integer(1)],
-  settings: ['an object of names and values', isObject],
-} as const satisfies Record<string, Check>
-export type Field = keyof typeof FIELDS
-
-/** These fields are required by every admin operation that takes them. */
-export const REQUIRED: readonly Field[] = ['id', 'settings', 'name', 's3Secret']
-
-/**
- * The fields of each admin operation, by its name. `members.add` is at /v1/members/add;
- * `config.set` is PUT /v1/config.
- */
-export const ADMIN_FIELDS = {
-  'members.add': ['id', 'dryRun', 'ifConfig'],
-  'members.remove': ['id', 'dryRun', 'ifConfig', 'revoke', 'graceMs', 'loseData'],
-  'members.promote': ['id', 'dryRun', 'ifConfig'],
-  'members.replace': ['id', 'with', 'dryRun', 'ifConfig', 'loseData'],
-  'members.away': ['id', 'off', 'dryRun', 'ifConfig'],
-  'leader.transfer': ['to'],
-  leave: [],
-  token: ['role'],
-  'token.rotate': ['graceMs', 'revoke'],
-  invite: ['once', 'validMs'],
-  'config.set': ['settings', 'dryRun', 'ifConfig'],
-  ...USER_FIELDS,
-  // Only the host of functions reads the users as last known.
-  'users.list': [],
-} as const satisfies Record<string, readonly Field[]>
-
-export type AdminOperation = keyof typeof ADMIN_FIELDS
-export const ADMIN_OPERATIONS = Object.keys(ADMIN_FIELDS) as AdminOperation[]
-
-export function pathOfAdminOperation(name: AdminOperation): string {
-  return `/v1/${name.replace('.', '/')}`
+export function describeAdminRoute(name: PublicName): Operation {
+  const row = ADMIN_TABLE[name]
+  const result = row.result === CHANGE ? ref('Change') : row.result.schema
+  const answer = json(row.hasPlan ? { anyOf: [result, PLAN.schema] } : result)
+  if (routeOf(name)[0] === 'GET') return { summary: row.summary, answer }
+  const body = schemaOf(fieldsOf(row))
+  return {
+    summary: row.summary,
+    body: json({ ...body, additionalProperties: false }),
+    isBodyOptional: body.required.length === 0,
+    answer,
+    errors: ['not-found', 'compare-failed', 'unsafe', 'unsupported', 'too-large', 'disk-full'],
+  }
 }
 
-export async function runAdminOperation(
+export async function serveAdminRoute(
   parts: AdminParts,
   exchange: Exchange,
-  name: AdminOperation,
+  name: PublicName,
 ): Promise<void> {
+  if (routeOf(name)[0] === 'GET') return exchange.json(await askAdmin(parts, exchange, name, {}))
   const bytes = await exchange.body('the body of an admin request', BODY_BYTES_MAX)
   requireBoundedJson(bytes, parts.limits)
-  const args = parseArguments(name, bytes)
-  exchange.json(
-    await (isUserOperation(name)
-      ? runUserOperation(parts.store.users, exchange.call, name, args)
-      : askAdmin(parts, exchange, name, args)),
-  )
+  exchange.json(await askAdmin(parts, exchange, name, parseBody(name, bytes)))
 }
 
-export async function showConfig(parts: AdminParts, exchange: Exchange): Promise<void> {
-  exchange.json(await askAdmin(parts, exchange, 'config.get'))
-}
-
-/**
- * Parses and checks the arguments of an admin operation. An empty body means no arguments. Throws a
- * Refusal.
- */
-export function parseArguments(name: AdminOperation, bytes: Uint8Array): Record<string, unknown> {
-  const fields: readonly Field[] = ADMIN_FIELDS[name]
+/** An empty body means no arguments. Throws a Refusal. */
+export function parseBody(name: PublicName, bytes: Uint8Array): Record<string, unknown> {
   const body = bytes.length === 0 ? {} : decodeJsonObject(bytes)
   if (body === null) throw refuse('bad-request', 'the body is not JSON, or not one JSON object')
-  const args: Record<string, unknown> = {}
-  for (const [word, value] of Object.entries(body)) {
-    const field = fields.find((one) => one === word)
-    if (field === undefined) {
-      const known = fields.join(', ') || 'nothing'
-      throw refuse('bad-request', `${JSON.stringify(word)} is unknown here; this takes ${known}`)
-    }
-    if (value === null) continue
-    const [what, isRight] = FIELDS[field]
-    const given = FIELDS[field] === MEMBER && isInteger(value, 1) ? String(value) : value
-    if (!isRight(given)) throw invalidField(field, what, value)
-    args[field] = given
+  try {
+    return parseArguments(ADMIN_TABLE[name], body)
+  } catch (error) {
+    throw new Refusal(errorBodyOf(error))
   }
-  const missing = fields.filter((field) => REQUIRED.includes(field) && !(field in args))
-  if (missing.length > 0)
-    throw refuse('bad-request', `the required field ${missing.join(', ')} is missing`)
-  return args
 }
 
-type Outcome = { readonly ok: true; readonly result: unknown } | { readonly error: Refusal }
+type Outcome = { readonly result: unknown } | { readonly error: Refusal }
 
+/** The caller must have the role of the operation's row. */
 export async function askAdmin(
-  { service, limits }: AdminParts,
-  { call }: Pick<Exchange, 'call'>,
-  name: AdminOperation | 'config.get',
-  args: object = {},
+  { service, store, limits, openFiles }: AdminParts,
+  { call, caller: known }: Pick<Exchange, 'call'> & Partial<Pick<Exchange, 'caller'>>,
+  name: PublicName,
+  args: Record<string, unknown>,
 ): Promise<unknown> {
-  const effect = name === 'config.get' ? 'read' : 'write'
+  const row = ADMIN_TABLE[name]
+  const caller: AdminCaller = {
+    service: call.user?.service ?? service,
+    manageUsers: (...request) =>
+      isUserOperation(name)
+        ? runUserOperation(store.users, call, ...request)
+        : store.detached(call, (own) => runUserOperation(store.users, own, ...request)),
+    openFiles: () => openFiles?.(() => known?.role ?? 'read', call.user),
+  }
+  // A call waits for one thing at a time, and an operation on users does that waiting itself.
+  if (isUserOperation(name)) return startOperation(caller, name, args).result
+  const effect = row.effect === 'read' || args.dryRun ? 'read' : 'write'
   const outcome = await call.ask<Outcome>(effect, (done) => {
+    const { result, cancel } = startOperation(caller, name, args)
     const timer = setTimeout(() => {
       const message = 'the leader did not answer in time'
+      cancel()
       done({ error: new Refusal(errorBody('timeout', message, effect === 'write')) })
-    }, limits.requestTimeoutMs)
-    const asked = call.user?.service ?? service
-    asked
-      .admin(name, args)
+    }, row.timeoutMs ?? limits.requestTimeoutMs)
+    result
       .then(
-        (result) => done({ ok: true, result: result ?? null }),
+        (value) => done({ result: value ?? null }),
         (failure) => done({ error: new Refusal(errorBodyOf(failure)) }),
       )
       .finally(() => clearTimeout(timer))
-    return () => clearTimeout(timer)
+    return () => {
+      clearTimeout(timer)
+      cancel()
+    }
   })
   if ('error' in outcome) throw outcome.error
   return outcome.result

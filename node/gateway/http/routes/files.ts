@@ -5,13 +5,9 @@
 
 import { isUtf8 } from 'node:buffer'
 import { type Range, rangeOf } from '../../../../base/byte-range.ts'
+import type { FileRequests } from '../../../../protocol/admin/table.ts'
 import { revokedLinkOf } from '../../../../protocol/notes.ts'
-import {
-  decodeMessage,
-  encodeMessage,
-  type FileRequests,
-  staleHeadersOf,
-} from '../../../../protocol/objects.ts'
+import { decodeMessage, encodeMessage, staleHeadersOf } from '../../../../protocol/objects.ts'
 import { errorBodyOf, Refusal, refuse } from '../../requests/refusal.ts'
 import type { OpenFiles } from '../../ws/client-connection.ts'
 import {

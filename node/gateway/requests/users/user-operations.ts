@@ -1,6 +1,8 @@
 /** The admin operations `users.*`, which the commands, the admin routes and the dashboard call. */
 
 import { isObject } from '../../../../base/pure/shapes.ts'
+import type { ArgumentsOf } from '../../../../protocol/admin/table.ts'
+import { USER_OPERATIONS } from '../../../../protocol/admin/users.ts'
 import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { isBucketName } from '../../../../protocol/objects.ts'
 import { roamingSuffix } from '../../../../protocol/secure/roaming-token.ts'
@@ -18,54 +20,30 @@ import { invalidField, refuse } from '../refusal.ts'
 import { newToken } from './secrets.ts'
 import type { UserStore } from './user-store.ts'
 
-/**
- * The arguments that each operation accepts. `name` is required where it is listed; `read` and
- * `write` are lists of GrantedKeys.
- */
-export const USER_FIELDS = {
-  'users.list': ['stale'],
-  'users.show': ['name'],
-  'users.add': ['name', 'read', 'write', 'roaming'],
-  'users.grant': ['name', 'read', 'write'],
-  'users.revoke': ['name', 'read', 'write'],
-  'users.token': ['name', 'roaming'],
-  'users.secret': ['name', 's3Secret'],
-  'users.remove': ['name'],
-} as const
-
-export type UserOperation = keyof typeof USER_FIELDS
+export type UserOperation = keyof typeof USER_OPERATIONS
 
 export function isUserOperation(name: string): name is UserOperation {
-  return Object.hasOwn(USER_FIELDS, name)
+  return Object.hasOwn(USER_OPERATIONS, name)
 }
 
 /**
  * Returns `{ users }` for the list, a UserInfo for `show`, and `{ name }` for a change, with the
- * `token` if it has made one. Throws a Refusal.
+ * `token` if it has made one. The arguments must fit the operation's row. Throws a Refusal.
  */
 export async function runUserOperation(
   store: UserStore,
   call: Call,
   operation: UserOperation,
-  given: unknown,
+  given: object,
 ): Promise<object> {
-  const args = given ?? {}
-  if (!isObject(args)) throw invalidField('arguments', 'an object', args)
-  const fields: readonly string[] = USER_FIELDS[operation]
-  const unknown = Object.keys(args).find((field) => !fields.includes(field))
-  if (unknown !== undefined)
-    throw refuse(
-      'bad-request',
-      `${operation} takes ${fields.join(', ') || 'nothing'}, but got ${JSON.stringify(unknown)}`,
-    )
+  const args = given as ArgumentsOf<'users.add'> &
+    ArgumentsOf<'users.list'> &
+    ArgumentsOf<'users.secret'>
   if (operation === 'users.list') {
-    const { stale = false } = args
-    if (typeof stale !== 'boolean') throw invalidField('stale', 'true or false', stale)
-    const users = await store.read(call, stale ? 'stale' : 'linearizable')
+    const users = await store.read(call, args.stale ? 'stale' : 'linearizable')
     return { users: users.list('user').map((user) => infoOf(users, user)) }
   }
   const { name } = args
-  if (typeof name !== 'string') throw invalidField('name', 'a string', name)
   if (operation === 'users.show')
     return infoOf(await store.read(call), await store.find(call, 'user', name))
   if (operation === 'users.secret') return setS3Secret(store, call, name, args.s3Secret)
@@ -82,7 +60,6 @@ export async function runUserOperation(
   }
   const before = operation === 'users.token' ? (await store.read(call)).find('user', name) : null
   const { roaming = before?.roaming ?? false } = args
-  if (typeof roaming !== 'boolean') throw invalidField('roaming', 'true or false', roaming)
   const { token, tokenHash } = newToken(
     roaming && store.locator ? roamingSuffix(name, store.locator) : '',
   )
@@ -117,9 +94,8 @@ async function setS3Secret(
   return { name }
 }
 
-function grantsIn(list: unknown, field: 'read' | 'write'): Grant[] {
+function grantsIn(list: readonly unknown[] | undefined, field: 'read' | 'write'): Grant[] {
   if (list === undefined) return []
-  if (!Array.isArray(list)) throw invalidField(field, 'a list of prefixes and ranges', list)
   const access = field === 'read' ? field : 'readwrite'
   const packed = (text: string): string => Buffer.from(text).toString('latin1')
   return list.map((keys: unknown, at): Grant => {

@@ -6,11 +6,8 @@ import { readdirSync, readlinkSync } from 'node:fs'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  HOST_PORTS_OPERATION,
-  type HostPorts,
-  TUNNEL_HEAD_BYTES,
-} from '../../../../protocol/host-ports.ts'
+import type { HostPorts } from '../../../../protocol/host-answers.ts'
+import { HOST_PORTS_OPERATION, TUNNEL_HEAD_BYTES } from '../../../../protocol/host-ports.ts'
 import { cleanUp, eventually, get, put, QUICK_ELECTIONS } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'

@@ -59,9 +59,9 @@ admin('each admin operation reaches the service under its name, with its argumen
   const change = { id: '4', dryRun: true, ifConfig: 12 }
   for (const [path, body, name, args] of [
     ['/v1/members/add', change, 'members.add', change],
-    ['/v1/members/remove', { id: 4 }, 'members.remove', { id: '4' }],
+    ['/v1/members/remove', { id: 4 }, 'members.remove', { id: 4 }],
     ['/v1/members/promote', { id: 'a name' }, 'members.promote', { id: 'a name' }],
-    ['/v1/members/replace', { id: '4', with: 5 }, 'members.replace', { id: '4', with: '5' }],
+    ['/v1/members/replace', { id: '4', with: 5 }, 'members.replace', { id: '4', with: 5 }],
     ['/v1/members/replace', { id: '4', with: null }, 'members.replace', { id: '4' }],
     ['/v1/leader/transfer', { to: '2' }, 'leader.transfer', { to: '2' }],
     ['/v1/leader/transfer', '', 'leader.transfer', {}],
@@ -70,7 +70,9 @@ admin('each admin operation reaches the service under its name, with its argumen
   ] as const) {
     const answer = await post(lab, path, body)
     assert.is(answer.status, 200, `${path} ${answer.text}`)
-    assert.equal(answer.json, RESULT)
+    const { losses = [], ...result } = answer.json
+    assert.equal(result, RESULT)
+    assert.is(losses.length, /remove|replace/.test(path) ? 1 : 0, path)
     assert.equal(lab.service.admins.pop(), { name, args }, path)
   }
 })
@@ -109,7 +111,7 @@ admin('a malformed request is refused before anybody is asked', async () => {
       /"ifConfig" must be the index of a configuration, but is 0/,
     ],
     ['/v1/members/remove', { id: '1', __proto__x: 1 }, /is unknown here/],
-    ['/v1/leave', { id: '1' }, /this takes nothing/],
+    ['/v1/leave', { id: '1' }, /this takes oneVoter, dryRun/],
   ] as const) {
     const answer = await post(lab, path, body)
     assert.equal([answer.status, answer.json.code], [400, 'bad-request'], JSON.stringify(body))

@@ -2,16 +2,14 @@
  * Tries every route, method and operation as a user who has no grant for the keys. Each table is
  * compared with the product's own list, so a new entry fails here until it has a row.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../../../client/node.ts'
 import { ROWS } from '../../../../../node/gateway/etcd/methods.ts'
-import {
-  ADMIN_OPERATIONS,
-  pathOfAdminOperation,
-} from '../../../../../node/gateway/http/routes/admin.ts'
 import { refuse } from '../../../../../node/gateway/requests/refusal.ts'
 import type { OpenFiles } from '../../../../../node/gateway/ws/client-connection.ts'
+import { ADMIN_TABLE, PUBLIC_NAMES, routeOf } from '../../../../../protocol/admin/table.ts'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
 import { OPERATIONS, QUERIES, STEP_TYPES } from '../../../../../protocol/kv/operation-table.ts'
 import { encodeKvQuery, REQUESTS } from '../../../../../protocol/protocol.ts'
@@ -28,6 +26,8 @@ const [lease, KEY, NAME] = [1, { key: b64(S) }, { name: b64(S), lease: 1 }]
 const LEADER = { leader: { ...NAME, key: b64(`${S}/1`), rev: 1 } }
 /** The request is answered, and tells nothing of the keys. */
 const OPEN = 'open'
+const ADMIN_OPERATIONS = PUBLIC_NAMES.filter((name) => ADMIN_TABLE[name].role === 'admin')
+const bucket = 'photos'
 
 /** By route: OPEN, or the query and body of a request that must be denied. */
 // biome-ignore format: a table
@@ -36,7 +36,7 @@ const ROUTES: Record<string, typeof OPEN | [query?: string, body?: unknown]> = {
   'GET /v1/status': OPEN, 'GET /v1/members': OPEN, 'GET /v1/leader': OPEN, 'GET /v1/config': OPEN,
   'GET /v1/leases': OPEN, 'GET /v1/locks': OPEN, 'GET /v1/elections': OPEN, 'POST /v1/watch/ticket': OPEN,
   'GET /v1/apps': OPEN, 'GET /v1/files': ['bucket=photos&key=a'], 'POST /v1/files/link': ['', { bucket: 'photos', key: 'a' }],
-  'GET /metrics': [], 'GET /v1/snapshot': [], 'PUT /v1/config': [],
+  'GET /metrics': [], 'GET /v1/snapshot': [],
   'GET /v1/kv/{key}': [], 'DELETE /v1/kv/{key}': [], 'PUT /v1/kv/{key}': ['', 1], 'POST /v1/kv/{key}': ['', 1], 'PATCH /v1/kv/{key}': ['', 1],
   'GET /v1/kv': [], 'DELETE /v1/kv': ['prefix=s'], 'GET /v1/ttl': [`key=${S}`], 'GET /v1/watch': ['prefix=s'],
   'POST /v1/txn': ['', { compare: [{ key: S, target: 'exists', value: true }] }],
@@ -44,7 +44,10 @@ const ROUTES: Record<string, typeof OPEN | [query?: string, body?: unknown]> = {
   'POST /v1/locks/acquire': ['', { name: S }], 'POST /v1/locks/release': ['', { lease }],
   'POST /v1/elections/campaign': ['', { name: S, value: 'v' }], 'POST /v1/elections/resign': ['', { lease }],
   'POST /v1/once/begin': ['', { name: S }], 'POST /v1/once/finish': [`name=${S}&lease=1&token=1`],
-  ...Object.fromEntries(ADMIN_OPERATIONS.filter((name) => name !== 'config.set').map((name) => [`POST ${pathOfAdminOperation(name)}`, []])),
+  'POST /v1/buckets/list': [], 'POST /v1/buckets/create': ['', { bucket }], 'POST /v1/buckets/remove': ['', { bucket }],
+  'POST /v1/buckets/public': ['', { bucket, isPublic: true }], 'POST /v1/buckets/cors': ['', { bucket, origins: [] }],
+  'POST /v1/buckets/public-prefix': ['', { bucket, key: 'a', isPublic: true }],
+  ...Object.fromEntries(ADMIN_OPERATIONS.map((name) => [routeOf(name).join(' '), []])),
 }
 
 /** By method of etcd: OPEN, or a request that must be denied. */

@@ -4,10 +4,12 @@
  * that may have been applied.
  */
 
-import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../base/options/check.ts'
-import type { ChangeResult } from '../protocol/status.ts'
-import type { CallOptions } from './connection/call.ts'
-import { CALL } from './options/methods.ts'
+import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../../base/options/check.ts'
+import type { ArgumentsOf, OperationName } from '../../protocol/admin/table.ts'
+import type { ChangeResult } from '../../protocol/status.ts'
+import type { CallOptions } from '../connection/call.ts'
+import { CALL } from '../options/methods.ts'
+import { callAdmin } from './call.ts'
 
 /** A memberId, a member's name, or a unique prefix of its node key. */
 export type MemberReference = number | string
@@ -61,11 +63,6 @@ const INVITE: Rules<Parameters<typeof makeInvitation>[1] & object> = {
   once: FLAG,
   validMs: lenient(MS),
   ...CALL,
-}
-
-/** Keeps only `signal` and `timeoutMs`, because `Client.admin` warns about other options. */
-function callOf({ signal, timeoutMs }: CallOptions): CallOptions {
-  return { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) }
 }
 
 /**
@@ -156,7 +153,7 @@ export async function leaveCluster(
   options: CallOptions = {},
 ): Promise<unknown> {
   checkOptions('leaveCluster', options, CALL)
-  return client.admin('leave', {}, callOf(options))
+  return callAdmin(client, 'leave', {}, options)
 }
 
 /** Returns the cluster settings that are in effect. */
@@ -165,7 +162,7 @@ export async function getConfig(
   options: CallOptions = {},
 ): Promise<ClusterConfig> {
   checkOptions('getConfig', options, CALL)
-  return (await client.admin('config.get', {}, callOf(options))) as ClusterConfig
+  return callAdmin(client, 'config.get', {}, options)
 }
 
 /**
@@ -181,14 +178,14 @@ export async function setConfig(
   return change(client, 'config.set', { settings }, options)
 }
 
-async function change(
+function change<Name extends OperationName>(
   client: AdminClient,
-  operation: string,
-  wanted: Readonly<Record<string, unknown>>,
+  operation: Name,
+  wanted: ArgumentsOf<Name>,
   { dryRun, ifConfig, loseData, ...options }: RemovalOptions,
 ): Promise<ChangeResult> {
   const args = { ...wanted, dryRun: dryRun || undefined, ifConfig, loseData: loseData || undefined }
-  return (await client.admin(operation, args, callOf(options))) as ChangeResult
+  return callAdmin(client, operation, args, options) as Promise<ChangeResult>
 }
 
 /**
@@ -205,7 +202,7 @@ export async function rotateTokens(
 ): Promise<void> {
   checkOptions('rotateTokens', options, ROTATE)
   const { revoke = false, graceMs } = options
-  await client.admin('token.rotate', { revoke, graceMs }, callOf(options))
+  await callAdmin(client, 'token.rotate', { revoke, graceMs }, options)
 }
 
 /**
@@ -222,8 +219,5 @@ export async function makeInvitation(
 ): Promise<{ readonly clusterId: string | null; readonly key: string | null }> {
   checkOptions('makeInvitation', options, INVITE)
   const { once = false, validMs } = options
-  return (await client.admin('invite', { once, validMs }, callOf(options))) as {
-    clusterId: string | null
-    key: string | null
-  }
+  return callAdmin(client, 'invite', { once, validMs }, options)
 }

@@ -1,0 +1,118 @@
+/** Sends any operation of the table in protocol/admin/, with the types of its row. */
+import { checkOptions } from '../../base/options/check.ts'
+import { badRequest, parseArguments, withDefaults } from '../../protocol/admin/arguments.ts'
+import { type AskedNode, runWithPlan } from '../../protocol/admin/plans.ts'
+import type { Plan } from '../../protocol/admin/row.ts'
+import {
+  ADMIN_TABLE,
+  type ArgumentsOf,
+  DRY_RUN_PREFIX,
+  type DryRunName,
+  type FileRequests,
+  type OperationName,
+  type PlannedName,
+  PUBLIC_NAMES,
+  type PublicName,
+  type ResultOf,
+} from '../../protocol/admin/table.ts'
+import type { RaftError } from '../../protocol/errors.ts'
+import type { Loss, NodeStatus } from '../../protocol/status.ts'
+import type { CallOptions } from '../connection/call.ts'
+import { askFiles, type FileConnection } from '../file-requests.ts'
+import { repeatedly, withoutDoubt } from '../files/requests.ts'
+import { CALL } from '../options/methods.ts'
+
+/** A `Client`, or an embedded node. */
+export interface Administered extends FileConnection {
+  status(options?: CallOptions): Promise<NodeStatus>
+}
+
+type DryRunOf<Name extends DryRunName> = Name extends PlannedName
+  ? Plan
+  : ResultOf<Name> & { readonly losses: readonly Loss[] }
+
+/** Only a read is sent again after a lost connection. */
+export function callAdmin<Name extends OperationName>(
+  client: FileConnection,
+  name: Name,
+  args: ArgumentsOf<Name>,
+  given: CallOptions = {},
+): Promise<ResultOf<Name>> {
+  const row = ADMIN_TABLE[name]
+  const timeoutMs = given.timeoutMs ?? row.timeoutMs
+  const options = { signal: given.signal, ...(timeoutMs !== undefined && { timeoutMs }) }
+  const filled = withDefaults(row, args)
+  const type = row.filesType as keyof FileRequests | undefined
+  const send = async (): Promise<unknown> =>
+    type
+      ? (await askFiles(client, type, filled, options)).head
+      : client.admin(name, filled, options)
+  return (row.effect === 'read' ? asRead(send, options) : send()) as Promise<ResultOf<Name>>
+}
+
+/** Asks the node what an operation would do and lose, and changes nothing. */
+export async function dryRun<Name extends DryRunName>(
+  client: Administered,
+  name: Name,
+  given: ArgumentsOf<Name>,
+  options: CallOptions = {},
+): Promise<DryRunOf<Name>> {
+  const args = { ...given, dryRun: true }
+  const { hasPlan } = ADMIN_TABLE[name]
+  const node: AskedNode = {
+    send: (...request) => callAdmin(client, ...request, options),
+    status: () => client.status(options),
+  }
+  const wireName = hasPlan ? DRY_RUN_PREFIX + name : name
+  const answer = await asRead(() => client.admin(wireName, args, options), options).catch(
+    async (error: RaftError) => {
+      // An earlier node asks for the admin role before it finds that it does not know the name.
+      const mayBeUnknown = hasPlan && ['bad-request', 'unauthorised'].includes(error.code)
+      if (mayBeUnknown && /^0\.[1-5]\./.test((await node.status()).version)) return {}
+      throw error
+    },
+  )
+  const isPlanned = 'losses' in (answer as object)
+  return (isPlanned ? answer : await runWithPlan(node, name, args)) as DryRunOf<Name>
+}
+
+function asRead<T>(send: () => Promise<T>, options: CallOptions): Promise<T> {
+  return repeatedly(send, options).catch((error) => Promise.reject(withoutDoubt(error)))
+}
+
+/**
+ * Runs an [admin operation](admin.md), such as `buckets.create`, with the arguments and the result
+ * of its HTTP route. With `dryRun: true` it changes nothing, and returns the `losses`.
+ */
+export function administer<Name extends PublicName & DryRunName>(
+  client: Administered,
+  name: Name,
+  args: ArgumentsOf<Name> & { readonly dryRun: true },
+  options?: CallOptions,
+): Promise<DryRunOf<Name>>
+export function administer<Name extends PublicName>(
+  client: Administered,
+  name: Name,
+  args?: ArgumentsOf<Name>,
+  options?: CallOptions,
+): Promise<ResultOf<Name>>
+export async function administer(
+  client: Administered,
+  name: PublicName,
+  given: object = {},
+  options: CallOptions = {},
+): Promise<unknown> {
+  // `checkOptions` only warns of an unknown option, and the operation would then run.
+  if ('dryRun' in Object(options))
+    throw badRequest('"dryRun" must be among the arguments, but is among the options')
+  checkOptions('administer', options, CALL)
+  if (!PUBLIC_NAMES.includes(name))
+    throw badRequest(
+      `the operation must be one of ${PUBLIC_NAMES.join(', ')}, but is ${JSON.stringify(name)}`,
+    )
+  const { dryRun: isDryRun, ...args } = parseArguments(ADMIN_TABLE[name], given)
+  const call = { signal: options.signal, timeoutMs: options.timeoutMs }
+  return isDryRun
+    ? dryRun(client, name as DryRunName, args as never, call)
+    : callAdmin(client, name, args as never, call)
+}

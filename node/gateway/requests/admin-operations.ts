@@ -1,0 +1,62 @@
+/**
+ * Runs an admin operation for a front end, which has checked the role and the arguments by the
+ * operation's row. It makes the plan, and hands each request to the part of the node that owns it.
+ */
+import { readSettings } from '../../../options/settings.ts'
+import { withDefaults } from '../../../protocol/admin/arguments.ts'
+import { type AskedNode, runWithPlan } from '../../../protocol/admin/plans.ts'
+import { ADMIN_TABLE, type OperationName } from '../../../protocol/admin/table.ts'
+import { decodeMessage, encodeMessage } from '../../../protocol/objects.ts'
+import type { Service } from '../../service.ts'
+import { refuse } from './refusal.ts'
+import { isUserOperation, type UserOperation } from './users/user-operations.ts'
+
+export const NO_FILES =
+  'files need the key-value store, but this cluster runs another state machine'
+
+interface FileSession {
+  request(message: Uint8Array): Promise<Uint8Array>
+  close(): void
+}
+
+/** The parts of the node, each of which checks the rights of this caller. */
+export interface AdminCaller {
+  readonly service: Service
+  readonly manageUsers: ((name: UserOperation, args: object) => Promise<object>) | undefined
+  readonly openFiles: () => FileSession | undefined
+}
+
+export interface RunningOperation {
+  readonly result: Promise<unknown>
+  /** Tells that the caller has given up, so that a change that has not begun is not made later. */
+  cancel(): void
+}
+
+export function startOperation(
+  { service, manageUsers, openFiles }: AdminCaller,
+  name: OperationName,
+  given: Record<string, unknown>,
+): RunningOperation {
+  let files: FileSession | undefined
+  let isOver = false
+  const send = async (one: OperationName, args: object): Promise<unknown> => {
+    if (isOver) throw refuse('timeout', 'the caller has stopped waiting')
+    if (manageUsers && isUserOperation(one)) return manageUsers(one, args)
+    const row = ADMIN_TABLE[one]
+    if (row.filesType === undefined) return service.admin(one, args)
+    files ??= openFiles()
+    if (files === undefined) throw refuse('bad-request', NO_FILES)
+    const request = encodeMessage({ ...withDefaults(row, args), type: row.filesType })
+    return decodeMessage(await files.request(request)).head
+  }
+  const node: AskedNode = {
+    send: send as AskedNode['send'],
+    status: async () => service.status(),
+    normalise: (settings) => readSettings(settings, {}),
+  }
+  const cancel = (): void => {
+    isOver = true
+    files?.close()
+  }
+  return { result: runWithPlan(node, name, given).finally(cancel), cancel }
+}

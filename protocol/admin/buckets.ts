@@ -1,0 +1,204 @@
+/** The operations on buckets and on the layout. */
+import { isInteger } from '../../base/pure/shapes.ts'
+import { CORS_PATTERN } from '../object-names.ts'
+import {
+  type BucketInfo,
+  type BucketLimits,
+  LAYOUT_LEVEL,
+  type LayoutPlan,
+  type MemberSettings,
+  parseZone,
+} from '../objects.ts'
+import type { DiskStatus } from '../status.ts'
+import {
+  described,
+  type Field,
+  FLAG,
+  field,
+  list,
+  NOTHING,
+  object,
+  optional,
+  orNull,
+  TEXT,
+  textThat,
+  unchecked,
+  WHOLE,
+  whole,
+  withDefault,
+} from './fields.ts'
+import { BUCKET, KEY, KEY_PART, READING } from './object-fields.ts'
+import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
+
+const CHANGING = { role: 'write', effect: 'write', result: NOTHING } as const
+const LIMITS = {
+  quotaBytes: optional(WHOLE),
+  quotaObjects: optional(WHOLE),
+  zonesMin: optional(WHOLE),
+  staleReads: optional(FLAG),
+}
+const BUCKET_INFO: Field<BucketInfo> = object<BucketInfo>({
+  name: TEXT,
+  createdMs: WHOLE,
+  isPublic: FLAG,
+  publicPrefixes: optional(list(TEXT)),
+  objects: orNull(WHOLE),
+  bytes: orNull(WHOLE),
+  grants: optional(object({ read: list(TEXT), write: list(TEXT) })),
+  ...LIMITS,
+})
+const ORIGIN = textThat('an origin', (one) => one.length <= 300 && CORS_PATTERN.test(one))
+
+/** objects/native/file-session.ts runs them. */
+export const BUCKET_OPERATIONS = {
+  'buckets.list': {
+    role: 'read',
+    effect: 'read',
+    summary: 'the buckets that the caller may read',
+    command: 'bucket list',
+    filesType: 'buckets',
+    args: { listsGrants: optional(FLAG, 'add the prefixes that the caller may use'), ...READING },
+    result: list(BUCKET_INFO),
+  },
+  'buckets.create': {
+    ...CHANGING,
+    summary: 'create a bucket',
+    command: 'bucket create',
+    filesType: 'createBucket',
+    args: { bucket: BUCKET, isPublic: withDefault(FLAG, false) },
+  },
+  'buckets.public': {
+    ...CHANGING,
+    summary: 'make a bucket public or private',
+    command: 'bucket public',
+    filesType: 'setPublic',
+    args: { bucket: BUCKET, isPublic: FLAG },
+  },
+  // This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
+  'buckets.public-prefix': {
+    ...CHANGING,
+    summary: 'make the objects that begin with `key` public or private',
+    command: 'bucket public',
+    filesType: 'setPublicPrefix',
+    args: { bucket: BUCKET, key: described(KEY, 'the prefix'), isPublic: FLAG },
+  },
+  'buckets.cors': {
+    ...CHANGING,
+    summary: 'add or remove origins for CORS, and return all',
+    command: 'bucket cors',
+    filesType: 'origins',
+    args: {
+      bucket: BUCKET,
+      origins: list(ORIGIN, 'a list of at most 100 origins, each with at most one *', 100),
+      isAllowed: withDefault(FLAG, true),
+    },
+    result: list(TEXT),
+  },
+  'buckets.set': {
+    ...ADMIN_WRITE,
+    summary: 'change the given limits, of which null removes one, and return all that are set',
+    command: 'bucket set',
+    filesType: 'limitBucket',
+    level: LAYOUT_LEVEL,
+    args: {
+      bucket: BUCKET,
+      quotaBytes: optional(orNull(WHOLE)),
+      quotaObjects: optional(orNull(WHOLE)),
+      zonesMin: optional(orNull(whole('1 or 2', 1, 2))),
+      staleReads: optional(orNull(FLAG)),
+    },
+    result: object<BucketLimits>(LIMITS) as Field<BucketLimits>,
+  },
+  'buckets.remove': {
+    ...CHANGING,
+    summary: 'remove an empty bucket',
+    command: 'bucket remove',
+    filesType: 'deleteBucket',
+    hasPlan: true,
+    args: { bucket: BUCKET },
+  },
+  // A named user may ask for its own keys without the admin role.
+  'buckets.credentials': {
+    ...ADMIN_READ,
+    summary: "a user's S3 keys, and the S3 addresses of the reachable members",
+    command: null,
+    filesType: 'credentials',
+    args: { user: KEY_PART },
+    result: object({ accessKey: TEXT, secretKey: TEXT, endpoints: list(TEXT) }),
+  },
+} as const satisfies Rows
+
+const MEMBER = textThat(
+  'the number, name or key of a member, as a string',
+  ({ length }) => length <= 128,
+)
+const SETTING_FIELDS = {
+  zone: optional(textThat('a zone', (zone) => zone === '' || parseZone(zone) === zone)),
+  capacity: optional(
+    field<number | 'disk'>('a capacity', (value) => value === 'disk' || isInteger(value, 0), {
+      anyOf: [WHOLE.schema, { const: 'disk' }],
+    }),
+  ),
+  isDraining: optional(FLAG),
+}
+const SETTINGS = object<MemberSettings>(SETTING_FIELDS)
+const LAYOUT_CHANGE = {
+  members: list(MEMBER, 'a list of at most 64 strings with numbers, names or keys of members', 64),
+  settings: field<MemberSettings>(
+    'an object with a "zone" in lower case, a "capacity" or "isDraining"',
+    (value) =>
+      SETTINGS.fits(value) &&
+      Object.keys(value).every((name) => Object.hasOwn(SETTING_FIELDS, name)),
+    SETTINGS.schema,
+  ),
+}
+const DISK: Field<DiskStatus> = object<DiskStatus>({
+  memberId: WHOLE,
+  bytes: WHOLE,
+  isFull: FLAG,
+  capacityBytes: optional(WHOLE),
+  roomBytes: optional(WHOLE),
+  isDraining: optional(FLAG),
+  fault: optional(TEXT),
+})
+
+/** objects/native/file-session.ts runs them. */
+export const LAYOUT_OPERATIONS = {
+  // Unlike the status, this also answers before the first bucket.
+  'layout.disks': {
+    ...ADMIN_READ,
+    summary: "the members' disks for files",
+    command: 'layout show',
+    filesType: 'disks',
+    args: {},
+    result: list(DISK),
+  },
+  'layout.plan': {
+    ...ADMIN_READ,
+    summary: 'what a change of the layout would do, for one page of the chunks',
+    command: null,
+    filesType: 'planLayout',
+    level: LAYOUT_LEVEL,
+    args: { ...LAYOUT_CHANGE, after: KEY_PART },
+    result: unchecked<LayoutPlan & { readonly next: string | null }>(),
+  },
+  'layout.set': {
+    ...ADMIN_WRITE,
+    summary: 'set the `zone`, `capacity` or `isDraining` of members',
+    command: 'layout set',
+    filesType: 'setLayout',
+    level: LAYOUT_LEVEL,
+    hasPlan: true,
+    args: LAYOUT_CHANGE,
+    result: NOTHING,
+  },
+  'layout.accept-disk': {
+    ...ADMIN_WRITE,
+    summary: 'let a member use the disk that is now at its folder of chunks',
+    command: 'layout accept-disk',
+    filesType: 'acceptDisk',
+    hasPlan: true,
+    args: { member: MEMBER },
+    result: object({ wasFailed: FLAG }),
+  },
+} as const satisfies Rows

@@ -1,0 +1,157 @@
+/**
+ * The operations on files. A connection's requests run in their order, and it has one transfer at a
+ * time: `create`, `write` and `commit`, or `open` and `read`. The next transfer, or the end of the
+ * connection, ends the last. In a page, `next` is the `after` of the next one.
+ */
+import { hex } from '../../base/pure/shapes.ts'
+import type {
+  CheckedPage,
+  EarlierVersion,
+  FileCopies,
+  FileInfo,
+  FilePage,
+  MaybeStale,
+} from '../objects.ts'
+import { isMediaType } from '../protocol.ts'
+import {
+  FLAG,
+  list,
+  NOTHING,
+  object,
+  optional,
+  orNull,
+  TEXT,
+  TRUE,
+  textThat,
+  unchecked,
+  WHOLE,
+} from './fields.ts'
+import { BUCKET, BYTES, KEY_PART, KEYS, PATH, READING, VERSIONS } from './object-fields.ts'
+import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
+
+const READ = { role: 'read', effect: 'read', command: null } as const
+const WRITE = { role: 'write', effect: 'write', command: null } as const
+const LOOKUP = { ...PATH, isDetailed: optional(FLAG), ...READING }
+
+/** objects/native/file-session.ts runs them. */
+export const FILE_OPERATIONS = {
+  'files.list': {
+    ...READ,
+    summary: 'one page of the objects under a prefix',
+    filesType: 'list',
+    args: {
+      bucket: BUCKET,
+      prefix: KEY_PART,
+      delimiter: KEY_PART,
+      after: KEY_PART,
+      listsVersions: optional(FLAG),
+      ...READING,
+    },
+    result: unchecked<FilePage>(),
+  },
+  // With `versions`, an object of another version stays, and the answer lists its key. Nodes before
+  // 0.6.0 ignore that, and answer null.
+  'files.remove': {
+    ...WRITE,
+    summary: 'delete objects, of which an absent one is no error',
+    filesType: 'remove',
+    args: { bucket: BUCKET, keys: KEYS, versions: VERSIONS },
+    result: orNull(list(TEXT)),
+  },
+  'files.where': {
+    ...READ,
+    summary: 'an object, and the members that hold its chunks',
+    filesType: 'where',
+    args: LOOKUP,
+    result: unchecked<FileInfo & FileCopies>(),
+  },
+  'files.close': {
+    ...WRITE,
+    summary: 'take the ACL public-read from one object',
+    filesType: 'closeObject',
+    args: PATH,
+    result: NOTHING,
+  },
+  // With `keepsExisting` the upload fails if the key exists. Nodes before 0.5.0 ignore that. With
+  // `etag` it fails unless the object has that ETag. From 0.6.0 on, the answer confirms both.
+  'files.create': {
+    ...WRITE,
+    effect: 'read',
+    summary: 'begin an upload, whose size is null if it is not known yet',
+    filesType: 'create',
+    args: {
+      ...PATH,
+      size: orNull(BYTES),
+      mediaType: textThat('a media type such as text/plain', isMediaType),
+      keepsExisting: optional(FLAG),
+      etag: optional(textThat('an ETag', ({ length }) => length <= 1024)),
+    },
+    result: orNull(object({ keepsExisting: optional(TRUE), etag: optional(TEXT) })),
+  },
+  'files.write': {
+    ...WRITE,
+    effect: 'step',
+    summary: 'upload the next piece, which is the body of the request',
+    filesType: 'write',
+    args: {},
+    result: NOTHING,
+  },
+  'files.commit': {
+    ...WRITE,
+    effect: 'step',
+    summary: 'end the upload',
+    filesType: 'commit',
+    args: { md5: textThat('an MD5 in hex', hex(32)) },
+    result: unchecked<FileInfo>(),
+  },
+  'files.open': {
+    ...READ,
+    summary: 'begin a download from `start` to before `end`, which nodes before 0.6.0 ignore',
+    filesType: 'open',
+    args: { ...LOOKUP, start: optional(BYTES), end: optional(BYTES) },
+    result: unchecked<FileInfo & MaybeStale>(),
+  },
+  'files.read': {
+    ...READ,
+    effect: 'step',
+    summary: 'download the next piece, which is the body of the answer, and is empty at the end',
+    filesType: 'read',
+    args: {},
+    result: NOTHING,
+  },
+  'files.check': {
+    ...ADMIN_READ,
+    summary: 'check the copies of one page of a bucket',
+    command: null,
+    filesType: 'check',
+    args: { bucket: BUCKET, after: KEY_PART, listsSingle: optional(FLAG) },
+    result: unchecked<CheckedPage>(),
+  },
+  // With the `version` of its first answer, it stores that version again, and answers null.
+  'files.salvage': {
+    ...ADMIN_WRITE,
+    summary: 'find the newest complete version of a damaged file, or of its database',
+    command: null,
+    filesType: 'salvage',
+    args: { ...PATH, version: optional(WHOLE) },
+    result: unchecked<EarlierVersion | null>(),
+  },
+  // `owned` counts those that stay because their owner runs. Below feature level 6 it answers null.
+  'files.sweep': {
+    ...ADMIN_WRITE,
+    summary: "delete the empty Durable Objects in one page of a function's bucket",
+    command: null,
+    filesType: 'sweep',
+    args: { bucket: BUCKET, after: KEY_PART },
+    result: orNull(object({ next: orNull(TEXT), owned: WHOLE })),
+  },
+  'files.resume-collection': {
+    ...ADMIN_WRITE,
+    summary: 'let garbage collection run again after a restore or a recovery',
+    command: 'files resume-collection',
+    filesType: 'resumeCollection',
+    hasPlan: true,
+    args: {},
+    result: NOTHING,
+  },
+} as const satisfies Rows

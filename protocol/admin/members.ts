@@ -1,0 +1,145 @@
+/** The operations on members, leadership, settings and the cluster's secret. */
+import { isInteger, isObject, text } from '../../base/pure/shapes.ts'
+import type { ChangeResult } from '../status.ts'
+import {
+  described,
+  FLAG,
+  field,
+  lenient,
+  list,
+  object,
+  optional,
+  orNull,
+  TEXT,
+  WHOLE,
+  whole,
+} from './fields.ts'
+import { ADMIN_WRITE, DRY_RUN, LOSSES, type Rows } from './row.ts'
+
+/** The longest reference to a member: a memberId, a name, or the first digits of a node key. */
+const ID_CHARS_MAX = 128
+
+const MEMBER = field<string | number>(
+  "a member's id, name, or the start of its key",
+  (value) => isInteger(value, 0) || (value !== '' && text(ID_CHARS_MAX)(value)),
+  { type: ['string', 'integer'] },
+)
+const PERIOD = whole('a non-negative integer of milliseconds')
+const SETTINGS = field<Readonly<Record<string, number | string | boolean>>>(
+  'an object of names and values',
+  isObject,
+  { type: 'object' },
+)
+const CONDITIONS = {
+  dryRun: DRY_RUN,
+  ifConfig: lenient(
+    optional(
+      whole('the index of a configuration', 1),
+      'only if the configuration is still the one at this index',
+    ),
+  ),
+}
+const OF_MEMBER = {
+  id: described(MEMBER, 'a member: its id, name, or start of its key'),
+  ...CONDITIONS,
+}
+const LOSE_DATA = lenient(optional(FLAG, 'even if the member has the last copy of an object'))
+const ROTATION = {
+  revoke: lenient(optional(FLAG, 'renew the secret, and give it to no client')),
+  graceMs: lenient(optional(PERIOD, 'how long the old tokens stay valid')),
+}
+
+export const CHANGE = object<ChangeResult>({
+  configIndex: WHOLE,
+  changes: described(list(TEXT), 'one sentence each'),
+  dryRun: FLAG,
+  voters: list(WHOLE),
+  learners: list(WHOLE),
+  losses: optional(LOSSES),
+})
+const CHANGING = { ...ADMIN_WRITE, result: CHANGE }
+
+/** node/runtime/member-admin.ts runs them. */
+export const MEMBER_OPERATIONS = {
+  'members.add': {
+    ...CHANGING,
+    summary: 'admit a node that waits, as a stand-by',
+    command: 'members add',
+    args: OF_MEMBER,
+  },
+  'members.remove': {
+    ...CHANGING,
+    summary: 'a member leaves for good',
+    command: 'members remove',
+    args: { ...OF_MEMBER, ...ROTATION, loseData: LOSE_DATA },
+  },
+  'members.promote': {
+    ...CHANGING,
+    summary: 'a stand-by becomes a voter',
+    command: 'members promote',
+    args: OF_MEMBER,
+  },
+  'members.replace': {
+    ...CHANGING,
+    summary: 'a stand-by votes in place of a voter',
+    command: 'members replace',
+    args: {
+      ...OF_MEMBER,
+      with: optional(MEMBER, 'the stand-by that votes instead'),
+      loseData: LOSE_DATA,
+    },
+  },
+  'members.away': {
+    ...CHANGING,
+    summary: 'mark a member as often away',
+    command: 'members away',
+    args: { ...OF_MEMBER, off: optional(FLAG, 'end the mark') },
+  },
+  'leader.transfer': {
+    ...CHANGING,
+    summary: 'hand leadership over',
+    command: 'leader transfer',
+    args: { to: lenient(optional(MEMBER, 'the next leader')) },
+  },
+  leave: {
+    ...CHANGING,
+    summary: 'this node leaves the cluster and stops',
+    command: 'leave',
+    hasPlan: true,
+    args: { oneVoter: optional(FLAG, 'if two voters would be left, take the vote of one') },
+  },
+  'token.rotate': {
+    ...CHANGING,
+    summary: 'renew the secret, and with it all tokens',
+    command: 'token rotate',
+    hasPlan: true,
+    args: ROTATION,
+  },
+  invite: {
+    ...ADMIN_WRITE,
+    summary: 'an invitation for new machines',
+    command: 'invite',
+    args: {
+      once: lenient(optional(FLAG, 'for one machine only')),
+      validMs: lenient(optional(PERIOD, 'how long the invitation is valid')),
+    },
+    result: object({ clusterId: orNull(TEXT), key: orNull(TEXT) }),
+  },
+  // The settings hold no secret, so the role that reads the status may read them.
+  'config.get': {
+    role: 'read',
+    effect: 'read',
+    summary: 'the settings that all nodes share',
+    command: 'config get',
+    route: ['GET', '/v1/config'],
+    args: {},
+    result: object({ configIndex: WHOLE, settings: SETTINGS }),
+  },
+  'config.set': {
+    ...CHANGING,
+    summary: 'change the settings that all nodes share',
+    command: 'config set',
+    route: ['PUT', '/v1/config'],
+    args: { settings: SETTINGS, ...CONDITIONS },
+  },
+} as const satisfies Rows

@@ -1,0 +1,29 @@
+/** What a node answers to the function host beside it. Types only. */
+
+/** All ports are on 127.0.0.1. */
+export interface HostPorts {
+  readonly s3: number
+  /** Serves the client protocol as a named user, to a WebSocket with the path `/SECRET/USER`. */
+  readonly clients: number
+  /** Connects to a loopback address of another member's machine, over the members' link. */
+  readonly tunnels: number
+  /** It changes with the admin token, and with each start of the node. */
+  readonly secret: string
+  /** A key that all members derive from the topic. */
+  readonly sharedKey: string
+  readonly electionMs: number
+  /** The secret for `loopbackKeysOf`. A node of 0.3.0 sends neither this nor the next field. */
+  readonly bucketSecret?: string
+  /** The folder in the node's data directory that is meant for working files. */
+  readonly folder?: string
+  /** The members that are too far away for a LAN. A node of 0.4.0 does not send them. */
+  readonly distances?: readonly (readonly [member: number, rttMs: number])[]
+}
+
+/** The admin tokens with which the records of functions were signed before the present one. */
+export interface EarlierTokens {
+  /** Their signatures still count, because the nodes have not signed the records again yet. */
+  readonly trusted: readonly string[]
+  /** These open a record's secrets, but its code must not run. */
+  readonly retired: readonly string[]
+}

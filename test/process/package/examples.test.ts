@@ -60,6 +60,11 @@ example('lock.js', async () => {
     assert.match(await outputOf(copy), /^inside, with token \d+\noutside\n$/)
 })
 
+example('upload.js', async () => {
+  await raft(['bucket', 'create', 'photos', '--connect', url])
+  assert.is(await outputOf(start('upload.js')), 'code/upload.js\nStores\nnull\n')
+})
+
 example('fencing.js', async () => {
   const output = await outputOf(start('fencing.js'))
   assert.match(output, /^new holder, written: 90\nold holder, refused: token \d+ is older/)

@@ -136,8 +136,9 @@ export async function holdPoint(
   client: Client,
   blob: string,
   step: 'begin' | 'taken' | 'renew',
+  signal?: AbortSignal,
 ): Promise<void> {
-  await persistently(() => askFiles(client, 'holdPoint', { blob, step }))
+  await persistently(() => askFiles(client, 'holdPoint', { blob, step }), { signal })
 }
 
 /**

@@ -30,7 +30,7 @@ export async function exclusively<T>(
   work: (turn: Turn) => Promise<T>,
 ): Promise<T> {
   for (let failedClaims = 0; ; ) {
-    const status = await currentStatus(client)
+    const status = await currentStatus(client, { signal: stop })
     repository.requireOwner(status)
     if (status.machine !== null) return work({ signal: stop, isAlone: false })
     let [hasBegun, isLost] = [false, false]

@@ -93,7 +93,7 @@ export class BackupRun {
 
   /** The backup may lack chunks that the cluster has lost: see `requireWhole`. */
   async run(): Promise<StoredBackup> {
-    const status = await currentStatus(this.#client)
+    const status = await currentStatus(this.#client, { signal: this.#options.stop })
     this.#repository.requireOwner(status)
     await refuseOwnBucket(this.#client, this.#repository)
     for (let attempt = 1; ; attempt++) {
@@ -121,9 +121,9 @@ export class BackupRun {
     const before = await tokens()
     this.#options.stop.throwIfAborted()
     this.#hold = blob
-    await holdPoint(client, blob, 'begin')
+    await holdPoint(client, blob, 'begin', this.#options.stop)
     const taken = (): Promise<string[]> =>
-      holdPoint(client, blob, 'taken').then(async () => [
+      holdPoint(client, blob, 'taken', this.#options.stop).then(async () => [
         ...new Set([...before, ...(await tokens())]),
       ])
     return whileRenewing(client, blob, () => this.#copy(taken))
@@ -233,7 +233,11 @@ export class BackupRun {
 
   async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
     // Below that level, a member of 0.4.0 may have to make the next backup.
-    if ((await currentStatus(this.#client)).featureLevel < SEGMENTS_LEVEL) return copyWhole(copying)
+    if (
+      (await currentStatus(this.#client, { signal: this.#options.stop })).featureLevel <
+      SEGMENTS_LEVEL
+    )
+      return copyWhole(copying)
     if (await this.#sharesWithOldCommand()) {
       try {
         return await copyWhole(copying, POINTS_LEVEL)
@@ -273,7 +277,7 @@ export class BackupRun {
       await pass()
       const endMs = performance.now() + HOLDER_MS.max
       for (let isAwaited = true; wanted.size > 0 && isAwaited; await pass()) {
-        const { members } = await currentStatus(this.#client)
+        const { members } = await currentStatus(this.#client, { signal: this.#options.stop })
         isAwaited = members.some(({ link }) => link === 'down') && performance.now() < endMs
         await sleep(HOLDER_MS.step, null, { signal })
       }

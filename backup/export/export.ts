@@ -12,6 +12,7 @@ import { setMaxListeners } from 'node:events'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
+import { isSystemError } from '../../base/files/system-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
@@ -147,7 +148,7 @@ function* keyLines(spool: Spool, apps: Apps, logTimeMs: number): Generator<strin
 }
 
 function explained(error: NodeJS.ErrnoException, path: string): Error {
-  if (error.syscall === undefined) return error
+  if (!isSystemError(error)) return error
   if (isDiskFull(error))
     return new CommandError(
       'disk-full',

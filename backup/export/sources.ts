@@ -54,7 +54,7 @@ export async function clusterSource(client: Client, signal: AbortSignal): Promis
       const id = randomBytes(ID_DIGITS / 2).toString('hex')
       const attempt = async () =>
         read({ id, atMs: Date.now(), backup: null, ...(await snapshotFrom(client, signal)) })
-      await holdPoint(client, id, 'begin')
+      await holdPoint(client, id, 'begin', signal)
       return whileRenewing(client, id, () => persistently(attempt, { signal })).catch(
         async (error) => {
           await release(id)
@@ -65,8 +65,8 @@ export async function clusterSource(client: Client, signal: AbortSignal): Promis
     async holding(id, work) {
       // After a long interruption the hold has expired. Blobs never change, so those that are left
       // are still of the same instant, and a new hold keeps them.
-      await holdPoint(client, id, 'begin')
-      await holdPoint(client, id, 'taken')
+      await holdPoint(client, id, 'begin', signal)
+      await holdPoint(client, id, 'taken', signal)
       return whileRenewing(client, id, work)
     },
     release,

@@ -4,7 +4,8 @@
  * a second download, so the journal is not synced.
  */
 
-import { appendFileSync, createReadStream, utimesSync } from 'node:fs'
+import { appendFileSync, createReadStream } from 'node:fs'
+import { utimes } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { CommandError } from '../../base/command-error.ts'
@@ -127,7 +128,9 @@ export class PartWriter {
     const put = async (content: Content, name = part.name): Promise<void> => {
       const draft = await folder.draft(content)
       const modifiedMs = part.facts?.modifiedMs
-      if (modifiedMs !== undefined) utimesSync(draft.file, modifiedMs / 1000, modifiedMs / 1000)
+      // Some shares refuse to set a time. The manifest has it too.
+      if (modifiedMs !== undefined)
+        await utimes(draft.file, modifiedMs / 1000, modifiedMs / 1000).catch(() => {})
       let place = name === part.name ? own : this.names.claim(name)
       if (!(await folder.place(draft, place.path))) {
         place = this.names.aside(name, 'this file system refuses it, or has another file there')

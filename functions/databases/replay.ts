@@ -16,6 +16,7 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { CommandError } from '../../base/command-error.ts'
+import { isSystemError } from '../../base/files/system-error.ts'
 import { decodeJsonObject } from '../../base/json.ts'
 import { ContentReader, type DatabaseFile, type Frame } from '../../objects/databases/format.ts'
 
@@ -74,7 +75,7 @@ export class Replay {
     try {
       await this.apply(file, new ContentReader(content))
     } catch (error) {
-      if ('syscall' in (error as object)) throw error
+      if (isSystemError(error)) throw error
       throw new CommandError(
         'bad-file',
         `${bucket}/${file.key} is damaged: ${(error as Error).message}`,

@@ -3,15 +3,18 @@
  * An export made beside writers, checked with `sqlite3`, `jq` and `sha256sum` alone. With
  * TEST_RELEASE that release runs the node and deploys, and this build exports.
  */
+
 import { execFileSync, spawnSync } from 'node:child_process'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { askFiles } from '../../../client/file-requests.ts'
 import { outputOf } from '../../support/backup-lab.ts'
+import { loseCopy, readIfPresent } from '../../support/process/chunk-damage.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
-import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { areInstalled } from '../etcd/programs.ts'
-import { BOXES, sqlApp, startNodes } from '../functions/databases/sql-app.ts'
+import { BOXES, call, databaseFiles, sqlApp, startNodes } from '../functions/databases/sql-app.ts'
 import { type AppNode, projectOf } from '../functions/workerd/app-cluster.ts'
 
 const withTools = areInstalled('sqlite3', 'jq') ? test : test.skip
@@ -19,7 +22,9 @@ const SECRET = 'the-password-of-the-shop'
 const CODE = `import { DurableObject, WorkflowEntrypoint } from 'cloudflare:workers'
 export class Box extends DurableObject {
   add(n) { this.ctx.storage.sql.exec('CREATE TABLE IF NOT EXISTS t (n); INSERT INTO t VALUES (?)', n) }
+  addToFacet(name, n) { return this.ctx.facets.get(name, () => ({ class: this.ctx.exports.Drawer })).add(n) }
 }
+export class Drawer extends Box {}
 export class Order extends WorkflowEntrypoint {
   run(_, step) { return step.do('pack', async () => 'packed') }
 }
@@ -27,6 +32,7 @@ export default {
   async fetch(request, env) {
     const n = Number(request.url.split('/').at(-1))
     if (n === 1) await env.ORDERS.create({ id: 'first-order' })
+    if (n === 1) await env.BOXES.getByName('one').addToFacet('top', 7)
     await env.DB.prepare('INSERT INTO t VALUES (?, randomblob(20000))').bind(n).run()
     await env.BOXES.getByName('one').add(n)
     await env.FILES.put('a b/ü%', String(n).padEnd(20000))
@@ -132,6 +138,7 @@ withTools('an app has its code, assets and settings, and its secrets only on req
   )
   assert.is(sh(`sqlite3 apps/shop/d1/main.sqlite ${SEARCH}`), 'a quick fox')
   assert.is(sh('sqlite3 -readonly apps/shop/d1/unused.sqlite .tables'), '')
+  assert.is(sh("sqlite3 apps/shop/objects/Box/*.facets/top/db.sqlite 'SELECT n FROM t'"), '7')
   const workflows = sh('for one in apps/shop/workflows/orders/*; do sqlite3 $one .dump; done')
   assert.match(workflows, new RegExp(`first-order|${Buffer.from('first-order').toString('hex')}`))
   assert.is(sh(`jq 'select(.key // "" | startswith("functions/"))' keys.jsonl`), '')
@@ -177,6 +184,47 @@ test("in a project's folder, a d1 command means that project's database", async 
   } finally {
     process.chdir(start)
   }
+})
+
+test('a file that the cluster has lost, or has collected since the instant, is named', () =>
+  asAdmin(app.node, async (admin) => {
+    const folder = temporaryDirectory()
+    await admin.files.put('photos', 'lost', Buffer.alloc(345_678))
+    const path = `${chunkFilesOf(app.node).find((one) => readIfPresent(one)?.includes(Buffer.alloc(345_678)))}`
+    loseCopy(path)
+    assert.match(
+      await raft(`export --all ${folder}`, 1),
+      'buckets/photos/lost: the cluster has no reachable copy',
+    )
+    await admin.files.put('photos', 'lost', 'of a later instant')
+    const points = (await askFiles(admin, 'points', {})).head.map(({ blob }) => blob)
+    for (const blob of [...points, ...(await askFiles(admin, 'holds', {})).head])
+      await askFiles(admin, 'removePoint', { blob })
+    await eventually('its collection', () =>
+      askFiles(admin, 'readChunk', { chunk: basename(path) }).catch(
+        ({ code }) => code === 'not-found',
+      ),
+    )
+    assert.match(
+      await raft(`export --all ${folder}`, 1),
+      'buckets/photos/lost: it was deleted or replaced',
+    )
+  }))
+
+test('a gap in the log of a database is named, also after its app was removed', async () => {
+  await app.raft('deploy', sqlApp('torn'))
+  for (const sql of [
+    'CREATE TABLE t AS SELECT randomblob(200000)',
+    ...Array(6).fill('INSERT INTO t VALUES (1)'),
+  ])
+    await app.ask(call('sql', sql), 'torn')
+  await app.raft('functions', 'remove', 'torn')
+  const batches = (await databaseFiles(app, 'torn')).filter(({ key }) => key.includes('/log/'))
+  await asAdmin(app.node, (admin) => admin.files.delete('fn-torn', `${batches.at(-2)?.key}`))
+  assert.match(
+    await raft(`export --all ${temporaryDirectory()}`, 1),
+    /^apps\/torn\/d1\/\w{64}.sqlite: its log has a gap/,
+  )
 })
 
 test.run()

@@ -116,7 +116,7 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly plan?: (client: ShellClient, given: Given) => Promise<ClientPlan>
 }
 
-export interface ClientPlan extends Plan {
+export interface ClientPlan extends Omit<Plan, 'losses'> {
   /** Carries out this plan and no more. It takes the place of the command's `run`. */
   readonly run?: Work
 }

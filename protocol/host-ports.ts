@@ -1,3 +1,6 @@
+/**
+ * What a node and the function host beside it (`raft-p2p serve`) agree on.
+ */
 import { createHash, createHmac } from 'node:crypto'
 import { BOUNDS_MS } from '../base/pure/histogram.ts'
 import {

@@ -6,7 +6,7 @@ import { mayProceed, needsPlan, type Plan, reportsDryRun } from '../output/confi
 /** It asks only if something is lost. A script is not asked, and gets the losses on stderr. */
 export async function isAgreed(
   invocation: Invocation,
-  { losses, ...plan }: Plan & { readonly losses: readonly string[] },
+  { losses, ...plan }: Omit<Plan, 'losses'> & { readonly losses: readonly string[] },
 ): Promise<boolean> {
   if (losses.length === 0) return !reportsDryRun(invocation, plan)
   const what = [...plan.what, ...losses]

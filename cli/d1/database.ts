@@ -1,6 +1,9 @@
 /** Finds the database that a command means, and sends it requests. */
 
+import { pointBefore } from '../../backup/safety-point.ts'
 import { advice, joined, onCluster } from '../../base/pure/advice.ts'
+import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
+import { othersOf, usesOf } from '../../functions/deploy/shared-data.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
@@ -20,12 +23,9 @@ import {
   warn,
 } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
-import { sharingWarnings } from '../functions/database-ids.ts'
-import { othersOf, usesOf } from '../functions/shared-data.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { withFiles } from '../objects/requests.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
-import { pointBefore } from '../undo/safety-point.ts'
 import { type ProjectDatabase, projectDatabase } from './project.ts'
 
 const LONG_CHARS = 1_000_000

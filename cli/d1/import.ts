@@ -13,10 +13,10 @@ import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { PIECES } from '../../functions/workerd/inside/sql-dump.ts'
 import { statementsOf } from '../../functions/workerd/inside/sql-statements.ts'
 import { CommandError, failureOf, type Invocation } from '../command.ts'
-import { whilePaused } from '../functions/stopping.ts'
 import { stallMsOf } from '../objects/transfer.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import type { Found } from './database.ts'
+import { whilePaused } from './pause.ts'
 import type { LargeExport } from './sql-input.ts'
 
 const ANY_TABLE =

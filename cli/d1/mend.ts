@@ -3,6 +3,7 @@
  * merged batch, and the changes that were only in that batch are gone.
  */
 
+import { takePoint } from '../../backup/safety-point.ts'
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import type { LaneFile } from '../../functions/databases/replay.ts'
@@ -13,12 +14,11 @@ import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import { CommandError, EXIT, type Invocation, markDone, type Run, report } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
-import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { filesAt } from '../objects/requests.ts'
 import { stallMsOf } from '../objects/transfer.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { takePoint } from '../undo/safety-point.ts'
+import { whilePaused } from './pause.ts'
 import { withWorkFolder } from './work-folder.ts'
 
 const WHOLE = 'Its log is whole.'

@@ -13,9 +13,9 @@ import {
   isFolder,
   wranglerFileIn,
 } from '../../functions/build/project/wrangler-file.ts'
+import { migrationNames, sharesMigrations } from '../../functions/deploy/migration-files.ts'
 import { markDone, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
 import { type Ask, withDatabase } from './database.ts'
-import { migrationNames, sharesMigrations } from './migration-files.ts'
 
 type Declared = Config['databases'][number]
 

@@ -28,13 +28,13 @@ import {
   warn,
 } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
-import { whilePaused } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { pagesOf } from '../objects/requests.ts'
 import { stallMsOf } from '../objects/transfer.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { withDatabase } from './database.ts'
+import { whilePaused } from './pause.ts'
 import { withWorkFolder } from './work-folder.ts'
 
 export const vacuumDatabase: Run = (invocation) =>

@@ -15,6 +15,10 @@ import { localVariables } from '../../functions/build/project/local-variables.ts
 import { planOf } from '../../functions/build/project/plan.ts'
 import { codeFor, projectOf } from '../../functions/build/project/project.ts'
 import { isFolder, type Touch } from '../../functions/build/project/wrangler-file.ts'
+import { chooseEngine, localDestination } from '../../functions/deploy/engine.ts'
+import { type Choices, release } from '../../functions/deploy/release.ts'
+import { rollout } from '../../functions/deploy/rollout.ts'
+import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
@@ -32,16 +36,13 @@ import {
   UsageError,
 } from '../command.ts'
 import { openClient } from '../connect/with-client.ts'
-import { migrationWarnings } from '../d1/unapplied.ts'
 import { onEndingSignal } from '../signals.ts'
-import { portOfFlag } from './addresses.ts'
 import { printWarnings, recognisedNote, triggersOf } from './deploy.ts'
+import { engineOfFlag, portOfFlag } from './deploy-flags.ts'
 import { type DevNode, startDevNode } from './dev-node.ts'
-import { chooseEngine, engineNote, engineOfFlag, localDestination } from './engine.ts'
 import { hostSettings } from './host-settings.ts'
 import { ReadFiles } from './read-files.ts'
-import { type Choices, release } from './release.ts'
-import { rollout } from './rollout.ts'
+import { engineNote } from './version-report.ts'
 
 interface Session {
   readonly invocation: Invocation

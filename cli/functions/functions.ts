@@ -4,28 +4,26 @@
  */
 
 import { advice, joined, type Text } from '../../base/pure/advice.ts'
-import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
-import { HYPERDRIVE, hyperdriveOf } from '../../functions/bindings/hyperdrive.ts'
 import { checkName } from '../../functions/build/names.ts'
-import { haveSameClasses } from '../../functions/build/project/classes.ts'
-import { type Access, accessOf } from '../../functions/host/access.ts'
-import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
-  type FunctionRecord,
-  isBinding,
-  isPaused,
-  keyOf,
-  keyOfPending,
-  keyOfVersion,
-  NO_BINDINGS,
-  stoppedText,
-} from '../../functions/store/record.ts'
-import { storedSecret } from '../../functions/store/secret-value.ts'
-import { whileHeld } from '../../functions/store/uploads.ts'
+  planRemoval,
+  removeApp,
+  requireApp,
+  rollBackApp,
+  rolledBack,
+  startApp,
+} from '../../functions/deploy/changes.ts'
+import { rollout } from '../../functions/deploy/rollout.ts'
+import {
+  changeVariable,
+  checkVariableName,
+  exposureWarning,
+  noVariable,
+} from '../../functions/deploy/variables.ts'
+import { type Access, accessOf } from '../../functions/host/access.ts'
+import { type FunctionRecord, stoppedText } from '../../functions/store/record.ts'
 import {
   addVersion,
-  earlierCode,
-  exclusively,
   functionNames,
   presentOf,
   recordAt,
@@ -40,23 +38,14 @@ import {
   type Run,
   report,
   switchFlag,
-  UsageError,
   warn,
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
-import { engineNote } from './engine.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
-import { keepClasses } from './kept-classes.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
-import { requireAsPlanned } from './losses.ts'
-import { reportVersion, rollout, shown } from './rollout.ts'
-import { checkConsumers, checkStillKept, counterpartIn, othersOf, withEnv } from './shared-data.ts'
-import { setStopped } from './stopping.ts'
-
-const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
-const VARIABLES_BYTES_MAX = 32_000
+import { engineNote, reportVersion, shown } from './version-report.ts'
 
 type Action = (invocation: Invocation, access: Access, name: string) => Promise<number>
 
@@ -80,8 +69,8 @@ function onExisting(action: Action): Run {
 
 function ifExisting(action: Action): Action {
   return async (invocation, access, name) => {
-    if (await exists(access, name)) return action(invocation, access, name)
-    throw new CommandError('not-found', `there is no function ${name}`)
+    await requireApp(access, name)
+    return action(invocation, access, name)
   }
 }
 
@@ -113,58 +102,18 @@ export function withAccess<T>(
   })
 }
 
-/**
- * Whether the function exists, even if it has only secrets so far, or only the files of an
- * interrupted deploy or removal.
- */
-async function exists({ client }: Access, name: string): Promise<boolean> {
-  const prefixes = [keyOfPending(name), blobsPrefix(name), keyOfVersion(name, 0).slice(0, -1)]
-  const pages = await Promise.all(
-    prefixes.map((one) => client.list(one, { keysOnly: true, limit: 1 })),
-  )
-  return pages.some(({ items }) => items.length > 0) || (await client.get(keyOf(name))) !== null
-}
-
 // --- actions -------------------------------------------------------------------------------------
 
-/** Deploys the previous code again. Each further rollback goes one more version back. */
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
-  const rolledBack = async (present: FunctionRecord): Promise<FunctionRecord> => {
-    const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
-    const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
-    if (earlier === null)
-      throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
-    if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
-      throw new UsageError(
-        `a rollback must keep the Durable Object classes, but a migration has changed them since version ${earlier.version}`,
-        'Deploy the earlier code with the present migrations and classes',
-      )
-    }
-    // A rollback leaves the data as it is, and so also whose data the function uses.
-    const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
-    checkStillKept(present, bindings, await othersOf(access, name))
-    return {
-      ...earlier,
-      bindings,
-      settings,
-      secrets,
-      port,
-      hosts,
-      stopped,
-      allowed,
-      memoryMb,
-      keepsRunning,
-    }
-  }
   if (switchFlag(invocation, 'dry-run')) {
-    const { codeOf } = await rolledBack(await presentOf(access, name))
+    const { codeOf } = await rolledBack(access, await presentOf(access, name))
     reportsDryRun(invocation, {
       what: [`This deploys the code of version ${codeOf} of ${name} again.`],
       value: { name, codeOf },
     })
     return EXIT.ok
   }
-  const record = await addVersion(access, name, rolledBack)
+  const record = await rollBackApp(access, name)
   const lines = [`${name} is as it was, now version ${record.version}`]
   return served(invocation, access, record, lines).catch((error) => {
     const hint = 'Do not repeat the rollback, which would go one more version back'
@@ -172,7 +121,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   })
 }
 
-/** Starts a copy that `undo` has made, or ends a pause. A repetition only waits for the hosts. */
+/** A repetition only waits for the hosts. */
 async function startStopped(invocation: Invocation, access: Access, name: string): Promise<number> {
   const before = await presentOf(access, name)
   if (before.version === 0) throw new CommandError('bad-request', `${name} must be deployed first`)
@@ -180,11 +129,7 @@ async function startStopped(invocation: Invocation, access: Access, name: string
     return reportVersion(invocation, before, await rollout(access, before), [
       `${name} runs already, as version ${before.version}`,
     ])
-  checkConsumers(before, await othersOf(access, name))
-  const record = await setStopped(access, name, ({ stopped }) => {
-    if (stopped?.is !== 'restoring' || isPaused(stopped)) return undefined
-    throw new CommandError('unsafe', stoppedText(name, stopped))
-  })
+  const record = await startApp(access, before)
   return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
 }
 
@@ -209,13 +154,7 @@ function setLimit(
 function setVariable(word: 'set' | 'secret' | 'unset'): Action {
   return async (invocation, access, name) => {
     const [, key = '', value = ''] = invocation.args
-    // The error does not quote the invalid KEY, because the user may have typed the secret there by
-    // mistake.
-    if (!VARIABLE.test(key)) {
-      throw new UsageError(
-        'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
-      )
-    }
+    checkVariableName(key)
     const secret = word === 'secret' ? await givenSecret(invocation) : null
     const before = await presentOf(access, name)
     const wasSecret = Object.hasOwn(before.secrets, key)
@@ -228,43 +167,10 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       if (!(await mayProceed(invocation, { what, isMinor: !wasSecret, wasUnasked: true })))
         return EXIT.ok
     }
-    const record = await addVersion(access, name, async (present) => {
-      if (word === 'unset' && wasSecret && needsPlan(invocation)) requireAsPlanned(before, present)
-      const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
-      if (isUnsigned)
-        throw new CommandError(
-          'not-found',
-          `${name} is not signed by an administrator: deploy ${name} again first`,
-        )
-      if (word !== 'unset' && isBinding(present.bindings, key)) {
-        throw new UsageError(
-          `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
-        )
-      }
-      if (
-        word !== 'unset' &&
-        present.bindings.unavailable?.[key] === HYPERDRIVE &&
-        !hyperdriveOf(`${secret ?? value}`)
-      )
-        throw new UsageError(
-          `${key} is a Hyperdrive binding, and takes a URL such as postgres://USER:PASSWORD@HOST/DATABASE or mysql://...`,
-        )
-      const { [key]: oldSetting, ...settings } = { ...present.settings }
-      const { [key]: oldSecret, ...secrets } = { ...present.secrets }
-      if (secret !== null) secrets[key] = storedSecret(secret)
-      else if (word === 'set') settings[key] = value
-      else if ((oldSetting ?? oldSecret) === undefined) {
-        throw noVariable(name, key)
-      }
-      if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
-        throw new UsageError(
-          `settings and secrets may have at most ${VARIABLES_BYTES_MAX} bytes in all`,
-        )
-      }
-      return { ...present, settings, secrets }
-    })
-    if (word === 'set' && wasSecret)
-      warn(invocation.io, `${key} was a secret, and is now a setting, whose value is listed`)
+    const planned = word === 'unset' && wasSecret && needsPlan(invocation) ? before : null
+    const variable = secret !== null ? { secret } : word === 'set' ? { value } : null
+    const record = await changeVariable(access, { name, key, variable, planned })
+    if (word === 'set' && wasSecret) warn(invocation.io, exposureWarning(key))
     const has = word === 'unset' ? 'has no' : 'has'
     const when = record.version === 0 ? 'once it is deployed' : `now version ${record.version}`
     return served(invocation, access, record, [
@@ -272,10 +178,6 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
       ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
     ])
   }
-}
-
-function noVariable(name: string, key: string): CommandError {
-  return new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
 }
 
 async function listAll(invocation: Invocation, access: Access): Promise<number> {
@@ -321,40 +223,16 @@ async function removeFunction(
   access: Access,
   name: string,
 ): Promise<number> {
-  const { client } = access
-  checkStillKept(await presentOf(access, name), NO_BINDINGS, await othersOf(access, name))
-  const planned = needsPlan(invocation) ? await presentOf(access, name) : null
+  const { present, losses } = await planRemoval(access, name)
+  const planned = needsPlan(invocation) ? present : null
   if (planned) {
-    const what = [
-      `This removes ${name} with all its versions, settings and secrets. Its stored data stays.`,
-      advice`  ${summaryOf(planned)}`,
-    ]
-    if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
+    const what = [...losses.map(({ text }) => text), advice`  ${summaryOf(planned)}`]
+    if (!(await mayProceed(invocation, { what, value: { name, losses } }))) return EXIT.ok
   }
-  await exclusively(access, name, async (held) => {
-    const present = await presentOf(access, name)
-    if (planned) requireAsPlanned(planned, present)
-    checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
-    if (present.stopped?.is === 'restoring' && !isPaused(present.stopped))
-      warn(
-        invocation.io,
-        `half of a restore stays in the bucket of ${name}: empty that before you deploy under this name`,
-      )
-    await keepClasses(client, present).catch((error) => {
-      // A full cluster must let a function go.
-      if (error?.code !== 'quota') throw error
-      warn(invocation.io, `the list of the classes of ${name} could not be kept: ${error.message}`)
-    })
-    await whileHeld(access, held, [['delete', keyOf(name)]])
-    markDone(invocation, `${name} no longer runs`)
-    for (const key of Object.values(keysOfSchedule(keyOf(name))))
-      await whileHeld(access, held, [['delete', key]])
-    // The versions go last, so that a repetition still finds the function.
-    for (const prefix of [keysOfSchedule(`${keyOf(name)}/`).newest, `${keyOf(name)}/`])
-      await whileHeld(access, held, [['deleteRange', { prefix }]])
-    const secrets = Object.keys(present.secrets).join(', ')
-    if (secrets !== '')
-      warn(invocation.io, `the secrets of ${name} are removed with it: ${secrets}`)
+  await removeApp(access, name, {
+    planned,
+    warn: (text) => warn(invocation.io, text),
+    onStopped: () => markDone(invocation, `${name} no longer runs`),
   })
   return report(invocation, { name }, [`removed ${name}`])
 }

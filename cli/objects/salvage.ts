@@ -3,6 +3,7 @@
  * a chunk.
  */
 
+import { safetyPoint } from '../../backup/safety-point.ts'
 import { advice } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -24,7 +25,6 @@ import {
   warn,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { safetyPoint } from '../undo/safety-point.ts'
 import { bucketOf, type ObjectPath, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
 

@@ -1,6 +1,8 @@
 /** Asks for confirmation before a command that no other command can undo. */
+
 import { joined, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Loss } from '../../protocol/status.ts'
 import {
   aimed,
   CommandError,
@@ -16,6 +18,8 @@ import { IN_SHELL } from '../stdio.ts'
 export interface Plan {
   /** Sentences that name what goes, such as "This removes the user ada." */
   readonly what: readonly Text[]
+  /** The losses that a dry run has returned. They are shown after `what`. */
+  readonly losses?: readonly Loss[]
   /** The fields that `--dry-run --json` prints beside `dryRun` and `plan`. */
   readonly value?: object
   /**
@@ -35,8 +39,13 @@ export interface Plan {
 export async function mayProceed(invocation: Invocation, plan: Plan): Promise<boolean> {
   if (reportsDryRun(invocation, plan)) return false
   if (plan.isMinor) return true
-  if (!plan.wasUnasked || needsPlan(invocation)) await confirmOnTerminal(invocation, plan.what)
+  if (!plan.wasUnasked || needsPlan(invocation))
+    await confirmOnTerminal(invocation, linesOfPlan(plan))
   return true
+}
+
+function linesOfPlan({ what, losses = [] }: Plan): Text[] {
+  return [...what, ...losses.flatMap(({ text }) => text.split('\n'))]
 }
 
 /** Whether a plan with `wasUnasked` would be shown. A script need not wait for a costly one. */
@@ -46,8 +55,10 @@ export function needsPlan(invocation: Invocation): boolean {
 }
 
 /** With `--dry-run`, prints the plan and returns true. It never asks. */
-export function reportsDryRun(invocation: Invocation, { what, value }: Plan): boolean {
+export function reportsDryRun(invocation: Invocation, plan: Plan): boolean {
   if (!switchFlag(invocation, 'dry-run')) return false
+  const what = linesOfPlan(plan)
+  const value = { losses: plan.losses, ...plan.value }
   report(invocation, { ...value, dryRun: true, plan: what }, [
     ...what.map((line) => escapeControls(line, 'layout')),
     'Nothing was changed.',

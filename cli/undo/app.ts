@@ -4,8 +4,20 @@
  */
 
 import { persistently } from '../../backup/cluster-calls.ts'
+import { NoPointError } from '../../backup/safety-point.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
+import { checkAddressesAreFree } from '../../functions/deploy/addresses.ts'
+import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
+import { requireAsPlanned } from '../../functions/deploy/losses.ts'
+import {
+  checkStillKept,
+  missingKeeperNote,
+  othersOf,
+  usesOf,
+  withEnv,
+} from '../../functions/deploy/shared-data.ts'
+import { StillRunningError, untilStopped } from '../../functions/deploy/stopping.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
 import { blobsPrefix } from '../../functions/store/blobs.ts'
 import {
@@ -29,23 +41,11 @@ import { isDatabaseFile } from '../../objects/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import { CommandError, failureOf } from '../command.ts'
-import { checkAddressesAreFree } from '../functions/addresses.ts'
-import { sharingWarnings } from '../functions/database-ids.ts'
-import { requireAsPlanned } from '../functions/losses.ts'
-import {
-  checkStillKept,
-  missingKeeperNote,
-  othersOf,
-  usesOf,
-  withEnv,
-} from '../functions/shared-data.ts'
-import { StillRunningError, untilStopped } from '../functions/stopping.ts'
 import type { ObjectPath } from '../objects/paths.ts'
 import { ABSENT } from '../output/planned.ts'
 import type { Pass } from './differences.ts'
 import { type AppFiles, undoFiles } from './files.ts'
 import { undoKeys } from './keys.ts'
-import { NoPointError } from './safety-point.ts'
 import type { Source } from './sources.ts'
 
 /** The codes with which the loss of the lock ends a call or a pause. */

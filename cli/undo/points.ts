@@ -1,6 +1,7 @@
 /** `points`: lists, takes and removes restore points. */
 
 import { persistently } from '../../backup/cluster-calls.ts'
+import { takePoint } from '../../backup/safety-point.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
@@ -10,7 +11,6 @@ import { holdName, type PointInfo } from '../../protocol/points.ts'
 import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { ifKnown, insist, withPoints } from './calls.ts'
-import { takePoint } from './safety-point.ts'
 
 function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }

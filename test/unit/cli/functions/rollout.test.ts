@@ -1,6 +1,6 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { outcomeOf } from '../../../../cli/functions/rollout.ts'
+import { outcomeOf } from '../../../../functions/deploy/rollout.ts'
 import { type FunctionRecord, NO_BINDINGS } from '../../../../functions/store/record.ts'
 
 const known = { name: 'app', version: 1, port: 8080, bundle: null, bindings: NO_BINDINGS }

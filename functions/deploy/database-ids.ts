@@ -2,7 +2,7 @@
  * Compares the `database_id`s of bindings. A binding never loses its data because of an id, so
  * where ids and data disagree, the user is warned.
  */
-import { keptStores, type Store, storeText } from '../../functions/store/workerd-bindings.ts'
+import { keptStores, type Store, storeText } from '../store/workerd-bindings.ts'
 import { counterpartIn, usesOf, type Version } from './shared-data.ts'
 
 /** Returns the id of the wrangler file, real or not, if the version has stored one. */

@@ -1,13 +1,13 @@
 /** Chooses the engine of a function's next version, for `deploy` and `dev`. */
 
-import type { Plan } from '../../functions/build/project/plan.ts'
-import type { Access } from '../../functions/host/access.ts'
-import { hostsOf } from '../../functions/host/presence.ts'
-import { engineOf, type FunctionRecord } from '../../functions/store/record.ts'
-import type { Engine } from '../../functions/store/workerd-bindings.ts'
-import { findWorkerd } from '../../functions/workerd/binary.ts'
+import { UsageError } from '../../base/command-error.ts'
 import { USERS_LEVEL } from '../../protocol/users.ts'
-import { type Invocation, textFlag, UsageError } from '../command.ts'
+import type { Plan } from '../build/project/plan.ts'
+import type { Access } from '../host/access.ts'
+import { hostsOf } from '../host/presence.ts'
+import { engineOf, type FunctionRecord } from '../store/record.ts'
+import type { Engine } from '../store/workerd-bindings.ts'
+import { findWorkerd } from '../workerd/binary.ts'
 
 /** Where a version is going to run. */
 export interface Destination {
@@ -19,12 +19,6 @@ export interface Destination {
 
 /** A function on workerd reaches the store as a user of its own. */
 const WORKERD_LEVEL = USERS_LEVEL
-
-export function engineOfFlag(invocation: Invocation): Engine | null {
-  const text = textFlag(invocation, 'engine')
-  if (text === null || text === 'workerd' || text === 'built-in') return text
-  throw new UsageError(`--engine takes workerd or built-in, not "${text}"`)
-}
 
 /** Describes a new cluster on this machine. */
 export function localDestination(): Destination {
@@ -68,12 +62,4 @@ export function chooseEngine(
     )
   }
   return engine
-}
-
-/**
- * Names the engine for the output of commands. A single module on the built-in engine gets no text,
- * because scripts compare its whole output.
- */
-export function engineNote(record: FunctionRecord): string[] {
-  return record.bindings.compatibility === undefined ? [] : [`engine ${engineOf(record)}`]
 }

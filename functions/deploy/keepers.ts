@@ -2,20 +2,16 @@
  * Decides at a deploy which function keeps each D1 database and R2 bucket of the new version. No
  * binding changes its data unless the user asks for that.
  */
+
+import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import type { Project } from '../../functions/build/project/project.ts'
-import type { Access } from '../../functions/host/access.ts'
-import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
-import {
-  keptStores,
-  type SharedStore,
-  type Store,
-  storeText,
-} from '../../functions/store/workerd-bindings.ts'
-import { bucketOf } from '../../functions/workerd/account.ts'
-import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
-import { UsageError } from '../command.ts'
+import type { Project } from '../build/project/project.ts'
+import type { Access } from '../host/access.ts'
+import type { Bindings, FunctionRecord } from '../store/record.ts'
+import { keptStores, type SharedStore, type Store, storeText } from '../store/workerd-bindings.ts'
+import { bucketOf } from '../workerd/account.ts'
+import { prefixOfStore } from '../workerd/data-paths.ts'
 import { givenIdOf, haveOtherIds } from './database-ids.ts'
 import { counterpartIn, missingKeeperNote, usesOf, withEnv } from './shared-data.ts'
 

@@ -4,12 +4,9 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Text } from '../../base/pure/advice.ts'
-import { escapeControls } from '../../base/text/escape.ts'
-import type { Access } from '../../functions/host/access.ts'
-import { hostsOf, type Presence } from '../../functions/host/presence.ts'
-import { engineOf, type FunctionRecord, runsOnFirstRelease } from '../../functions/store/record.ts'
-import { EXIT, type Invocation, report } from '../command.ts'
+import type { Access } from '../host/access.ts'
+import { hostsOf, type Presence } from '../host/presence.ts'
+import { engineOf, type FunctionRecord, runsOnFirstRelease } from '../store/record.ts'
 
 export interface HostOutcome {
   readonly node: string
@@ -28,7 +25,11 @@ const WAIT_MS_MAX = 25_000
 const DOWN_MS_MAX = 2000
 const POLL_MS = 50
 
-export async function rollout(access: Access, record: FunctionRecord): Promise<HostOutcome[]> {
+export async function rollout(
+  access: Access,
+  record: FunctionRecord,
+  signal?: AbortSignal,
+): Promise<HostOutcome[]> {
   if (record.stopped) return []
   const startMs = performance.now()
   for (;;) {
@@ -45,7 +46,7 @@ export async function rollout(access: Access, record: FunctionRecord): Promise<H
       )
     })
     if (outcomes.every((one) => one !== null)) return outcomes
-    await pause(POLL_MS)
+    await pause(POLL_MS, null, { signal })
   }
 }
 
@@ -103,39 +104,4 @@ function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionR
   // ports, so an equal `url` means `host` itself or a host on another machine.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
   return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
-}
-
-/**
- * Prints the result of a command that created a version. Returns exit code 1 if a host's outcome is
- * `failed`, and otherwise 0.
- */
-export function reportVersion(
-  invocation: Invocation,
-  record: FunctionRecord,
-  nodes: readonly HostOutcome[],
-  lines: readonly Text[],
-  fields: object = {},
-): number {
-  const urls = nodes.flatMap((one) => one.urls)
-  report(invocation, { ...shown(record), ...fields, urls, nodes }, lines)
-  for (const { node, reason } of nodes) {
-    if (reason === null) continue
-    const text = `${node} does not serve version ${record.version} as deployed: ${reason}`
-    invocation.io.stderr.write(`raft-p2p: ${escapeControls(text, 'layout')}\n`)
-  }
-  return nodes.some(({ state }) => state === 'failed') ? EXIT.error : EXIT.ok
-}
-
-/**
- * Returns the record for `--json`, without code and secret values. `cron` is the first schedule.
- */
-export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
-  const crons = record.crons.map(({ text }) => text)
-  return {
-    ...record,
-    engine: engineOf(record),
-    cron: crons[0] ?? null,
-    crons,
-    secrets: Object.keys(secrets),
-  }
 }

@@ -3,12 +3,12 @@
  * function. For example, `deploy public` in the project of a Worker gets that Worker's name.
  */
 
+import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
-import type { Plan } from '../../functions/build/project/plan.ts'
-import type { Project } from '../../functions/build/project/project.ts'
-import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
 import { pastable } from '../../options/data-flag.ts'
-import { UsageError } from '../command.ts'
+import type { Plan } from '../build/project/plan.ts'
+import type { Project } from '../build/project/project.ts'
+import type { Bindings, FunctionRecord } from '../store/record.ts'
 
 export function withOrigin(project: Project, { isNameDerived, job }: Plan): Project {
   if (!isNameDerived) return project

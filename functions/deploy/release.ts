@@ -1,29 +1,20 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
 
+import { pointBefore } from '../../backup/safety-point.ts'
+import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
-import {
-  HYPERDRIVE,
-  hyperdrivesOf,
-  missingStringText,
-} from '../../functions/bindings/hyperdrive.ts'
-import { haveSameClasses } from '../../functions/build/project/classes.ts'
-import type { Project } from '../../functions/build/project/project.ts'
-import type { Access } from '../../functions/host/access.ts'
-import { exportsOf } from '../../functions/host/function-process.ts'
-import {
-  type Bindings,
-  FUNCTIONS_PREFIX,
-  type FunctionRecord,
-  isBinding,
-} from '../../functions/store/record.ts'
-import type { Source } from '../../functions/store/source.ts'
-import { addVersion, presentOf } from '../../functions/store/versions.ts'
-import { keptStores } from '../../functions/store/workerd-bindings.ts'
-import { prepareAccount } from '../../functions/workerd/account.ts'
-import { findWorkerd } from '../../functions/workerd/binary.ts'
-import { handlersOnWorkerd } from '../../functions/workerd/trial.ts'
-import { UsageError } from '../command.ts'
-import { pointBefore } from '../undo/safety-point.ts'
+import { HYPERDRIVE, hyperdrivesOf, missingStringText } from '../bindings/hyperdrive.ts'
+import { haveSameClasses } from '../build/project/classes.ts'
+import type { Project } from '../build/project/project.ts'
+import type { Access } from '../host/access.ts'
+import { exportsOf } from '../host/function-process.ts'
+import { type Bindings, FUNCTIONS_PREFIX, type FunctionRecord, isBinding } from '../store/record.ts'
+import type { Source } from '../store/source.ts'
+import { addVersion, presentOf } from '../store/versions.ts'
+import { keptStores } from '../store/workerd-bindings.ts'
+import { prepareAccount } from '../workerd/account.ts'
+import { findWorkerd } from '../workerd/binary.ts'
+import { handlersOnWorkerd } from '../workerd/trial.ts'
 import { checkAddressesAreFree } from './addresses.ts'
 import { namingWarnings, sharingWarnings } from './database-ids.ts'
 import { withKeepers } from './keepers.ts'

@@ -2,14 +2,15 @@
  * Keeps a function's Durable Object classes in its bucket, beside their data. A deploy needs them
  * if no deployed version has them: after `functions remove`, or with a restored copy of the bucket.
  */
+
+import { CommandError } from '../../base/command-error.ts'
 import { decodeJson, encodeJson } from '../../base/json.ts'
 import { flag, listOf, objectOf, optional, orNull, text } from '../../base/pure/shapes.ts'
 import type { Client } from '../../client/client.ts'
-import { type Classes, withData, withUnused } from '../../functions/build/project/classes.ts'
-import type { FunctionRecord } from '../../functions/store/record.ts'
-import { bucketOf } from '../../functions/workerd/account.ts'
-import { findFile, type Path, putFile } from '../../functions/workerd/files.ts'
-import { CommandError } from '../command.ts'
+import { type Classes, withData, withUnused } from '../build/project/classes.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { bucketOf } from '../workerd/account.ts'
+import { findFile, type Path, putFile } from '../workerd/files.ts'
 
 const ANY = Number.POSITIVE_INFINITY
 /** A key names a folder of workerd, and whoever may write to the bucket can change this file. */

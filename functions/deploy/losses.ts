@@ -1,9 +1,9 @@
 /** What a command takes away from the present version of a function. */
 
-import { withData } from '../../functions/build/project/classes.ts'
-import type { Project } from '../../functions/build/project/project.ts'
-import type { FunctionRecord } from '../../functions/store/record.ts'
-import { CommandError } from '../command.ts'
+import { CommandError } from '../../base/command-error.ts'
+import { withData } from '../build/project/classes.ts'
+import type { Project } from '../build/project/project.ts'
+import type { FunctionRecord } from '../store/record.ts'
 
 /** Throws if another command has stored a version since the plan that the user has confirmed. */
 export function requireAsPlanned(

@@ -4,13 +4,13 @@
  */
 
 import { join, relative } from 'node:path'
-import { contentsOf } from '../../functions/build/project/file-contents.ts'
-import { IGNORE_FILE, IgnoreList } from '../../functions/build/project/ignore-list.ts'
-import type { Plan } from '../../functions/build/project/plan.ts'
-import type { Code } from '../../functions/build/project/project.ts'
-import { isProgram, USER_TOKEN } from '../../functions/build/project/secret-files.ts'
-import type { Access } from '../../functions/host/access.ts'
-import { UsageError } from '../command.ts'
+import { UsageError } from '../../base/command-error.ts'
+import { contentsOf } from '../build/project/file-contents.ts'
+import { IGNORE_FILE, IgnoreList } from '../build/project/ignore-list.ts'
+import type { Plan } from '../build/project/plan.ts'
+import type { Code } from '../build/project/project.ts'
+import { isProgram, USER_TOKEN } from '../build/project/secret-files.ts'
+import type { Access } from '../host/access.ts'
 
 interface Published {
   readonly path: string

@@ -1,27 +1,14 @@
-/** Stops a function on all machines, so that a command can change the files in its bucket. */
+/** Pauses a function for a command that changes its database, also if that is interrupted. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
 import { advice, onCluster, plain } from '../../base/pure/advice.ts'
+import { rollout } from '../../functions/deploy/rollout.ts'
+import { StillRunningError, setStopped, untilStopped } from '../../functions/deploy/stopping.ts'
 import type { Access } from '../../functions/host/access.ts'
-import { hostsOf } from '../../functions/host/presence.ts'
-import {
-  type FunctionRecord,
-  isPaused,
-  type Stopped,
-  stoppedText,
-} from '../../functions/store/record.ts'
-import { exclusively, presentOf, writeVersion } from '../../functions/store/versions.ts'
-import { Registry } from '../../functions/workerd/cluster/registry.ts'
-import type { HostPorts } from '../../protocol/host-answers.ts'
-import { HOST_PORTS_OPERATION } from '../../protocol/host-ports.ts'
+import { type FunctionRecord, isPaused, stoppedText } from '../../functions/store/record.ts'
+import { presentOf } from '../../functions/store/versions.ts'
 import { CommandError, failureOf, type Io, warn } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
-import { rollout } from './rollout.ts'
-
-const STOP_MS_MAX = 60_000
-
-export class StillRunningError extends CommandError {}
 
 /**
  * Runs `work` while the function is stopped. Its data must be whole after each step, because
@@ -79,35 +66,4 @@ export async function whilePaused<T>(
     }
     forget()
   }
-}
-
-/** Stores a version that differs only in whether it is stopped. */
-export function setStopped(
-  access: Access,
-  name: string,
-  stoppedOf: (present: FunctionRecord) => Stopped | undefined,
-): Promise<FunctionRecord> {
-  const change = (present: FunctionRecord): FunctionRecord => {
-    if (present.version === 0) throw new CommandError('not-found', `${name} must be deployed first`)
-    return { ...present, stopped: stoppedOf(present) }
-  }
-  return persistently(() =>
-    exclusively(access, name, (held) => writeVersion(access, name, change, held)),
-  )
-}
-
-export async function untilStopped(access: Access, name: string): Promise<void> {
-  const { client } = access
-  const { sharedKey } = (await client.admin(HOST_PORTS_OPERATION)) as HostPorts
-  const registry = new Registry(() => client, sharedKey)
-  for (const endMs = performance.now() + STOP_MS_MAX; performance.now() < endMs; await sleep(100)) {
-    const isServed = (await hostsOf(access)).some(
-      ({ functions }) => typeof functions?.[name]?.version === 'number',
-    )
-    if (!isServed && !(await registry.list()).instances.some((one) => one.name === name)) return
-  }
-  throw new StillRunningError(
-    'timeout',
-    `${name} must stop on all machines, but still runs after ${STOP_MS_MAX / 1000} s`,
-  )
 }

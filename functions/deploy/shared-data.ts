@@ -2,10 +2,12 @@
  * What functions have in common. A queue has one consumer. A D1 database or an R2 bucket is stored
  * with one function, its keeper, through which the others reach it.
  */
+
+import { CommandError, UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
-import type { Access } from '../../functions/host/access.ts'
-import type { Bindings, FunctionRecord } from '../../functions/store/record.ts'
-import { functionNames, recordAt } from '../../functions/store/versions.ts'
+import type { Access } from '../host/access.ts'
+import type { Bindings, FunctionRecord } from '../store/record.ts'
+import { functionNames, recordAt } from '../store/versions.ts'
 import {
   keptStores,
   type SharedStore,
@@ -13,8 +15,7 @@ import {
   sharedStores,
   storeText,
   type WorkerdBinding,
-} from '../../functions/store/workerd-bindings.ts'
-import { CommandError, UsageError } from '../command.ts'
+} from '../store/workerd-bindings.ts'
 
 export type Version = Pick<FunctionRecord, 'name' | 'bindings'>
 

@@ -1,10 +1,11 @@
 /** Tells how a new version pauses an app whose database is large. */
+
+import { sizeText } from '../../base/pure/amounts.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { sizeText } from '../../diagnosis/finding.ts'
-import type { FunctionRecord } from '../../functions/store/record.ts'
-import { isStateful } from '../../functions/store/workerd-bindings.ts'
-import { bucketOf } from '../../functions/workerd/account.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { isStateful } from '../store/workerd-bindings.ts'
+import { bucketOf } from '../workerd/account.ts'
 
 /** A smaller database is stored anew in about the time that a deploy takes anyway. */
 const LARGE_BYTES_MIN = 16 * 2 ** 20

@@ -5,9 +5,9 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import picomatch from 'picomatch'
-import type { Database } from '../../functions/build/project/workerd-config.ts'
-import { isFolder } from '../../functions/build/project/wrangler-file.ts'
-import { UsageError } from '../command.ts'
+import { UsageError } from '../../base/command-error.ts'
+import type { Database } from '../build/project/workerd-config.ts'
+import { isFolder } from '../build/project/wrangler-file.ts'
 
 export function migrationNames({
   migrationsDirectory: folder,

@@ -1,15 +1,12 @@
 /** The restore points that are taken before a step that destroys data. */
 
-import { persistently } from '../../backup/cluster-calls.ts'
-import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
-import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
-import type { PointInfo } from '../../protocol/points.ts'
-import { CommandError, failureOf } from '../command.ts'
-import { insist } from './calls.ts'
+import { CommandError, failureOf } from '../base/command-error.ts'
+import { advice, onCluster, type Text } from '../base/pure/advice.ts'
+import { callAdmin } from '../client/admin/call.ts'
+import type { Client } from '../client/client.ts'
+import type { PointInfo } from '../protocol/points.ts'
+import { persistently } from './cluster-calls.ts'
 
-/** A large state takes this long on slow disks and lines. */
-const TAKING_MS_MAX = 1_800_000
 const REFUSED_MS_MAX = 20_000
 
 export class NoPointError extends CommandError {}
@@ -23,13 +20,11 @@ export async function takePoint(
   const reason = note.slice(0, 200)
   let lastId: number | undefined
   const attempt = async (): Promise<PointInfo> => {
-    const all = await insist(client, 'points', {})
+    const all = await persistently(() => callAdmin(client, 'points.list', {}))
     lastId ??= Math.max(0, ...all.map(({ id }) => id))
     // An earlier attempt may have lost only its answer.
     const taken = all.find((one) => one.id > Number(lastId) && one.reason === reason)
-    return (
-      taken ?? (await askFiles(client, 'takePoint', { reason }, { timeoutMs: TAKING_MS_MAX })).head
-    )
+    return taken ?? callAdmin(client, 'points.take', { reason })
   }
   // A node that answers, but cannot write the copies, has failed disks or members.
   const givesUp = (error: Error, failingMs: number): boolean =>

@@ -1,0 +1,8 @@
+/**
+ * The package `raft-p2p/admin`. Apart from `administer`, its calls read local files or build code,
+ * so they need Node, Bun or Deno.
+ */
+
+export type * from '../../functions/deploy/app-types.ts'
+export { Apps } from '../../functions/deploy/apps.ts'
+export { administer } from './call.ts'

@@ -1,0 +1,261 @@
+/** Apps for programs. It checks the options, and calls what the commands call. */
+import { existsSync } from 'node:fs'
+import { failureOf, UsageError } from '../../base/command-error.ts'
+import {
+  checkFields,
+  FLAG,
+  type Kind,
+  oneOf,
+  type Rules,
+  SIGNAL,
+  TEXT,
+} from '../../base/options/check.ts'
+import { plain, type Text } from '../../base/pure/advice.ts'
+import { integer, listOf, text } from '../../base/pure/shapes.ts'
+import type { Client } from '../../client/client.ts'
+import { aborted } from '../../client/retry.ts'
+import { checkName, hostNameIn } from '../build/names.ts'
+import { checkCron } from '../build/project/cron.ts'
+import { type Access, accessOf } from '../host/access.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { functionNames, presentOf, unsignedWarning } from '../store/versions.ts'
+import type {
+  AppChange,
+  AppChangeOptions,
+  AppInfo,
+  AppOptions,
+  DeployOptions,
+} from './app-types.ts'
+import { planRemoval, removeApp, requireApp, rollBackApp, rolledBack, startApp } from './changes.ts'
+import { ALL_KEYS, buildApp, planDeploy, workingUrls } from './deploy.ts'
+import type { Choices } from './release.ts'
+import { rollout } from './rollout.ts'
+import { migrationWarnings } from './unapplied.ts'
+import {
+  changeVariable,
+  checkVariableName,
+  exposureWarning,
+  type VariableChange,
+} from './variables.ts'
+
+/** Unlike FLAG and TEXT these tolerate no other type. */
+const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
+const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }
+const STRINGS: Kind = { wanted: 'a list of strings', fits: listOf(text(Infinity), Infinity) }
+const CALL: Rules<AppOptions> = { signal: SIGNAL }
+const CHANGE: Rules<AppChangeOptions> = { ...CALL, dryRun: BOOLEAN }
+const DEPLOY: Rules<DeployOptions> = {
+  ...CHANGE,
+  name: STRING,
+  env: STRING,
+  engine: oneOf('workerd', 'built-in'),
+  port: { wanted: 'an integer from 1 to 65535', fits: integer(1, 65_535) },
+  hosts: STRINGS,
+  crons: STRINGS,
+  watch: STRING,
+  keepRunning: BOOLEAN,
+  shareWith: STRING,
+}
+
+/**
+ * `deploy` and the `functions` commands as calls. They never ask: see what would be lost with
+ * `dryRun`. An unknown option is a TypeError.
+ */
+export class Apps {
+  readonly #client: Client
+
+  /** The client needs the admin role. */
+  constructor(client: Client) {
+    this.#client = client
+  }
+
+  /** Lists the apps by name. */
+  async list(): Promise<AppInfo[]> {
+    const access = await accessOf(this.#client)
+    const names = await functionNames(access)
+    return Promise.all(names.map(async (name) => infoOf(await presentOf(access, name))))
+  }
+
+  /** Builds a project's folder or a module in this process, and waits until the hosts serve it. */
+  async deploy(path: string, options: DeployOptions = {}): Promise<AppChange> {
+    checkFields('apps.deploy', options, DEPLOY)
+    const { name = null, env = null, engine = null } = options
+    if (name !== null) checkName(name)
+    if (typeof path !== 'string' || !existsSync(path))
+      throw new UsageError(`there is no folder or file ${path}`)
+    const choices = await choicesOf(options)
+    const topicFile = process.env.RAFT_P2P_TOPIC_FILE || null
+    const built = await buildApp({ path, name, environment: env, topicFile, engine })
+    const access = await accessOf(this.#client)
+    const warnings: Text[] = []
+    const planned = await planDeploy(access, built, choices, (more) => warnings.push(...more))
+    const { present, losses } = planned
+    if (planned.isUnconfined) warnings.push(ALL_KEYS)
+    requireWanted(options)
+    if (options.dryRun) {
+      await planned.check()
+      return { ...changeOf(present, warnings), losses }
+    }
+    const { record, notes } = await planned.apply(true)
+    const { urls, problems } = await served(access, record, options)
+    warnings.push(...notes, ...(await migrationWarnings(access, built.plan, record, { env })))
+    return { ...changeOf(record, warnings), urls: workingUrls(built.plan, urls), problems, losses }
+  }
+
+  /** Deploys the previous code again. Each further rollback goes one more version back. */
+  async rollback(name: string, options: AppChangeOptions = {}): Promise<AppChange> {
+    const { access, present, warnings } = await this.#find('rollback', name, options, CHANGE)
+    if (options.dryRun) return rolledBack(access, present).then(() => changeOf(present, warnings))
+    return served(access, await rollBackApp(access, name, present.version), options, warnings)
+  }
+
+  /** Starts a copy that an undo has made, or ends a pause. */
+  async start(name: string, options: AppOptions = {}): Promise<AppChange> {
+    const { access, present } = await this.#find('start', name, options, CALL)
+    const isRunning = present.version > 0 && !present.stopped
+    return served(access, isRunning ? present : await startApp(access, present), options)
+  }
+
+  /** Sets a variable of `env`, also before the first deploy. */
+  async set(
+    name: string,
+    key: string,
+    value: string,
+    options: AppOptions = {},
+  ): Promise<AppChange> {
+    if (typeof value !== 'string')
+      throw new TypeError(`a setting must be a string, but is of type ${typeof value}`)
+    return this.#vary('set', { name, key, variable: { value } }, options)
+  }
+
+  /** Like `set`, but the value is encrypted, and is never listed. */
+  async secret(
+    name: string,
+    key: string,
+    secret: string | Uint8Array,
+    options: AppOptions = {},
+  ): Promise<AppChange> {
+    if (!(typeof secret === 'string' || secret instanceof Uint8Array) || secret.length === 0)
+      throw new TypeError('a secret must be a string or bytes, and must not be empty')
+    return this.#vary('secret', { name, key, variable: { secret } }, options)
+  }
+
+  /** Removes a setting or a secret. A rollback does not bring it back. */
+  unset(name: string, key: string, options: AppOptions = {}): Promise<AppChange> {
+    return this.#vary('unset', { name, key, variable: null }, options)
+  }
+
+  /** Removes an app with its versions, settings and secrets. Its stored data stays. */
+  async remove(name: string, options: AppChangeOptions = {}): Promise<AppChange> {
+    const { access } = await this.#find('remove', name, options, CHANGE)
+    await requireApp(access, name)
+    const { present, losses } = await planRemoval(access, name)
+    const warnings: Text[] = []
+    if (!options.dryRun)
+      await removeApp(access, name, { planned: null, warn: (one) => warnings.push(one) })
+    return { ...changeOf(present, warnings), losses }
+  }
+
+  async #vary(
+    method: string,
+    change: Omit<VariableChange, 'planned'>,
+    options: AppOptions,
+  ): Promise<AppChange> {
+    const { name, key } = change
+    checkVariableName(typeof key === 'string' ? key : '')
+    const { access, present, warnings } = await this.#find(method, name, options, CALL)
+    if (method === 'set' && Object.hasOwn(present.secrets, key)) warnings.push(exposureWarning(key))
+    return served(
+      access,
+      await changeVariable(access, { ...change, planned: null }),
+      options,
+      warnings,
+    )
+  }
+
+  async #find(
+    method: string,
+    name: string,
+    options: AppOptions,
+    rules: Rules<AppOptions>,
+  ): Promise<{ access: Access; present: FunctionRecord; warnings: Text[] }> {
+    checkFields(`apps.${method}`, options, rules)
+    if (typeof name !== 'string')
+      throw new TypeError(`apps.${method} takes the name of an app first`)
+    checkName(name)
+    const access = await accessOf(this.#client)
+    const unsigned = await unsignedWarning(access, name)
+    const present = await presentOf(access, name)
+    requireWanted(options)
+    return { access, present, warnings: unsigned === null ? [] : [unsigned] }
+  }
+}
+
+function requireWanted({ signal }: AppOptions): void {
+  if (signal?.aborted) throw aborted(signal)
+}
+
+/** The version is stored, so a failure is no error: the caller might repeat a rollback. */
+async function served(
+  access: Access,
+  record: FunctionRecord,
+  { signal }: AppOptions,
+  warnings: readonly Text[] = [],
+): Promise<AppChange> {
+  const change = changeOf(record, warnings)
+  if (record.version === 0) return change
+  try {
+    const hosts = await rollout(access, record, signal)
+    const problems = hosts.flatMap(({ node, reason }) =>
+      reason === null ? [] : `${node}: ${plain(reason)}`,
+    )
+    if (hosts.length === 0 && !record.stopped) problems.push('no machine runs functions')
+    return { ...change, urls: [...new Set(hosts.flatMap(({ urls }) => urls))], problems }
+  } catch (error) {
+    return {
+      ...change,
+      problems: [`the wait for the hosts has ended: ${plain(failureOf(error).message)}`],
+    }
+  }
+}
+
+function changeOf(record: FunctionRecord, warnings: readonly Text[]): AppChange {
+  return { ...infoOf(record), urls: [], problems: [], warnings: warnings.map(plain), losses: [] }
+}
+
+function infoOf(record: FunctionRecord): AppInfo {
+  const { name, version, port, hosts, settings } = record
+  const crons = record.crons.map((one) => one.text)
+  const secrets = Object.keys(record.secrets)
+  return {
+    name,
+    version,
+    port,
+    hosts,
+    crons,
+    settings,
+    secrets,
+    isStopped: Boolean(record.stopped),
+  }
+}
+
+async function choicesOf(options: DeployOptions): Promise<Choices> {
+  const { port, watch, keepRunning, shareWith } = options
+  const crons = [...new Set(options.crons)].map((one) => ({ text: one, expression: one }))
+  for (const one of crons) await checkCron(one, '"crons"')
+  const hosts = options.hosts?.map((one) => {
+    const name = hostNameIn(one)
+    if (name !== null) return name
+    throw new UsageError(
+      `"hosts" takes names such as app.example.com, without a port or *, not "${one}"`,
+    )
+  })
+  return {
+    ...(options.crons !== undefined && { crons }),
+    ...(options.hosts !== undefined && { hosts: [...new Set(hosts)] }),
+    ...(port !== undefined && { port }),
+    ...(watch !== undefined && { watch }),
+    ...(shareWith !== undefined && { shareWith }),
+    ...(keepRunning !== undefined && { keepsRunning: keepRunning || undefined }),
+  }
+}

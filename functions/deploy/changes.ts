@@ -1,0 +1,149 @@
+/** The changes of a deployed function that need no project: rollback, start and removal. */
+
+import { CommandError, UsageError } from '../../base/command-error.ts'
+import type { Text } from '../../base/pure/advice.ts'
+import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
+import type { Loss } from '../../protocol/status.ts'
+import { haveSameClasses } from '../build/project/classes.ts'
+import type { Access } from '../host/access.ts'
+import { blobsPrefix } from '../store/blobs.ts'
+import {
+  type FunctionRecord,
+  isPaused,
+  keyOf,
+  keyOfPending,
+  keyOfVersion,
+  NO_BINDINGS,
+  stoppedText,
+} from '../store/record.ts'
+import { whileHeld } from '../store/uploads.ts'
+import { addVersion, earlierCode, exclusively, presentOf } from '../store/versions.ts'
+import { keepClasses } from './kept-classes.ts'
+import { requireAsPlanned } from './losses.ts'
+import { checkConsumers, checkStillKept, counterpartIn, othersOf, withEnv } from './shared-data.ts'
+import { setStopped } from './stopping.ts'
+
+/**
+ * Whether the function exists, even if it has only secrets so far, or only the files of an
+ * interrupted deploy or removal.
+ */
+async function exists({ client }: Access, name: string): Promise<boolean> {
+  const prefixes = [keyOfPending(name), blobsPrefix(name), keyOfVersion(name, 0).slice(0, -1)]
+  const pages = await Promise.all(
+    prefixes.map((one) => client.list(one, { keysOnly: true, limit: 1 })),
+  )
+  return pages.some(({ items }) => items.length > 0) || (await client.get(keyOf(name))) !== null
+}
+
+export async function requireApp(access: Access, name: string): Promise<void> {
+  if (!(await exists(access, name)))
+    throw new CommandError('not-found', `there is no function ${name}`)
+}
+
+/** Returns the version that a rollback of `present` would store. Its `codeOf` names the code. */
+export async function rolledBack(access: Access, present: FunctionRecord): Promise<FunctionRecord> {
+  const { name } = present
+  const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
+  const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
+  if (earlier === null)
+    throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
+  if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
+    throw new UsageError(
+      `a rollback must keep the Durable Object classes, but a migration has changed them since version ${earlier.version}`,
+      'Deploy the earlier code with the present migrations and classes',
+    )
+  }
+  // A rollback leaves the data as it is, and so also whose data the function uses.
+  const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
+  checkStillKept(present, bindings, await othersOf(access, name))
+  return {
+    ...earlier,
+    bindings,
+    settings,
+    secrets,
+    port,
+    hosts,
+    stopped,
+    allowed,
+    memoryMb,
+    keepsRunning,
+  }
+}
+
+/**
+ * Deploys the previous code again. Each further rollback goes one more version back, so only one
+ * with `ifVersion` is safe to repeat.
+ */
+export function rollBackApp(
+  access: Access,
+  name: string,
+  ifVersion?: number,
+): Promise<FunctionRecord> {
+  return addVersion(access, name, (present) => {
+    if ((ifVersion ?? present.version) === present.version) return rolledBack(access, present)
+    throw new CommandError(
+      'compare-failed',
+      `${name} must be at version ${ifVersion}, but is at ${present.version}, so nothing was changed`,
+    )
+  })
+}
+
+/** Starts a copy that `undo` has made, or ends a pause. */
+export async function startApp(access: Access, before: FunctionRecord): Promise<FunctionRecord> {
+  const { name } = before
+  checkConsumers(before, await othersOf(access, name))
+  return setStopped(access, name, ({ stopped }) => {
+    if (stopped?.is !== 'restoring' || isPaused(stopped)) return undefined
+    throw new CommandError('unsafe', stoppedText(name, stopped))
+  })
+}
+
+/** Throws if another function uses its data. */
+export async function planRemoval(
+  access: Access,
+  name: string,
+): Promise<{ readonly present: FunctionRecord; readonly losses: readonly Loss[] }> {
+  const present = await presentOf(access, name)
+  checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
+  const text = `This removes ${name} with all its versions, settings and secrets. Its stored data stays.`
+  return { present, losses: [{ kind: 'app', text }] }
+}
+
+interface Removal {
+  /** The version that the user has seen, or null to remove any. */
+  readonly planned: FunctionRecord | null
+  readonly warn: (text: Text) => void
+  /** Runs after the first step, which a later failure does not take back. */
+  readonly onStopped?: () => void
+}
+
+export async function removeApp(
+  access: Access,
+  name: string,
+  { planned, warn, onStopped }: Removal,
+): Promise<void> {
+  const { client } = access
+  await exclusively(access, name, async (held) => {
+    const present = await presentOf(access, name)
+    if (planned) requireAsPlanned(planned, present)
+    checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
+    if (present.stopped?.is === 'restoring' && !isPaused(present.stopped))
+      warn(
+        `half of a restore stays in the bucket of ${name}: empty that before you deploy under this name`,
+      )
+    await keepClasses(client, present).catch((error) => {
+      // A full cluster must let a function go.
+      if (error?.code !== 'quota') throw error
+      warn(`the list of the classes of ${name} could not be kept: ${error.message}`)
+    })
+    await whileHeld(access, held, [['delete', keyOf(name)]])
+    onStopped?.()
+    for (const key of Object.values(keysOfSchedule(keyOf(name))))
+      await whileHeld(access, held, [['delete', key]])
+    // The versions go last, so that a repetition still finds the function.
+    for (const prefix of [keysOfSchedule(`${keyOf(name)}/`).newest, `${keyOf(name)}/`])
+      await whileHeld(access, held, [['deleteRange', { prefix }]])
+    const secrets = Object.keys(present.secrets).join(', ')
+    if (secrets !== '') warn(`the secrets of ${name} are removed with it: ${secrets}`)
+  })
+}

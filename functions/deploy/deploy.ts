@@ -1,0 +1,121 @@
+/**
+ * A deploy in three steps, between which a front end connects and asks: `buildApp` needs no
+ * cluster, `planDeploy` changes nothing, and the plan's `apply` stores the version.
+ */
+
+import type { Text } from '../../base/pure/advice.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
+import type { Loss } from '../../protocol/status.ts'
+import { type Plan, planOf } from '../build/project/plan.ts'
+import { type Code, codeFor, projectOf } from '../build/project/project.ts'
+import type { Access } from '../host/access.ts'
+import type { FunctionRecord } from '../store/record.ts'
+import { presentOf, unsignedWarning } from '../store/versions.ts'
+import type { Engine } from '../store/workerd-bindings.ts'
+import { pauseWarning } from './deploy-pause.ts'
+import { checkDerivedName, withOrigin } from './derived-name.ts'
+import { chooseEngine, destinationOf, localDestination } from './engine.ts'
+import { keepClasses, keptClasses } from './kept-classes.ts'
+import { deletedClasses, droppedSettings } from './losses.ts'
+import { checkTokens } from './published-tokens.ts'
+import { type Choices, checkRelease, release } from './release.ts'
+
+export interface AppSource {
+  /** A project's folder, or a module. */
+  readonly path: string
+  /** With null the project gives the name. */
+  readonly name: string | null
+  /** The environment of the wrangler file. */
+  readonly environment: string | null
+  /** This file is never published. */
+  readonly topicFile: string | null
+  /** With null the deployed version or the project decides. */
+  readonly engine: Engine | null
+}
+
+export interface BuiltApp extends AppSource {
+  readonly plan: Plan
+  readonly early: Code
+}
+
+export interface DeployPlan {
+  readonly present: FunctionRecord
+  readonly losses: readonly Loss[]
+  /** Whether a new app would get all keys, as on the built-in engine without strict access. */
+  readonly isUnconfined: boolean
+  /** Runs the checks of `apply`, and changes nothing. */
+  check(): Promise<void>
+  /** `takesPoint` asks for a restore point before a loss. */
+  apply(
+    takesPoint: boolean,
+  ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly Text[] }>
+}
+
+export const ALL_KEYS = advice`on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: ${onCluster('config set access=strict')}`
+
+export async function buildApp(source: AppSource): Promise<BuiltApp> {
+  const { path, name, environment, topicFile, engine } = source
+  const plan = await planOf({ path, name, environment, topicFile, mode: 'production', touch() {} })
+  return { ...source, plan, early: await earlyCode(plan, engine) }
+}
+
+export async function planDeploy(
+  access: Access,
+  { plan, early, ...source }: BuiltApp,
+  choices: Choices,
+  warn: (warnings: readonly Text[]) => void,
+): Promise<DeployPlan> {
+  const { client } = access
+  const present = await presentOf(access, plan.name)
+  if (source.name === null) checkDerivedName(plan, present)
+  const engine = chooseEngine(plan, source.engine, await destinationOf(access, present))
+  const code = engine === early.engine ? early : await codeFor(plan, engine)
+  const isResumed = engine === 'workerd' && present.bindings.workerd === undefined
+  const kept = isResumed ? await keptClasses(client, plan.name) : null
+  const project = withOrigin(projectOf(plan, code, present.bindings, kept), plan)
+  const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
+  warn(project.warnings)
+  const { keepsRunning } = { ...present, ...choices }
+  if (project.timersWarning && !keepsRunning) warn([project.timersWarning])
+  warn(await checkTokens(access, plan, code))
+  warn(droppedSettings(present, project, choices))
+  const pause = await pauseWarning(client, present)
+  if (pause !== null) warn([pause])
+  return {
+    present,
+    losses: deletedClasses(present, project).map((one) => ({
+      kind: 'objects',
+      text: `The app loses the Durable Objects of the class ${one}.`,
+    })),
+    isUnconfined: present.version === 0 && engine === 'built-in' && !access.confinesApps,
+    check: async () => warn((await checkRelease(access, project, choices)).warnings),
+    async apply(takesPoint) {
+      const released = await release(access, project, choices, present.bindings, takesPoint)
+      warn([...released.warnings, ...(unsigned === null ? [] : [unsigned])])
+      // A failure is harmless while the version is deployed, and a removal writes them too.
+      await keepClasses(client, released.record).catch(() => {})
+      return released
+    },
+  }
+}
+
+/** The paths of a site or a server begin at the root, so it does not work below /fn/. */
+export function workingUrls({ recognised }: Plan, urls: readonly string[]): string[] {
+  return [...new Set(urls)].filter((url) => !(recognised && url.includes('/fn/')))
+}
+
+/**
+ * Builds for the likely engine before the cluster is asked, so that code that builds for no engine
+ * is refused without a cluster.
+ */
+async function earlyCode(plan: Plan, flag: Engine | null): Promise<Code> {
+  const likely = chooseEngine(plan, flag, localDestination())
+  try {
+    return await codeFor(plan, likely)
+  } catch (error) {
+    if (flag !== null || plan.workerdProducts.length > 0) throw error
+    return codeFor(plan, likely === 'workerd' ? 'built-in' : 'workerd').catch(() => {
+      throw error
+    })
+  }
+}

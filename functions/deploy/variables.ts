@@ -1,0 +1,81 @@
+/** Changes the settings and secrets of a function, each time as a new version. */
+
+import { CommandError, UsageError } from '../../base/command-error.ts'
+import { HYPERDRIVE, hyperdriveOf } from '../bindings/hyperdrive.ts'
+import type { Access } from '../host/access.ts'
+import { type FunctionRecord, isBinding, keyOf } from '../store/record.ts'
+import { storedSecret } from '../store/secret-value.ts'
+import { addVersion } from '../store/versions.ts'
+import { requireAsPlanned } from './losses.ts'
+
+const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
+const VARIABLES_BYTES_MAX = 32_000
+
+export interface VariableChange {
+  readonly name: string
+  readonly key: string
+  /** It has one of the two fields. Null removes the variable. */
+  readonly variable: { readonly value?: string; readonly secret?: string | Uint8Array } | null
+  /** The version that the user has seen, or null to change any. */
+  readonly planned: FunctionRecord | null
+}
+
+export function checkVariableName(key: string): void {
+  // The error does not quote the invalid KEY, because the user may have typed the secret there by
+  // mistake.
+  if (!VARIABLE.test(key)) {
+    throw new UsageError(
+      'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once',
+    )
+  }
+}
+
+export function changeVariable(
+  access: Access,
+  { name, key, variable, planned }: VariableChange,
+): Promise<FunctionRecord> {
+  const { value, secret } = variable ?? {}
+  return addVersion(access, name, async (present) => {
+    if (planned) requireAsPlanned(planned, present)
+    const isUnsigned = present.version === 0 && (await access.client.get(keyOf(name))) !== null
+    if (isUnsigned)
+      throw new CommandError(
+        'not-found',
+        `${name} is not signed by an administrator: deploy ${name} again first`,
+      )
+    if (variable !== null && isBinding(present.bindings, key)) {
+      throw new UsageError(
+        `${key} is a binding of ${name}: choose another KEY, or take ${key} out of the wrangler file and deploy again`,
+      )
+    }
+    if (
+      variable !== null &&
+      present.bindings.unavailable?.[key] === HYPERDRIVE &&
+      !hyperdriveOf(`${secret ?? value}`)
+    )
+      throw new UsageError(
+        `${key} is a Hyperdrive binding, and takes a URL such as postgres://USER:PASSWORD@HOST/DATABASE or mysql://...`,
+      )
+    const { [key]: oldSetting, ...settings } = { ...present.settings }
+    const { [key]: oldSecret, ...secrets } = { ...present.secrets }
+    if (secret !== undefined) secrets[key] = storedSecret(secret)
+    else if (value !== undefined) settings[key] = value
+    else if ((oldSetting ?? oldSecret) === undefined) {
+      throw noVariable(name, key)
+    }
+    if (Buffer.byteLength(JSON.stringify([settings, secrets])) > VARIABLES_BYTES_MAX) {
+      throw new UsageError(
+        `settings and secrets may have at most ${VARIABLES_BYTES_MAX} bytes in all`,
+      )
+    }
+    return { ...present, settings, secrets }
+  })
+}
+
+export function noVariable(name: string, key: string): CommandError {
+  return new CommandError('not-found', `the function ${name} has no setting or secret ${key}`)
+}
+
+export function exposureWarning(key: string): string {
+  return `${key} was a secret, and is now a setting, whose value is listed`
+}

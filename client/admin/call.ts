@@ -23,11 +23,14 @@ import { repeatedly, withoutDoubt } from '../files/requests.ts'
 import { CALL } from '../options/methods.ts'
 
 /** A `Client`, or an embedded node. */
-export interface Administered extends FileConnection {
+export interface Administered {
+  /** As `Client.admin`. */
+  admin(name: string, args: unknown, options: CallOptions): Promise<unknown>
+  /** As `Client.status`. */
   status(options?: CallOptions): Promise<NodeStatus>
 }
 
-type DryRunOf<Name extends DryRunName> = Name extends PlannedName
+type DryRunOf<Name extends OperationName> = Name extends PlannedName
   ? Plan
   : ResultOf<Name> & { readonly losses: readonly Loss[] }
 
@@ -84,24 +87,12 @@ function asRead<T>(send: () => Promise<T>, options: CallOptions): Promise<T> {
  * Runs an [admin operation](admin.md), such as `buckets.create`, with the arguments and the result
  * of its HTTP route. With `dryRun: true` it changes nothing, and returns the `losses`.
  */
-export function administer<Name extends PublicName & DryRunName>(
+export async function administer<Name extends PublicName, IsDry extends boolean = false>(
   client: Administered,
   name: Name,
-  args: ArgumentsOf<Name> & { readonly dryRun: true },
-  options?: CallOptions,
-): Promise<DryRunOf<Name>>
-export function administer<Name extends PublicName>(
-  client: Administered,
-  name: Name,
-  args?: ArgumentsOf<Name>,
-  options?: CallOptions,
-): Promise<ResultOf<Name>>
-export async function administer(
-  client: Administered,
-  name: PublicName,
-  given: object = {},
+  args?: ArgumentsOf<Name> & { readonly dryRun?: IsDry },
   options: CallOptions = {},
-): Promise<unknown> {
+): Promise<IsDry extends true ? DryRunOf<Name> : ResultOf<Name>> {
   // `checkOptions` only warns of an unknown option, and the operation would then run.
   if ('dryRun' in Object(options))
     throw badRequest('"dryRun" must be among the arguments, but is among the options')
@@ -110,9 +101,8 @@ export async function administer(
     throw badRequest(
       `the operation must be one of ${PUBLIC_NAMES.join(', ')}, but is ${JSON.stringify(name)}`,
     )
-  const { dryRun: isDryRun, ...args } = parseArguments(ADMIN_TABLE[name], given)
+  const { dryRun: isDryRun, ...checked } = parseArguments(ADMIN_TABLE[name], args ?? {})
   const call = { signal: options.signal, timeoutMs: options.timeoutMs }
-  return isDryRun
-    ? dryRun(client, name as DryRunName, args as never, call)
-    : callAdmin(client, name, args as never, call)
+  if (isDryRun) return dryRun(client, name as DryRunName, checked as never, call) as never
+  return callAdmin(client, name, checked as never, call) as never
 }

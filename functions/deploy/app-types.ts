@@ -20,27 +20,38 @@ export interface DeployOptions extends AppChangeOptions {
   readonly name?: string | undefined
   /** The environment of the wrangler file. */
   readonly env?: string | undefined
+  /** By default that of the deployed version, or the one that the project needs. */
   readonly engine?: 'workerd' | 'built-in' | undefined
+  /** A port of its own on each host. */
   readonly port?: number | null | undefined
+  /** The host names that lead to it. */
   readonly hosts?: readonly string[] | undefined
+  /** The schedules of its `scheduled` handler. */
   readonly crons?: readonly string[] | undefined
   /** The prefix of the keys whose changes the app gets. */
   readonly watch?: string | null | undefined
+  /** Whether it also runs without requests. */
   readonly keepRunning?: boolean | undefined
   /** The app whose databases and buckets this one uses. */
   readonly shareWith?: string | null | undefined
 }
 
 export interface AppInfo {
+  /** The name of the app. */
   readonly name: string
   /** It is 0 if no code is deployed, or if no administrator has signed it. */
   readonly version: number
+  /** Its own port, if it has one. */
   readonly port: number | null
+  /** The host names that lead to it. */
   readonly hosts: readonly string[]
+  /** Its schedules. */
   readonly crons: readonly string[]
+  /** The variables of `env` that are no secrets. */
   readonly settings: Readonly<Record<string, string>>
   /** Only their names. */
   readonly secrets: readonly string[]
+  /** Whether it waits for `start`, or for the end of an undo. */
   readonly isStopped: boolean
 }
 
@@ -50,6 +61,8 @@ export interface AppChange extends AppInfo {
   readonly urls: readonly string[]
   /** One for each host that does not serve it. The version is stored all the same. */
   readonly problems: readonly string[]
+  /** What the command would print as warnings and notes. */
   readonly warnings: readonly string[]
+  /** What a deploy or a removal destroys. */
   readonly losses: readonly Loss[]
 }

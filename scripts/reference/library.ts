@@ -27,6 +27,10 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
     heading: 'raft-p2p/testing',
     what: 'A simulated cluster in virtual time, to test a state machine.',
   },
+  'client/admin/node.ts': {
+    heading: 'raft-p2p/admin',
+    what: 'Apps, undo and backups, for Node, Bun and Deno.',
+  },
   'client/cron.ts': { heading: 'raft-p2p/cron', what: 'The adapter for node-cron.' },
   'client/keyv.ts': { heading: 'raft-p2p/keyv', what: 'The adapter for Keyv.' },
   'client/unstorage.ts': { heading: 'raft-p2p/unstorage', what: 'The adapter for unstorage.' },
@@ -35,6 +39,9 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
     what: 'Files and requests for bulk data beside a state machine of your own.',
   },
 }
+
+/** These types are computed from the rows that admin.md shows. */
+const OF_ADMIN_TABLE = ['PublicName', 'ArgumentsOf', 'ResultOf', 'DryRunOf']
 
 /** `connect` first, then the other functions, classes, constants and types. */
 const ORDER = [SymbolFlags.Function, SymbolFlags.Class, SymbolFlags.Variable, SymbolFlags.Type]
@@ -68,6 +75,7 @@ export function libraryPage(source: Source): Page {
   // The loop also visits what it adds.
   for (const entries of shown.values()) {
     for (const symbol of withMembers(entries).flatMap(({ mentions }) => mentions)) {
+      if (OF_ADMIN_TABLE.includes(symbol.name)) continue
       if (!shown.has(symbol) && !(symbol.flags & SymbolFlags.TypeParameter)) show(symbol)
     }
   }

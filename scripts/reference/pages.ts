@@ -1,4 +1,5 @@
 /** All generated pages of docs/reference/. */
+import { adminPage } from './admin.ts'
 import { commandsPage } from './commands.ts'
 import { configurationPage } from './configuration.ts'
 import { errorsPage } from './errors.ts'
@@ -13,6 +14,7 @@ export function referencePages(): Readonly<Record<string, Page>> {
   try {
     return {
       'docs/reference/library.md': libraryPage(source),
+      'docs/reference/admin.md': adminPage(),
       'docs/reference/commands.md': commandsPage(source),
       'docs/reference/configuration.md': configurationPage(source),
       'docs/reference/errors.md': errorsPage(source),

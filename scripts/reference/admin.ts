@@ -1,0 +1,52 @@
+/** docs/reference/admin.md: the public rows of protocol/admin/. */
+import type { JsonSchema } from '../../protocol/admin/fields.ts'
+import { CHANGE } from '../../protocol/admin/members.ts'
+import {
+  ADMIN_TABLE,
+  fieldsOf,
+  PUBLIC_NAMES,
+  type PublicName,
+  routeOf,
+} from '../../protocol/admin/table.ts'
+import { code, type Page, table } from './markdown.ts'
+
+export function adminPage(): Page {
+  return {
+    title: 'Admin operations',
+    blocks: [
+      'A program runs one with `administer(db, name, args)`, and HTTP takes the same arguments as a JSON body. [The guide](../guide/admin.md) has examples. An argument with `?` is optional, and an unknown one is refused. A named user also needs a grant on the bucket.',
+      'With `dryRun`, a change of members or settings returns its usual result, and any other operation `{dryRun, losses}`. Each [loss](library.md#loss) has a `kind` and a `text`.',
+      ...PUBLIC_NAMES.flatMap(blocksOf),
+    ],
+    problems: [],
+  }
+}
+
+function blocksOf(name: PublicName): string[] {
+  const row = ADMIN_TABLE[name]
+  const result =
+    row.result === CHANGE
+      ? 'a [`ChangeResult`](library.md#changeresult)'
+      : code(outlineOf(row.result.schema))
+  const args = Object.entries(fieldsOf(row)).map(([word, { rule, fits, fallback, schema }]) => [
+    code(fits(fallback) ? `${word}?` : word),
+    rule,
+    fallback === undefined
+      ? `${schema.description ?? ''}`
+      : `by default ${code(JSON.stringify(fallback))}`,
+  ])
+  return [
+    `## ${name}`,
+    `${row.summary.replace(/^./, (first) => first.toUpperCase())}. Returns ${result}.`,
+    `Role: ${row.role}. Route: ${code(routeOf(name).join(' '))}. Command: ${code(`${row.command}`)}.`,
+    table(['argument', 'value', 'meaning'], args),
+  ]
+}
+
+/** Returns a text such as `[{name, bytes?}]`. */
+function outlineOf({ type, items, properties, required }: JsonSchema): string {
+  if (type === 'array') return `[${outlineOf(items as JsonSchema)}]`
+  if (type !== 'object') return `${type}`
+  const names = Object.keys(properties ?? {})
+  return `{${names.map((one) => ((required as string[]).includes(one) ? one : `${one}?`)).join(', ')}}`
+}

@@ -8,6 +8,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { basename, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Backups } from '../../../backup/calls/backups.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { outputOf } from '../../support/backup-lab.ts'
 import { loseCopy, readIfPresent } from '../../support/process/chunk-damage.ts'
@@ -21,7 +22,7 @@ const withTools = areInstalled('sqlite3', 'jq') ? test : test.skip
 const SECRET = 'the-password-of-the-shop'
 const CODE = `import { DurableObject, WorkflowEntrypoint } from 'cloudflare:workers'
 export class Box extends DurableObject {
-  add(n) { this.ctx.storage.sql.exec('CREATE TABLE IF NOT EXISTS t (n); INSERT INTO t VALUES (?)', n) }
+  add(n) { this.ctx.storage.sql.exec('CREATE TABLE IF NOT EXISTS t (n INTEGER); INSERT INTO t VALUES (?)', n) }
   addToFacet(name, n) { return this.ctx.facets.get(name, () => ({ class: this.ctx.exports.Drawer })).add(n) }
 }
 export class Drawer extends Box {}
@@ -145,9 +146,12 @@ withTools('an app has its code, assets and settings, and its secrets only on req
   assert.is(spawnSync('grep', ['-r', SECRET, sh('pwd')]).status, 1)
   assert.match(await raft(`import ${sh('pwd')}/apps/shop/kv/NOTES.json --namespace copy`), '1 key')
 
-  const target = `${temporaryDirectory()} --no-encryption`
-  for (const action of ['init', 'run']) await raft(`backup ${action} ${target}`)
-  for (const flags of [' --secrets', ` --secrets --from ${target}`])
+  const named = { target: temporaryDirectory(), key: null }
+  await asAdmin(app.node, async (admin) => {
+    await new Backups(admin).init(named)
+    await new Backups(admin).run(named)
+  })
+  for (const flags of [' --secrets', ` --secrets --from ${named.target} --no-encryption`])
     assert.is((await exported(flags))('jq -r .PASSWORD apps/shop/secrets.json'), SECRET)
 })
 

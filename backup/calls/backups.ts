@@ -207,7 +207,7 @@ export class Backups {
   }
 }
 
-function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {
+export function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {
   return {
     target: target ?? undefined,
     env: env ?? {},

@@ -4,6 +4,7 @@
  */
 
 import pc from 'picocolors'
+import type { PlannedVersions } from '../../backup/undo/planned.ts'
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type {
   BytesLike,
@@ -17,7 +18,6 @@ import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
 import { KEY_BYTES_MAX } from '../../protocol/protocol.ts'
 import type { ClientPlan } from '../declaration.ts'
 import { tellingOutages } from '../output/outages.ts'
-import type { PlannedVersions } from '../output/planned.ts'
 import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 
@@ -126,7 +126,7 @@ export async function planDeletion(
   checkPrefix(key)
   const examples: string[] = []
   // Most commands of this file need no plan, and start faster without the module.
-  const planned = new (await import('../output/planned.ts')).PlannedVersions()
+  const planned = new (await import('../../backup/undo/planned.ts')).PlannedVersions()
   for await (const item of client.listBytes(key, { keysOnly: true })) {
     planned.set(item.key, item.revision)
     if (planned.size <= EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)

@@ -1,5 +1,6 @@
 /** `files ls` and `files rm`. */
 
+import { PlannedVersions } from '../../backup/undo/planned.ts'
 import { messageIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
@@ -17,7 +18,6 @@ import {
   UsageError,
 } from '../command.ts'
 import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
-import { PlannedVersions } from '../output/planned.ts'
 import { withProgress } from '../output/progress.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'

@@ -2,6 +2,7 @@
  * `raft-p2p import [file]`: reads its input twice, first to check all of it, then to put the keys.
  */
 
+import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
 import { hintIn } from '../../base/command-error.ts'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
@@ -18,7 +19,6 @@ import {
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
-import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { type Advance, withProgress } from '../output/progress.ts'
 import { keysIn, type NumberedKey } from './key-file.ts'
 import { importPlan, keysText } from './texts.ts'

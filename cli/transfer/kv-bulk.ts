@@ -1,5 +1,6 @@
 /** `import --namespace`: loads the file of `wrangler kv bulk put`, after checking all of it. */
 
+import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
@@ -20,7 +21,6 @@ import {
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
-import { ABSENT, PlannedVersions } from '../output/planned.ts'
 import { withProgress } from '../output/progress.ts'
 import { importPlan, keysText } from './texts.ts'
 

@@ -1,16 +1,12 @@
-/** The requests of `undo` and `points`, which outlast a change of node and minutes without one. */
+/** Connects for `undo` and `points`. */
 
 import { FIRST_CONTACT_MS, persistently } from '../../backup/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { showWaits } from '../backup/given.ts'
-import { failureOf, type Invocation, textFlag } from '../command.ts'
+import { type Invocation, textFlag } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { ask } from '../objects/requests.ts'
-
-/** The request must be safe to repeat. */
-export const insist: typeof ask = (client, type, args) =>
-  persistently(() => ask(client, type, args))
 
 /** Nothing is lost if the first request fails, so that is tried briefly, or for `--timeout`. */
 export function withPoints<T>(
@@ -24,12 +20,4 @@ export function withPoints<T>(
     work(client, await persistently(() => ask(client, 'points', {}), { givesUp }))
   // Only a client that follows the leader learns the addresses of the other members.
   return withClient(invocation, 'admin', begin, OPERATOR)
-}
-
-/** Returns null if the node is too old to know the request. */
-export function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
-  return answer.catch((error) => {
-    if (failureOf(error).message.includes('"type" must be one of')) return null
-    throw error
-  })
 }

@@ -1,9 +1,9 @@
 /** The commands for restore points. */
 
+import type { UndoKind } from '../../backup/undo/wanted.ts'
 import { KEY } from '../backup/flags.ts'
 import type { CommandGroup, CommandSpec } from '../declaration.ts'
 import { CLIENT, DESTRUCTIVE, type Flags } from '../flags.ts'
-import type { UndoKind } from './wanted.ts'
 
 const MISSING_ONLY: Flags = {
   'missing-only': 'only add what is missing, and change or remove nothing',

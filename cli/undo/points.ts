@@ -2,6 +2,7 @@
 
 import { persistently } from '../../backup/cluster-calls.ts'
 import { takePoint } from '../../backup/safety-point.ts'
+import { ifKnown, insist } from '../../backup/undo/requests.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
@@ -10,7 +11,7 @@ import { pointLines } from '../../protocol/point-text.ts'
 import { holdName, type PointInfo } from '../../protocol/points.ts'
 import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { ifKnown, insist, withPoints } from './calls.ts'
+import { withPoints } from './calls.ts'
 
 function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }

@@ -1,169 +1,66 @@
-/** `undo`: chooses a restore point or a backup, compares it with the present, and asks. */
-
-import { backupAt } from '../../backup/calls/list.ts'
-import { persistently, whileRenewing } from '../../backup/cluster-calls.ts'
-import { advice, joined, onCluster } from '../../base/pure/advice.ts'
-import type { Client } from '../../client/client.ts'
-import { counted } from '../../diagnosis/objects.ts'
-import { type Access, accessOf } from '../../functions/host/access.ts'
-import { stoppedText } from '../../functions/store/record.ts'
-import { functionNames, recordAt } from '../../functions/store/versions.ts'
-import { bucketOf } from '../../functions/workerd/account.ts'
-import { R2_PREFIX } from '../../protocol/objects.ts'
-import type { PointInfo } from '../../protocol/points.ts'
+/** `undo`: reads the command line, asks, and prints what `backup/undo/` has done. */
+import { runUndo } from '../../backup/undo/undo.ts'
+import { checkWanted, SCHEDULED, type UndoKind, type Wanted } from '../../backup/undo/wanted.ts'
 import { openRepository } from '../backup/given.ts'
 import {
-  CommandError,
-  failureOf,
   type Invocation,
   type Run,
   report,
   switchFlag,
+  textFlag,
+  UsageError,
+  warn,
 } from '../command.ts'
-import { timeText } from '../objects/bucket.ts'
-import { pathOf } from '../objects/paths.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
-import { ifKnown, insist, withPoints } from './calls.ts'
-import { type Choices, choicesOf, earlierLines } from './choices.ts'
-import type { Counts } from './differences.ts'
-import { BEFORE_UNDO, type Job, NO_POINT, Restoration } from './restoration.ts'
-import { requireRoom } from './room.ts'
-import { backupSource, pointSource, type Source } from './sources.ts'
-import { type UndoKind, type Wanted, wantedOf } from './wanted.ts'
-import { isMeant } from './when.ts'
+import { withProgress } from '../output/progress.ts'
+import { atAnyEnd } from '../signals.ts'
+import { withPoints } from './calls.ts'
+import { whenOf } from './when.ts'
 
-/** With this value, `--from` means the target of the schedule. */
-const SCHEDULED = 'backup'
+const TARGET_FLAGS = ['from', 'key-file', 'no-encryption']
 
 export function undo(kind: UndoKind): Run {
   return async (invocation) => {
     const wanted = wantedOf(kind, invocation)
+    const target = textFlag(invocation, 'from')
     return withPoints(invocation, async (client, points) => {
-      const access = await persistently(() => accessOf(client))
-      const job = { invocation, access, wanted }
-      if (kind === 'files') await persistently(() => refuseAppState(access, wanted.to))
-      if (wanted.target !== null)
-        return undoFrom(job, await chooseBackup(invocation, client, wanted))
-      const point = await persistently(() => choosePoint(access, points, wanted))
-      return whileRenewing(client, point.blob, () =>
-        undoFrom(job, pointSource(client, points, point)),
-      )
+      let isPlanShown = false
+      const { summary, plan, ending } = await runUndo(client, points, wanted, {
+        ...(target !== null && {
+          openTarget: () =>
+            openRepository(invocation, target === SCHEDULED ? undefined : target, client),
+        }),
+        wantsAdvice: !invocation.json,
+        async confirm(lines) {
+          if (!invocation.json) report(invocation, null, lines)
+          isPlanShown = true
+          await confirmOnTerminal(invocation, invocation.json ? lines : [])
+          return isAsked(invocation)
+        },
+        inStage: (stage, work) => withProgress(invocation, { ...stage, unit: 'keys' }, work),
+        warn: (text) => warn(invocation.io, text),
+        atExit: atAnyEnd,
+      })
+      return report(invocation, summary, isPlanShown ? ending : [...plan, ...ending])
     })
   }
 }
 
-async function refuseAppState(access: Access, path: string): Promise<void> {
-  const { bucket, key } = pathOf(path)
-  const name = (await functionNames(access)).find((one) => bucketOf(one) === bucket)
-  if (name === undefined || key.startsWith(R2_PREFIX)) return
-  throw new CommandError(
-    'unsafe',
-    `${bucket} holds the state of the function ${name}, which must be restored whole`,
-    advice`Use: ${onCluster(`undo app ${name}`)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
-  )
-}
-
-async function chooseBackup(
-  invocation: Invocation,
-  client: Client,
-  { kind, target, when }: Wanted,
-): Promise<Source> {
-  // `holds` came with `importFile`, and changes nothing.
-  if (kind !== 'keys' && (await ifKnown(insist(client, 'holds', {}))) === null)
-    throw new CommandError(
-      'unsupported',
-      `undo ${kind} --from needs a node that is newer than 0.4.0, but this one is not`,
-      'Upgrade the members first',
-    )
-  const given = target === SCHEDULED ? undefined : `${target}`
-  const repository = await openRepository(invocation, given, client)
-  return backupSource(client, repository, await backupAt(repository, when))
-}
-
-/**
- * The default skips the points of earlier undos, so that a second run does not reverse the first.
- */
-async function choosePoint(
-  access: Access,
-  all: readonly PointInfo[],
-  { kind, to, when }: Wanted,
-): Promise<PointInfo> {
-  const stopped = kind === 'app' && !when ? (await recordAt(access, to))?.stopped : undefined
-  if (stopped?.is === 'restoring' && stopped.point === NO_POINT)
-    throw new CommandError('unsafe', stoppedText(to, stopped))
-  const meant = stopped?.is === 'restoring' ? { id: stopped.point } : when
-  const point = all.findLast((one) =>
-    meant ? isMeant(meant, one) : !one.reason.startsWith(BEFORE_UNDO),
-  )
-  if (point !== undefined) return point
-  const which =
-    meant === null ? '' : 'id' in meant ? ` ${meant.id}` : ` up to ${timeText(meant.untilMs)}`
-  throw new CommandError(
-    'not-found',
-    `there is no restore point${which}`,
-    meant === null
-      ? advice`The first is taken an hour after they are turned on, or by: ${onCluster('points take')}`
-      : advice`List them with: ${onCluster('points')}`,
-  )
-}
-
-async function undoFrom(job: Job, source: Source): Promise<number> {
-  const { invocation, wanted } = job
-  const { noun, id } = source
-  const choose = async (own: Counts): Promise<Choices | null> =>
-    wanted.when !== null || source.isRequested(wanted.kind) || own.added > 0
-      ? null
-      : choicesOf(wanted, source, own, async (one) => (await Restoration.of(job, one)).plan.visible)
-  const restoration = await Restoration.of(job, source).catch(async (error) => {
-    // The app was removed before the point.
-    const { code, message } = failureOf(error)
-    const choices =
-      code === 'not-found' && (await choose({ added: 0, changed: 0, removed: 0, same: 0 }))
-    throw choices ? new CommandError(code, message, joined(choices.lines, '\n')) : error
-  })
-  const { app } = restoration
-  const { total, counts, visible, examples, isOpaque, databases, publicCount } = restoration.plan
-  const choices =
-    isOpaque || (invocation.json && total > 0 && total === counts.same)
-      ? null
-      : await choose(visible)
-  const remedy = choices?.lines ?? [
-    advice`Choose an earlier ${noun} with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
-  ]
-  const title = `${noun} ${id} of ${timeText(source.atMs)} (${source.reason})`
-  if (app === null && total === counts.removed)
-    throw new CommandError(
-      'not-found',
-      `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
-      joined(['Check the spelling.', ...remedy], '\n'),
-    )
-  const plan = [
-    `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
-    ...(app?.notes ?? examples),
-    ...(app && databases.size > 0 ? ['Its databases go back to that time.'] : []),
-    ...(publicCount > 0
-      ? [`Anybody can read ${counted(publicCount, 'file')} again, by the ACL public-read.`]
-      : []),
-  ]
-  const dryRun = switchFlag(invocation, 'dry-run')
-  const result = { [noun]: id, ...counts, dryRun, pointBefore: null }
-  if (app === null && total === counts.same)
-    return report(invocation, result, [...plan, 'Nothing differs.', ...remedy])
-  if (choices?.isRefused) {
-    const why = `${title} brings nothing back, and would remove ${visible.removed} and change ${visible.changed}`
-    if (!dryRun)
-      throw new CommandError('not-found', `${why}, so nothing was changed`, joined(remedy, '\n'))
-    plan.push('Without --at this undo is refused, because it brings nothing back.', ...remedy)
+function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
+  const { args, flags } = invocation
+  const [from = ''] = args
+  const wanted = {
+    kind,
+    from,
+    to: textFlag(invocation, 'to') ?? from,
+    when: whenOf(invocation),
+    isMissingOnly: switchFlag(invocation, 'missing-only'),
+    isWithoutPoint: switchFlag(invocation, 'without-point'),
+    isDryRun: switchFlag(invocation, 'dry-run'),
+    targetFlags: Object.fromEntries(TARGET_FLAGS.map((flag) => [flag, flags[flag]])),
   }
-  if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
-    plan.push(...(await earlierLines(wanted, source)))
-  await requireRoom(job.access.client, restoration.plan.growthBytes)
-  if (dryRun) return report(invocation, result, [...plan, 'Nothing was changed.'])
-  if (!invocation.json) report(invocation, null, plan)
-  await confirmOnTerminal(invocation, invocation.json ? plan : [])
-  const done = await restoration.run(isAsked(invocation))
-  return report(invocation, { ...result, ...done }, [
-    ...restoration.plan.versions.lines,
-    `Restored.${restoration.wayBack}`,
-  ])
+  checkWanted(wanted)
+  const stray = TARGET_FLAGS.find((flag) => textFlag(invocation, 'from') === null && flags[flag])
+  if (stray) throw new UsageError(`--${stray} needs --from TARGET, which is missing`)
+  return wanted
 }

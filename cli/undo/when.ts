@@ -1,9 +1,8 @@
 /** `--at`: chooses a restore point or a backup by its number, or by a time. */
 
+import type { When } from '../../backup/undo/wanted.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 import { MOMENT_RULE, momentOf } from '../output/moment.ts'
-
-export type When = { readonly id: number } | { readonly untilMs: number }
 
 /** Throws UsageError. */
 export function whenOf(invocation: Invocation): When | null {
@@ -14,11 +13,4 @@ export function whenOf(invocation: Invocation): When | null {
   const untilMs = momentOf(text, 'end')
   if (untilMs !== null) return { untilMs }
   throw new UsageError(`--at takes a number, ${MOMENT_RULE}, not ${JSON.stringify(text)}`)
-}
-
-export function isMeant(
-  when: When,
-  { id, atMs }: Readonly<Record<'id' | 'atMs', number>>,
-): boolean {
-  return 'id' in when ? id === when.id : atMs <= when.untilMs
 }

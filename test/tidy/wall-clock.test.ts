@@ -19,7 +19,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
   'cli/proxy/node-pool.ts': [2, 'the monotonic clock stands still during a sleep'],
   'cli/objects/unshare.ts': [1, 'a link expires by the wall clock'],
-  'cli/undo/sources.ts': [1, "the age of another cluster's backup counts against its TTLs"],
+  'backup/undo/sources.ts': [1, "the age of another cluster's backup counts against its TTLs"],
   'cli/data/held-collection.ts': [2, 'the age of an earlier version is shown'],
   'cli/objects/salvage.ts': [1, 'the age of an earlier version is shown'],
   'cli/output/moment.ts': [

@@ -1,18 +1,17 @@
 /** Brings objects back. The chunks of a point are still on the disks, so no data is sent for it. */
 
-import { persistently, SLOW } from '../../backup/cluster-calls.ts'
-import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { listPages, versionOf } from '../../client/files/requests.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
+import type { ObjectPath } from '../../options/object-paths.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { encodeMessage, type FileInfo } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
-import type { ObjectPath } from '../objects/paths.ts'
-import { ABSENT } from '../output/planned.ts'
-import { insist } from './calls.ts'
+import { persistently, SLOW } from '../cluster-calls.ts'
 import { below, type Entry, merged, type Pass } from './differences.ts'
+import { ABSENT } from './planned.ts'
+import { insist } from './requests.ts'
 import { chunksOf, type OldFile, uploadAll } from './uploads.ts'
 
 const BATCH = { keys: 200, bytes: 200_000 }
@@ -35,15 +34,18 @@ export interface AppFiles {
  * Makes the objects at `to` what those at `from` were. A bucket that is gone returns with its
  * settings.
  */
-export async function undoFiles(
+export async function restoreFiles(
   pass: Pass,
   from: ObjectPath,
   to: ObjectPath,
   app?: AppFiles,
 ): Promise<void> {
-  const { client, source, planned, isMissingOnly } = pass
-  const [{ bucket }, { state }] = [to, source]
-  const exists = (await insist(client, 'buckets', {})).some(({ name }) => name === bucket)
+  const { client, source, planned, isMissingOnly, signal } = pass
+  const { bucket } = to
+  const { state } = source
+  const exists = (await insist(client, 'buckets', {}, { signal })).some(
+    ({ name }) => name === bucket,
+  )
   const row = exists || !planned ? null : await state.value('catalog', KEYS.bucket(from.bucket))
   if (row !== null) {
     // A copy must not be public because its original was.
@@ -54,7 +56,7 @@ export async function undoFiles(
   const prefix = KEYS.object(from.bucket, from.key)
   for await (const [rest, old, now] of merged(
     below(prefix, state.items('catalog', prefix)),
-    present(client, to, exists && !isMissingOnly),
+    present(pass, to, exists && !isMissingOnly),
   )) {
     batch.add(to.key + Buffer.from(rest).toString(), old?.value ?? null, now)
     if (!batch.isFull) continue
@@ -122,7 +124,8 @@ class Batch {
   }
 
   #note(kind: Kind | 'kept', { key, version }: Pick<OldFile, 'key' | 'version'>): void {
-    const [{ tally, planned }, name] = [this.#pass, `${this.#bucket}/${key}`]
+    const { tally, planned } = this.#pass
+    const name = `${this.#bucket}/${key}`
     const isInternal = this.#app?.isInternal(key) === true
     // A late merge has changed an internal file, and the next pass finds that (app.ts).
     if (kind === 'kept' && !isInternal) return planned?.keep(name)
@@ -187,12 +190,15 @@ function columnsOf(files: readonly Pick<OldFile, 'key' | 'version'>[]): {
 }
 
 async function* present(
-  client: Client,
+  { client, signal }: Pass,
   { bucket, key: prefix }: ObjectPath,
   isNeeded: boolean,
 ): AsyncGenerator<Entry<FileInfo>> {
   if (!isNeeded) return
   const query = { bucket, prefix, listsVersions: true }
-  for await (const { files } of listPages((page) => insist(client, 'list', page), query))
+  for await (const { files } of listPages(
+    (page) => insist(client, 'list', page, { signal }),
+    query,
+  ))
     for (const file of files) yield [Buffer.from(file.key.slice(prefix.length)), file]
 }

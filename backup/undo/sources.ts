@@ -1,14 +1,14 @@
 /** What an undo restores from: a restore point, or a backup. */
 
-import { persistently, readChunk } from '../../backup/cluster-calls.ts'
-import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
-import { StateReader } from '../../backup/state-reader.ts'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
 import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { reasonOf } from '../../protocol/point-text.ts'
 import type { PointInfo } from '../../protocol/points.ts'
+import { persistently, readChunk } from '../cluster-calls.ts'
+import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
+import { StateReader } from '../state-reader.ts'
 import type { UndoKind } from './wanted.ts'
 
 /** The reasons of the points that `d1 migrate` and `deploy` take by themselves. */
@@ -32,7 +32,12 @@ export interface Source {
   earlier(): AsyncIterable<Source> | Iterable<Source>
 }
 
-export function pointSource(client: Client, all: readonly PointInfo[], point: PointInfo): Source {
+export function pointSource(
+  client: Client,
+  all: readonly PointInfo[],
+  point: PointInfo,
+  signal: AbortSignal | undefined,
+): Source {
   return {
     noun: 'point',
     id: point.id,
@@ -40,14 +45,14 @@ export function pointSource(client: Client, all: readonly PointInfo[], point: Po
     reason: reasonOf(point),
     isRequested: (kind) => point.reason !== '' && (kind === 'app' || !OF_APP.test(point.reason)),
     state: new StateReader(point.size, async function* () {
-      for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name)
+      for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name, { signal })
     }),
     tokens: [],
     logTimeMs: async () => (await persistently(() => client.status())).logTimeMs ?? 0,
     earlier: () =>
       all
         .slice(0, all.indexOf(point))
-        .map((one) => pointSource(client, all, one))
+        .map((one) => pointSource(client, all, one, signal))
         .reverse(),
   }
 }

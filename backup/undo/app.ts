@@ -3,9 +3,9 @@
  * until after the last, so it never runs on half of a restore, even if this command dies.
  */
 
-import { persistently } from '../../backup/cluster-calls.ts'
-import { NoPointError } from '../../backup/safety-point.ts'
+import { CommandError, failureOf } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { checkAddressesAreFree } from '../../functions/deploy/addresses.ts'
 import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
@@ -39,13 +39,14 @@ import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/a
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
+import type { ObjectPath } from '../../options/object-paths.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
-import { CommandError, failureOf } from '../command.ts'
-import type { ObjectPath } from '../objects/paths.ts'
-import { ABSENT } from '../output/planned.ts'
+import { persistently } from '../cluster-calls.ts'
+import { NoPointError } from '../safety-point.ts'
 import type { Pass } from './differences.ts'
-import { type AppFiles, undoFiles } from './files.ts'
-import { undoKeys } from './keys.ts'
+import { type AppFiles, restoreFiles } from './files.ts'
+import { restoreKeys } from './keys.ts'
+import { ABSENT } from './planned.ts'
 import type { Source } from './sources.ts'
 
 /** The codes with which the loss of the lock ends a call or a pause. */
@@ -111,8 +112,13 @@ export class AppUndo {
     return undo
   }
 
+  get plannedVersion(): number | undefined {
+    return this.#planned?.version
+  }
+
   async #checkSharing(present: FunctionRecord | null): Promise<void> {
-    const [{ bindings }, others] = [this.#old, await othersOf(this.#access, this.#name)]
+    const { bindings } = this.#old
+    const others = await othersOf(this.#access, this.#name)
     if (present !== null) checkStillKept(present, bindings, others)
     for (const { kept, user } of usesOf(this.#name, others))
       this.notes.push(
@@ -127,12 +133,14 @@ export class AppUndo {
   }
 
   async pass(pass: Pass): Promise<void> {
-    const [from, to] = [this.#old.name, this.#name]
-    await undoKeys({ ...pass, isMissingOnly: true }, blobsPrefix(from), blobsPrefix(to))
-    await undoKeys(pass, ownPrefixOf(from), ownPrefixOf(to))
+    const from = this.#old.name
+    const to = this.#name
+    await restoreKeys({ ...pass, isMissingOnly: true }, blobsPrefix(from), blobsPrefix(to))
+    await restoreKeys(pass, ownPrefixOf(from), ownPrefixOf(to))
     for (const id of this.#namespaces) {
-      const [olds, news] = [prefixesOfNamespace(id), prefixesOfNamespace(this.#namespaceFor(id))]
-      for (const at of [0, 1] as const) await undoKeys(pass, olds[at], news[at])
+      const olds = prefixesOfNamespace(id)
+      const news = prefixesOfNamespace(this.#namespaceFor(id))
+      for (const at of [0, 1] as const) await restoreKeys(pass, olds[at], news[at])
     }
     const { tally } = pass
     tally.isOpaque = !this.#hasOldCode
@@ -145,14 +153,14 @@ export class AppUndo {
       const file = version === ABSENT ? null : databaseFileOf(key)
       if (file && tally.lacks(file)) tally.databases.set(file.folder, file)
     }
-    await undoFiles(pass, whole(from), whole(to), { isInternal, note })
+    await restoreFiles(pass, whole(from), whole(to), { isInternal, note })
     if (from === to && pass.planned) await undoLateMerges(pass, whole(to))
     // A copy must not write to the data of the original, so it gets its own of what that shares.
     for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
       const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
       // The pass above has removed what an earlier run has copied here, so no plan applies.
       const files = { isInternal: () => true, note }
-      await undoFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
+      await restoreFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
     }
   }
 
@@ -160,7 +168,7 @@ export class AppUndo {
    * `secure` takes the point from which this restore can be undone, and `write` runs the pass. An
    * outage ends the deploy lock, so both may be called again under a new one.
    */
-  run(...steps: Steps): Promise<FunctionRecord> {
+  run(signal: AbortSignal | undefined, ...steps: Steps): Promise<FunctionRecord> {
     const attempt = (): Promise<FunctionRecord> =>
       this.#attempt(...steps).catch((error) => {
         if (!LOCK_ENDS.includes(failureOf(error).code)) throw error
@@ -169,11 +177,12 @@ export class AppUndo {
     // These two have waited already, and each repetition would stop the function again.
     const givesUp = (error: Error): boolean =>
       error instanceof StillRunningError || error instanceof NoPointError
-    return persistently(attempt, { givesUp })
+    return persistently(attempt, { givesUp, signal })
   }
 
   #attempt(...[restoring, secure, write]: Steps): Promise<FunctionRecord> {
-    const [access, name] = [this.#access, this.#name]
+    const access = this.#access
+    const name = this.#name
     return exclusively(access, name, async (held) => {
       const store = async (draft: Draft): Promise<FunctionRecord> => {
         const wasStopped = this.mayBeStopped
@@ -255,12 +264,13 @@ function isInternal(key: string): boolean {
 async function undoLateMerges(pass: Pass, path: ObjectPath): Promise<void> {
   // The command fails anyway, and would name each damaged file again.
   if (pass.tally.refusal || pass.tally.damaged.length > 0) return
-  for (let [count, hasChanged] = [0, true]; hasChanged && count < LATE_PASSES_MAX; count++) {
+  let hasChanged = true
+  for (let count = 0; hasChanged && count < LATE_PASSES_MAX; count++) {
     hasChanged = false
     const note: AppFiles['note'] = (kind, key) => {
       hasChanged ||= kind !== 'same' && isDatabaseFile(key)
     }
-    await undoFiles(pass, path, path, { isInternal, note })
+    await restoreFiles(pass, path, path, { isInternal, note })
   }
 }
 
@@ -274,7 +284,7 @@ async function recordIn(source: Source, access: Access, name: string): Promise<F
       `${noun} ${id} has no function ${name}`,
       advice`Choose an earlier one with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
     )
-  const { epoch } = (await access.client.admin('token')) as { readonly epoch: number }
+  const { epoch } = await callAdmin(access.client, 'token', {})
   const { retired, trusted } = await earlierTokensOf(access)
   const then = state.record?.access
   const tokens = [...retired, ...trusted].slice(

@@ -1,4 +1,7 @@
-/** Lets a command change only what its plan has shown, while other clients write (rule 63). */
+/**
+ * Lets an undo or a command change only what its plan has shown, while other clients write
+ * (rule 63).
+ */
 import { escapeControls } from '../../base/text/escape.ts'
 import { counted } from '../../diagnosis/objects.ts'
 
@@ -46,6 +49,10 @@ export class PlannedVersions {
   set(name: Name, version: number | null): void {
     if (version === null) this.#versions.delete(packed(name))
     else this.#versions.set(packed(name), version)
+  }
+
+  entries(): Iterable<readonly [packedName: string, version: number]> {
+    return this.#versions
   }
 
   versionOf(name: Name): number | undefined {

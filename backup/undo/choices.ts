@@ -2,13 +2,15 @@
  * Judges the default of `--at`. A delete is often noticed after the next scheduled point, and an
  * undo to that point would then only destroy newer work.
  */
+
+import { failureOf } from '../../base/command-error.ts'
 import { advice, type Text } from '../../base/pure/advice.ts'
-import { failureOf } from '../command.ts'
-import { timeText } from '../objects/bucket.ts'
-import { alignedLines } from '../output/tables.ts'
+import { timeText } from '../../base/pure/amounts.ts'
+import { alignedLines } from '../../base/text/columns.ts'
 import type { Counts } from './differences.ts'
 import type { Source } from './sources.ts'
 import type { Wanted } from './wanted.ts'
+import { commandAt } from './wanted.ts'
 
 /** Each comparison reads a snapshot, so the list ends after this time. */
 const LISTING_MS = 30_000
@@ -36,7 +38,8 @@ export async function choicesOf(
   compare: (source: Source) => Promise<Counts>,
 ): Promise<Choices> {
   const { noun } = source
-  const [rows, notes] = [[rowOf(source, own)], [] as Text[]]
+  const rows = [rowOf(source, own)]
+  const notes: Text[] = []
   const endMs = performance.now() + LISTING_MS
   let better: Source | undefined
   let isUnsure = false
@@ -56,11 +59,11 @@ export async function choicesOf(
   if (better === undefined) notes.push(`None of these ${noun}s brings anything back.`)
   else if (wanted.kind === 'app')
     notes.push(
-      advice`To see what would return: ${wanted.commandAt(better.id, { 'dry-run': true })}`,
+      advice`To see what would return: ${commandAt(wanted, better.id, { 'dry-run': true })}`,
     )
   else
     notes.push(
-      advice`To bring back what was deleted, and touch nothing else: ${wanted.commandAt(better.id, { 'missing-only': true })}`,
+      advice`To bring back what was deleted, and touch nothing else: ${commandAt(wanted, better.id, { 'missing-only': true })}`,
     )
   return {
     isRefused:
@@ -84,7 +87,7 @@ export async function earlierLines(wanted: Wanted, source: Source): Promise<Text
   return [
     `If the mistake is older than ${noun} ${source.id}, this undo keeps it, and only drops newer work.`,
     ...alignedLines([noun.toUpperCase(), 'TAKEN', 'NOTE'], rows).map((line) => `  ${line}`),
-    advice`To compare an earlier one: ${wanted.commandAt(before.id, { 'dry-run': true })}`,
+    advice`To compare an earlier one: ${commandAt(wanted, before.id, { 'dry-run': true })}`,
   ]
 }
 

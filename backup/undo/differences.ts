@@ -1,10 +1,11 @@
 /** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
+
+import { failureOf } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { type DatabaseFile, isBefore } from '../../objects/catalog/database-files.ts'
 import type { Revival } from '../../protocol/points.ts'
-import { failureOf } from '../command.ts'
-import { PlannedVersions } from '../output/planned.ts'
+import { PlannedVersions } from './planned.ts'
 import type { Source } from './sources.ts'
 
 const EXAMPLES_MAX = 5
@@ -85,7 +86,9 @@ export async function* merged<Old, Now>(
   olds: AsyncIterator<Entry<Old>>,
   nows: AsyncIterator<Entry<Now>>,
 ): AsyncGenerator<readonly [rest: Uint8Array, old: Old | null, now: Now | null]> {
-  for (let [old, now] = [await olds.next(), await nows.next()]; !old.done || !now.done; ) {
+  let old = await olds.next()
+  let now = await nows.next()
+  while (!old.done || !now.done) {
     const order = old.done ? 1 : now.done ? -1 : Buffer.compare(old.value[0], now.value[0])
     yield [
       (order <= 0 ? old : now).value[0],

@@ -1,25 +1,26 @@
 /** One undo from one source: it compares, takes a point, and writes the differences. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
-import { persistently } from '../../backup/cluster-calls.ts'
-import { safetyPoint } from '../../backup/safety-point.ts'
+import { createHash } from 'node:crypto'
+import { CommandError, failureOf } from '../../base/command-error.ts'
 import { advice, joined, plain, type Text } from '../../base/pure/advice.ts'
+import { SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
+import { linkedSignal, NOT_NEEDED } from '../../client/signals.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import type { Access } from '../../functions/host/access.ts'
-import { CommandError, failureOf, type Invocation, switchFlag, warn } from '../command.ts'
-import { pathOf } from '../objects/paths.ts'
-import { withProgress } from '../output/progress.ts'
-import { atAnyEnd } from '../signals.ts'
+import { pathOf } from '../../options/object-paths.ts'
+import { BEFORE_UNDO } from '../../protocol/undo.ts'
+import { persistently } from '../cluster-calls.ts'
+import { safetyPoint } from '../safety-point.ts'
 import { AppUndo } from './app.ts'
-import { insist } from './calls.ts'
 import { type Counts, type Pass, Tally } from './differences.ts'
-import { undoFiles } from './files.ts'
-import { undoKeys } from './keys.ts'
+import { restoreFiles } from './files.ts'
+import type { FrontEnd, Stage } from './front-end.ts'
+import { restoreKeys } from './keys.ts'
+import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
-import type { Wanted } from './wanted.ts'
+import { commandAt, type Wanted } from './wanted.ts'
 
-export const BEFORE_UNDO = 'before undo'
 /** The number in the record of an app that is being restored from a backup. */
 export const NO_POINT = 0
 /**
@@ -31,7 +32,7 @@ const NAMES_MAX = 10
 const OTHER_BACKUP = 'Take what is damaged from another backup, with its path and --at'
 
 export interface Job {
-  readonly invocation: Invocation
+  readonly frontEnd: FrontEnd
   readonly access: Access
   readonly wanted: Wanted
 }
@@ -63,28 +64,46 @@ export class Restoration {
     return restoration
   }
 
-  get wayBack(): string {
-    const id = this.#pointBefore
-    return id === null ? '' : ` Point ${id} has the state from just before.`
+  /** Two plans have the same id if they replace the same versions from the same source. */
+  get planId(): string {
+    const { kind, from, to } = this.#job.wanted
+    const { noun, id, atMs } = this.#source
+    // A merge renames the files of a database, but keeps the position of its last write.
+    const databases = Array.from(this.plan.databases.values(), ({ folder, session, end }) => [
+      folder,
+      session,
+      end,
+    ])
+    const hash = createHash('sha256')
+    hash.update(
+      JSON.stringify([kind, from, to, noun, id, atMs, this.app?.plannedVersion, databases]),
+    )
+    for (const entry of this.plan.versions.entries()) hash.update(JSON.stringify(entry))
+    return hash.digest('hex')
   }
 
-  /** `wasAsked` says that the user has confirmed the plan on a terminal. */
+  get wayBack(): string {
+    const id = this.#pointBefore
+    return id === null ? '' : `Point ${id} has the state from just before.`
+  }
+
+  /** `wasAsked` says that the user has confirmed the plan. */
   async run(wasAsked: boolean): Promise<Partial<Counts> & { readonly pointBefore: number | null }> {
-    const { invocation, access, wanted } = this.#job
-    const [{ app }, { noun, id }] = [this, this.#source]
-    const command = wanted.commandAt(id)
+    const { frontEnd, access, wanted } = this.#job
+    const { app } = this
+    const { noun, id } = this.#source
+    const command = commandAt(wanted, id)
     // An app cannot run on a part of its data, so it is not stopped for a damaged backup. Nor are
     // files removed for good.
-    const isFinal = this.plan.counts.removed > 0 && switchFlag(invocation, 'without-point')
+    const isFinal = this.plan.counts.removed > 0 && wanted.isWithoutPoint
     if ((app !== null || isFinal) && noun === 'backup')
       this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
     let isRunning = true
     const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
     const afterWayBack = (text: Text): Text => joined([this.wayBack, text].filter(Boolean), ' ')
     const remedy = (): Text => afterWayBack(advice`Finish it with: ${command}`)
-    const forget = atAnyEnd(() => {
-      if (isRunning && hasBegun())
-        warn(invocation.io, advice`the restore is not finished. ${remedy()}`)
+    const forget = frontEnd.atExit?.(() => {
+      if (isRunning && hasBegun()) frontEnd.warn(advice`the restore is not finished. ${remedy()}`)
     })
     const restoring = {
       is: 'restoring',
@@ -96,13 +115,14 @@ export class Restoration {
     // too.
     const secureApp = async (): Promise<void> => {
       if (isPlanFinal) return
-      if (wasAsked) await this.#requireSameDatabases(wanted.commandAt(id, { yes: true }))
+      if (wasAsked) await this.#requireSameDatabases(commandAt(wanted, id, { yes: true }))
       else this.plan = await this.#compare()
       await this.#secure()
       isPlanFinal = true
     }
     const work =
-      app?.run(restoring, secureApp, this.#write) ?? this.#secure().then(() => this.#write())
+      app?.run(frontEnd.signal, restoring, secureApp, this.#write) ??
+      this.#secure().then(() => this.#write())
     const record = await work
       .catch((error) => {
         if (!hasBegun()) throw error
@@ -113,19 +133,16 @@ export class Restoration {
       })
       .finally(() => {
         isRunning = false
-        forget()
+        forget?.()
       })
     try {
       for (const { node, reason } of record
         ? await persistently(() => rollout(access, record))
         : [])
-        if (reason) warn(invocation.io, `${wanted.to} does not run on ${node}: ${reason}`)
+        if (reason) frontEnd.warn(`${wanted.to} does not run on ${node}: ${reason}`)
       await this.#checkPointBefore()
     } catch (error) {
-      warn(
-        invocation.io,
-        `all is written, but the checks afterwards failed: ${failureOf(error).message}`,
-      )
+      frontEnd.warn(`all is written, but the checks afterwards failed: ${failureOf(error).message}`)
     }
     return { ...this.#written, ...this.plan.versions.json, pointBefore: this.#pointBefore }
   }
@@ -146,8 +163,9 @@ export class Restoration {
   }
 
   readonly #secure = async (): Promise<void> => {
-    const { invocation, access, wanted } = this.#job
-    if (switchFlag(invocation, 'without-point')) return
+    const { frontEnd, access, wanted } = this.#job
+    frontEnd.signal?.throwIfAborted()
+    if (wanted.isWithoutPoint) return
     this.#pointBefore ??= await safetyPoint(
       access.client,
       `${BEFORE_UNDO} ${wanted.kind} ${wanted.to}`,
@@ -161,19 +179,34 @@ export class Restoration {
       if (isFirst) this.#written = tally.counts
       if (tally.refusal === null) return this.#requireWhole(tally)
       if (pauseMs === null) throw tally.refusal
-      await sleep(pauseMs)
+      await SYSTEM_CLOCK.wait(pauseMs, this.#job.frontEnd.signal)
     }
   }
 
-  #pass(label: string, how: Pick<Pass, 'planned' | 'readsData' | 'signal'>): Promise<Tally> {
-    const { invocation, access, wanted } = this.#job
+  #pass(
+    label: Stage['label'],
+    how: Pick<Pass, 'planned' | 'readsData' | 'signal'>,
+  ): Promise<Tally> {
+    const { frontEnd, access, wanted } = this.#job
     const { kind, from, to, isMissingOnly } = wanted
-    const task = { label, unit: 'keys', total: this.plan.total || null } as const
-    return withProgress(invocation, task, async (advance) => {
+    return frontEnd.inStage({ label, total: this.plan.total || null }, async (advance) => {
       const tally = new Tally(advance)
-      const pass = { client: access.client, source: this.#source, tally, isMissingOnly, ...how }
-      await (this.app?.pass(pass) ??
-        (kind === 'keys' ? undoKeys(pass, from, to) : undoFiles(pass, pathOf(from), pathOf(to))))
+      const ended = linkedSignal(how.signal, frontEnd.signal)
+      const { client } = access
+      const pass = {
+        client,
+        source: this.#source,
+        tally,
+        isMissingOnly,
+        ...how,
+        signal: ended.signal,
+      }
+      const work =
+        this.app?.pass(pass) ??
+        (kind === 'keys'
+          ? restoreKeys(pass, from, to)
+          : restoreFiles(pass, pathOf(from), pathOf(to)))
+      await work.finally(() => ended.abort(NOT_NEEDED))
       return tally
     })
   }
@@ -190,13 +223,11 @@ export class Restoration {
   }
 
   async #checkPointBefore(): Promise<void> {
-    const [{ invocation, access }, id] = [this.#job, this.#pointBefore]
+    const { frontEnd, access } = this.#job
+    const id = this.#pointBefore
     if (id === null || (await insist(access.client, 'points', {})).some((one) => one.id === id))
       return
     this.#pointBefore = null
-    warn(
-      invocation.io,
-      `point ${id}, with the state from just before, was removed or had to make room`,
-    )
+    frontEnd.warn(`point ${id}, with the state from just before, was removed or had to make room`)
   }
 }

@@ -1,15 +1,15 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
 
-import { persistently } from '../../backup/cluster-calls.ts'
-import { isLasting, JOB_PREFIXES, keyText } from '../../backup/user-keys.ts'
-import type { Client, Step } from '../../client/client.ts'
+import type { Step } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
-import { ABSENT } from '../output/planned.ts'
+import { persistently } from '../cluster-calls.ts'
+import { isLasting, JOB_PREFIXES, keyText } from '../user-keys.ts'
 import { below, merged, type Pass } from './differences.ts'
+import { ABSENT } from './planned.ts'
 
 const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
 
@@ -17,24 +17,26 @@ const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
  * Makes the keys under `to` what those under `from` were. Keys of a client's lease stay as they
  * are. So do those of jobs and functions, unless `to` lies within their prefix.
  */
-export async function undoKeys(pass: Pass, from: string, to: string): Promise<void> {
+export async function restoreKeys(pass: Pass, from: string, to: string): Promise<void> {
   const { client, source, tally, planned, isMissingOnly, signal } = pass
   const logTimeMs = await source.logTimeMs()
   const spared = [...JOB_PREFIXES, FUNCTIONS_PREFIX].filter((one) => !to.startsWith(one))
   const ttlOf = ({ lease }: KvItem): number =>
     Math.min(KEY_TTL_MS_MAX, Math.floor(deadlineOf(lease) - logTimeMs))
-  let [writes, bytes]: [(() => Promise<unknown>)[], number] = [[], 0]
+  let writes: (() => Promise<unknown>)[] = []
+  let bytes = 0
   const flush = async (): Promise<void> => {
     signal?.throwIfAborted()
     const running = writes.map((one) => one())
     // No write may go on after the pass has failed.
     await Promise.allSettled(running)
     await Promise.all(running)
-    ;[writes, bytes] = [[], 0]
+    writes = []
+    bytes = 0
   }
   for await (const [rest, was, now] of merged(
     below(from, source.state.items('keys', from)),
-    below(to, present(client, to)),
+    below(to, present(pass, to)),
   )) {
     const key = Buffer.concat([Buffer.from(to), rest])
     if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
@@ -75,9 +77,11 @@ export async function undoKeys(pass: Pass, from: string, to: string): Promise<vo
   await flush()
 }
 
-async function* present(client: Client, prefix: string): AsyncGenerator<KvItem> {
+async function* present({ client, signal }: Pass, prefix: string): AsyncGenerator<KvItem> {
   for (let after: Uint8Array | undefined; ; ) {
-    const { items, more } = await persistently(() => client.listBytes(prefix, { after }))
+    const { items, more } = await persistently(() => client.listBytes(prefix, { after }), {
+      signal,
+    })
     yield* items
     if (!more) return
     after = items.at(-1)?.key

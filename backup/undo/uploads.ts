@@ -1,6 +1,6 @@
 /** Sends the data of a backup's objects to the cluster. */
 
-import { PARALLEL_CHUNKS, persistently, SLOW } from '../../backup/cluster-calls.ts'
+import { failureOf } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -8,7 +8,7 @@ import { sourceOf } from '../../client/files/sources.ts'
 import { upload } from '../../client/files/upload.ts'
 import { decodeObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import { failureOf } from '../command.ts'
+import { PARALLEL_CHUNKS, persistently, SLOW } from '../cluster-calls.ts'
 import type { Pass } from './differences.ts'
 
 export interface OldFile {

@@ -1,0 +1,175 @@
+/** Chooses a restore point or a backup, compares it with the present, and restores what differs. */
+
+import { CommandError, failureOf } from '../../base/command-error.ts'
+import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
+import { timeText } from '../../base/pure/amounts.ts'
+import type { Client } from '../../client/client.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import { type Access, accessOf } from '../../functions/host/access.ts'
+import { stoppedText } from '../../functions/store/record.ts'
+import { functionNames, recordAt } from '../../functions/store/versions.ts'
+import { bucketOf } from '../../functions/workerd/account.ts'
+import { pathOf } from '../../options/object-paths.ts'
+import { R2_PREFIX } from '../../protocol/objects.ts'
+import type { PointInfo } from '../../protocol/points.ts'
+import { BEFORE_UNDO, type UndoResult } from '../../protocol/undo.ts'
+import { backupAt } from '../calls/list.ts'
+import { persistently, whileRenewing } from '../cluster-calls.ts'
+import type { Repository } from '../repository.ts'
+import { type Choices, choicesOf, earlierLines } from './choices.ts'
+import type { Counts } from './differences.ts'
+import type { FrontEnd } from './front-end.ts'
+import { ifKnown, insist } from './requests.ts'
+import { type Job, NO_POINT, Restoration } from './restoration.ts'
+import { requireRoom } from './room.ts'
+import { backupSource, pointSource, type Source } from './sources.ts'
+import type { Wanted, When } from './wanted.ts'
+
+export interface Outcome {
+  readonly summary: Omit<UndoResult, 'plan' | 'planId' | 'warnings'>
+  readonly plan: readonly Text[]
+  readonly planId: string
+  /** The lines that say how it has ended. */
+  readonly ending: readonly Text[]
+}
+
+/** The caller has listed `points`, because it decides how long a first contact may take. */
+export async function runUndo(
+  client: Client,
+  points: readonly PointInfo[],
+  wanted: Wanted,
+  frontEnd: FrontEnd,
+): Promise<Outcome> {
+  const { signal, openTarget } = frontEnd
+  const access = await persistently(() => accessOf(client), { signal })
+  const job = { frontEnd, access, wanted }
+  if (wanted.kind === 'files')
+    await persistently(() => refuseAppState(access, wanted.to), { signal })
+  if (openTarget) return undoFrom(job, await chooseBackup(client, wanted, openTarget))
+  const point = await persistently(() => choosePoint(access, points, wanted), { signal })
+  return whileRenewing(client, point.blob, () =>
+    undoFrom(job, pointSource(client, points, point, signal)),
+  )
+}
+
+async function refuseAppState(access: Access, path: string): Promise<void> {
+  const { bucket, key } = pathOf(path)
+  const name = (await functionNames(access)).find((one) => bucketOf(one) === bucket)
+  if (name === undefined || key.startsWith(R2_PREFIX)) return
+  throw new CommandError(
+    'unsafe',
+    `${bucket} holds the state of the function ${name}, which must be restored whole`,
+    advice`Use: ${onCluster(`undo app ${name}`)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
+  )
+}
+
+async function chooseBackup(
+  client: Client,
+  { kind, when }: Wanted,
+  openTarget: () => Promise<Repository>,
+): Promise<Source> {
+  // `holds` came with `importFile`, and changes nothing.
+  if (kind !== 'keys' && (await ifKnown(insist(client, 'holds', {}))) === null)
+    throw new CommandError(
+      'unsupported',
+      `undo ${kind} --from needs a node that is newer than 0.4.0, but this one is not`,
+      'Upgrade the members first',
+    )
+  const repository = await openTarget()
+  return backupSource(client, repository, await backupAt(repository, when))
+}
+
+/**
+ * The default skips the points of earlier undos, so that a second run does not reverse the first.
+ */
+async function choosePoint(
+  access: Access,
+  all: readonly PointInfo[],
+  { kind, to, when }: Wanted,
+): Promise<PointInfo> {
+  const stopped = kind === 'app' && !when ? (await recordAt(access, to))?.stopped : undefined
+  if (stopped?.is === 'restoring' && stopped.point === NO_POINT)
+    throw new CommandError('unsafe', stoppedText(to, stopped))
+  const meant = stopped?.is === 'restoring' ? { id: stopped.point } : when
+  const point = all.findLast((one) =>
+    meant ? isMeant(meant, one) : !one.reason.startsWith(BEFORE_UNDO),
+  )
+  if (point !== undefined) return point
+  const which =
+    meant === null ? '' : 'id' in meant ? ` ${meant.id}` : ` up to ${timeText(meant.untilMs)}`
+  throw new CommandError(
+    'not-found',
+    `there is no restore point${which}`,
+    meant === null
+      ? advice`The first is taken an hour after they are turned on, or by: ${onCluster('points take')}`
+      : advice`List them with: ${onCluster('points')}`,
+  )
+}
+
+function isMeant(when: When, { id, atMs }: Readonly<Record<'id' | 'atMs', number>>): boolean {
+  return 'id' in when ? id === when.id : atMs <= when.untilMs
+}
+
+async function undoFrom(job: Job, source: Source): Promise<Outcome> {
+  const { frontEnd, wanted } = job
+  const { noun, id } = source
+  const choose = async (own: Counts): Promise<Choices | null> =>
+    wanted.when !== null || source.isRequested(wanted.kind) || own.added > 0
+      ? null
+      : choicesOf(wanted, source, own, async (one) => (await Restoration.of(job, one)).plan.visible)
+  const restoration = await Restoration.of(job, source).catch(async (error) => {
+    // The app was removed before the point.
+    const { code, message } = failureOf(error)
+    const choices =
+      code === 'not-found' && (await choose({ added: 0, changed: 0, removed: 0, same: 0 }))
+    throw choices ? new CommandError(code, message, joined(choices.lines, '\n')) : error
+  })
+  const { app, planId } = restoration
+  if (frontEnd.ifPlan !== undefined && frontEnd.ifPlan !== planId)
+    throw new CommandError(
+      'compare-failed',
+      'this undo would no longer do what its preview has shown, so nothing was changed',
+      'Preview it again',
+    )
+  const { total, counts, visible, examples, isOpaque, databases, publicCount } = restoration.plan
+  const choices =
+    isOpaque || (!frontEnd.wantsAdvice && total > 0 && total === counts.same)
+      ? null
+      : await choose(visible)
+  frontEnd.signal?.throwIfAborted()
+  const remedy = choices?.lines ?? [
+    advice`Choose an earlier ${noun} with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
+  ]
+  const title = `${noun} ${id} of ${timeText(source.atMs)} (${source.reason})`
+  if (app === null && total === counts.removed)
+    throw new CommandError(
+      'not-found',
+      `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
+      joined(['Check the spelling.', ...remedy], '\n'),
+    )
+  const plan = [
+    `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
+    ...(app?.notes ?? examples),
+    ...(app && databases.size > 0 ? ['Its databases go back to that time.'] : []),
+    ...(publicCount > 0
+      ? [`Anybody can read ${counted(publicCount, 'file')} again, by the ACL public-read.`]
+      : []),
+  ]
+  const dryRun = wanted.isDryRun
+  const summary = { [noun]: id, ...counts, dryRun, pointBefore: null }
+  if (app === null && total === counts.same)
+    return { summary, plan, planId, ending: ['Nothing differs.', ...remedy] }
+  if (choices?.isRefused) {
+    const why = `${title} brings nothing back, and would remove ${visible.removed} and change ${visible.changed}`
+    if (!dryRun)
+      throw new CommandError('not-found', `${why}, so nothing was changed`, joined(remedy, '\n'))
+    plan.push('Without --at this undo is refused, because it brings nothing back.', ...remedy)
+  }
+  if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
+    plan.push(...(await earlierLines(wanted, source)))
+  await requireRoom(job.access.client, restoration.plan.growthBytes)
+  if (dryRun) return { summary, plan, planId, ending: ['Nothing was changed.'] }
+  const done = await restoration.run(await frontEnd.confirm(plan))
+  const ending = [...restoration.plan.versions.lines, `Restored. ${restoration.wayBack}`.trim()]
+  return { summary: { ...summary, ...done }, plan, planId, ending }
+}

@@ -1,0 +1,55 @@
+/** What an undo is to restore, and the command that would do the same. */
+import { UsageError } from '../../base/command-error.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { checkName } from '../../functions/build/names.ts'
+import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
+import { pastable } from '../../options/data-flag.ts'
+import { pathOf } from '../../options/object-paths.ts'
+
+/** With this value, `--from` means the target of the schedule. */
+export const SCHEDULED = 'backup'
+
+export type UndoKind = 'keys' | 'files' | 'app'
+export type When = { readonly id: number } | { readonly untilMs: number }
+type Flags = Readonly<Record<string, unknown>>
+
+export interface Wanted {
+  readonly kind: UndoKind
+  readonly from: string
+  readonly to: string
+  readonly when: When | null
+  readonly isMissingOnly: boolean
+  readonly isWithoutPoint: boolean
+  readonly isDryRun: boolean
+  /** The flags that name the backup's target and key in an advised command. */
+  readonly targetFlags: Flags
+}
+
+/** Throws UsageError. */
+export function checkWanted({ kind, from, to }: Wanted): void {
+  if (kind === 'keys' && to.startsWith(FUNCTIONS_PREFIX))
+    throw new UsageError(
+      `the keys under ${FUNCTIONS_PREFIX} belong to functions; use undo app, or --to`,
+    )
+  for (const name of kind === 'keys' ? [] : [from, to]) (kind === 'app' ? checkName : pathOf)(name)
+}
+
+/** Returns the command for the same undo from the point or backup of this number. */
+export function commandAt(wanted: Wanted, id: number, moreFlags: Flags = {}): Text {
+  const { kind, from, to } = wanted
+  const all: Flags = {
+    to: to !== from && to,
+    'missing-only': wanted.isMissingOnly,
+    ...wanted.targetFlags,
+    'without-point': wanted.isWithoutPoint,
+    ...moreFlags,
+  }
+  const flags = Object.entries(all).map(([flag, value]) => {
+    if (typeof value !== 'string') return value ? ` --${flag}` : ''
+    return ` --${flag}${value.startsWith('-') ? '=' : ' '}${pastable(value)}`
+  })
+  const rest = `--at ${id}${flags.join('')}`
+  return from.startsWith('-')
+    ? advice`${onCluster(`undo ${kind} ${rest}`)} -- ${pastable(from)}`
+    : onCluster(`undo ${kind} ${pastable(from)} ${rest}`)
+}

@@ -1,0 +1,31 @@
+/** The result of an undo, as programs and the dashboard get it. */
+
+/** The reason of the point that an undo takes first begins with this. */
+export const BEFORE_UNDO = 'before undo'
+
+export interface UndoResult {
+  /** The number of the restore point that was read. */
+  readonly point?: number
+  /** The number of the backup that was read. */
+  readonly backup?: number
+  /** How many deleted keys or files return. */
+  readonly added: number
+  /** How many get their earlier content. */
+  readonly changed: number
+  /** How many are removed, because they are newer. */
+  readonly removed: number
+  /** How many stay as they are. */
+  readonly same: number
+  /** How many were left alone, because someone wrote them during the undo. Absent if none. */
+  readonly changedSincePlan?: number
+  /** Whether this is only a preview. */
+  readonly dryRun: boolean
+  /** The point with the state from just before, or null if none was taken. */
+  readonly pointBefore: number | null
+  /** The lines of the preview, as the command prints them. */
+  readonly plan: readonly string[]
+  /** It identifies the planned changes, for `ifPlan`. */
+  readonly planId: string
+  /** What went wrong after all was written, such as a host on which the app does not start. */
+  readonly warnings: readonly string[]
+}

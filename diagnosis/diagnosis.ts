@@ -60,6 +60,7 @@ const FINDERS = [
   timeoutFindings,
   startFindings,
   singleVoterFindings,
+  withheldFindings,
 ]
 
 export function diagnose(status: NodeStatus): Diagnosis {
@@ -79,6 +80,31 @@ export function diagnose(status: NodeStatus): Diagnosis {
   }
 }
 
+/**
+ * A named user gets only a part of the status. This marks that part, so that the user's verdict is
+ * no better than an administrator's, without telling what is wrong.
+ */
+export function withVerdictOf(whole: NodeStatus, part: NodeStatus): NodeStatus {
+  const real = diagnose(whole)
+  if (real.health === 'healthy') return part
+  const seen = diagnose(part)
+  if (real.health === 'down' && seen.health !== 'down') return { ...part, withheld: 'down' }
+  const worst = real.findings[0]?.severity ?? 'notice'
+  if (worst === 'notice' || seen.findings.some(({ severity }) => severity === worst)) return part
+  return { ...part, withheld: worst }
+}
+
+function withheldFindings({ withheld }: NodeStatus): Finding[] {
+  if (withheld === undefined) return []
+  return [
+    finding('details-withheld', {
+      severity: withheld === 'warning' ? 'warning' : 'critical',
+      problem: 'The cluster has a fault whose details your user may not see.',
+      steps: [step('Tell an administrator')],
+    }),
+  ]
+}
+
 /** The node is bound to a cluster that has not admitted it yet. */
 export function awaitsAdmission(status: NodeStatus): boolean {
   const { clusterId, memberId, members, snapshot, lastIndex } = status
@@ -94,7 +120,7 @@ export function needsInvitationText({ name }: NodeStatus): string {
 
 function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {
   if (findings.some(({ kind }) => specOf(kind).isOutage)) return 'down'
-  if (hasAlarm(status, 'refused-copy')) return 'down'
+  if (hasAlarm(status, 'refused-copy') || status.withheld === 'down') return 'down'
   if (status.leaderId === null) return 'waiting'
   // A known leader does not prove that writes work: it keeps its leadership while its followers
   // answer, even if they store nothing.

@@ -35,10 +35,16 @@ export function zoneFindings(status: NodeStatus): Finding[] {
       !isOftenAway && !zones.some((one) => one.memberIds.includes(memberId)),
   )
   const names = unzoned.map(({ name }) => name)
+  const places = byNetwork(status, unzoned)
   const missing = finding('zone-missing', {
     members: names,
     problem: `No zone is set for ${listed(names)}, so copies and votes there do not count as being in another zone.`,
-    steps: [step('Set the zone', setCommand(status, unzoned, '<zone>'))],
+    steps: places.map((group) =>
+      step(
+        places.length > 1 ? placeText(group) : 'Set the zone',
+        setCommand(status, group, '<zone>'),
+      ),
+    ),
   })
   return [
     ...(unzoned.length > 0 ? [missing] : []),
@@ -73,20 +79,27 @@ function waiting(status: NodeStatus, { name, waitingBytes }: ZoneStatus): Findin
 export function zoneSuggestions(status: NodeStatus): Step[] {
   if (status.zones !== undefined || status.machine !== null) return []
   const linked = status.members.filter(({ link, isOftenAway }) => link !== 'down' && !isOftenAway)
+  const places = byNetwork(status, linked)
+  if (places.length < 2) return []
+  return places.map((group, at) =>
+    step(placeText(group), setCommand(status, group, `site-${at + 1}`)),
+  )
+}
+
+function placeText(group: readonly MemberStatus[]): string {
+  return `For the place of ${listed(group.map(({ name }) => name))}`
+}
+
+/** Groups the members that seem to share a network. That of a member that is down is unknown. */
+function byNetwork(status: NodeStatus, members: readonly MemberStatus[]): MemberStatus[][] {
   const groups = new Map<string, MemberStatus[]>()
-  for (const member of linked) {
+  for (const member of members) {
     const network =
       status.reports?.find((one) => one.memberId === member.memberId)?.routerAddress ??
-      guessedNetwork(member)
+      (member.link === 'down' ? member.nodeId : guessedNetwork(member))
     groups.set(network, [...(groups.get(network) ?? []), member])
   }
-  if (groups.size < 2) return []
-  return [...groups.values()].map((group, at) =>
-    step(
-      `For the place of ${listed(group.map(({ name }) => name))}`,
-      setCommand(status, group, `site-${at + 1}`),
-    ),
-  )
+  return [...groups.values()]
 }
 
 /** A link within one network is direct, and has a shorter round trip than this. */

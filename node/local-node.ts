@@ -52,6 +52,7 @@ import { NodeAlerts } from './alerts/node-alerts.ts'
 import { NodeBackups } from './backup/node-backups.ts'
 import { AppConnections } from './domains/app-connections.ts'
 import { NodeDomains } from './domains/node-domains.ts'
+import { errandOperations } from './errands.ts'
 import { Features } from './features.ts'
 import { NodeFunctions } from './functions/node-functions.ts'
 import { clientTokens, epochOfClient } from './gateway/access/client-tokens.ts'
@@ -637,6 +638,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
           ),
       }),
     )
+    features.add({ operations: errandOperations(() => this.client()) })
     features.add({ operations: noteOperations(runtime) })
     features.add({
       operations: nodeOperations({

@@ -129,6 +129,8 @@ export interface NodeStatus {
   readonly points?: PointsStatus
   /** The backups. Absent until one is made or scheduled. */
   readonly backup?: BackupStatus
+  /** For a named user: how grave the worst fault is that its part of the status does not show. */
+  readonly withheld?: 'warning' | 'critical' | 'down'
   /** Set in a copy that `backup restore --drill` has made. */
   readonly isDrill?: boolean
   /** The domains of `domain add`. Absent if there are none. */

@@ -4,7 +4,12 @@ import type { LogLine } from '../../base/files/log-file.ts'
 import { advice, onMachine } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Access } from '../../functions/host/access.ts'
-import { followLogs, type WantedLines } from '../../functions/host/logs.ts'
+import {
+  followLogs,
+  type NodeLine,
+  storedLogs,
+  type WantedLines,
+} from '../../functions/host/logs.ts'
 import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import { STORED_LOG_OPERATION } from '../../protocol/host-ports.ts'
@@ -24,8 +29,6 @@ import { onEndingSignal } from '../signals.ts'
 
 export const NO_HOST = advice`No machine runs functions. Start a node with --functions, or run beside one: ${onMachine('a member', 'serve')}`
 
-type NodeLine = LogLine & { readonly node: string }
-
 export async function printLogs(
   invocation: Invocation,
   access: Access,
@@ -33,23 +36,11 @@ export async function printLogs(
 ): Promise<number> {
   const { stderr } = invocation.io
   const wanted = wantedOf(invocation, name)
-  const silent = new Set((await hostsOf(access)).map(({ node }) => node))
-  if (silent.size === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
+  if ((await hostsOf(access)).length === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
-  const all: NodeLine[] = []
-  const end = new AbortController()
-  const late = setTimeout(() => end.abort(), timeoutOf(invocation)).unref()
-  for await (const { node, lines, more } of silent.size === 0
-    ? []
-    : followLogs(access, wanted, end.signal)) {
-    all.push(...lines.map((line) => ({ node, ...line })))
-    if (more) late.refresh()
-    else silent.delete(node)
-    if (silent.size === 0) break
-  }
+  const { lines, silent } = await storedLogs(access, wanted, timeoutOf(invocation))
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
-  all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
-  return report(invocation, all, all.map(shown))
+  return report(invocation, lines, lines.map(shown))
 }
 
 /**

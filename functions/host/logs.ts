@@ -12,6 +12,7 @@ import { linkedSignal } from '../../client/signals.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX, isFunctionName } from '../store/record.ts'
 import { type Access, grantLease, keepLease } from './access.ts'
+import { hostsOf } from './presence.ts'
 
 export interface LogBatch {
   readonly node: string
@@ -136,6 +137,28 @@ export class FunctionLogs {
       })
     }
   }
+}
+
+export type NodeLine = LogLine & { readonly node: string }
+
+/** Returns the stored lines of all hosts by time, and the hosts that were silent for `waitMs`. */
+export async function storedLogs(
+  access: Access,
+  wanted: WantedLines,
+  waitMs: number,
+): Promise<{ readonly lines: NodeLine[]; readonly silent: string[] }> {
+  const silent = new Set((await hostsOf(access)).map(({ node }) => node))
+  if (silent.size === 0) return { lines: [], silent: [] }
+  const all: NodeLine[] = []
+  const end = new AbortController()
+  const late = setTimeout(() => end.abort(), waitMs).unref()
+  for await (const { node, lines, more } of followLogs(access, wanted, end.signal)) {
+    all.push(...lines.map((line) => ({ node, ...line })))
+    if (more) late.refresh()
+    else silent.delete(node)
+    if (silent.size === 0) break
+  }
+  return { lines: all.sort((a, b) => Date.parse(a.at) - Date.parse(b.at)), silent: [...silent] }
 }
 
 /**

@@ -99,7 +99,7 @@ export const MEMBER_OPERATIONS = {
     ...CHANGING,
     summary: 'hand leadership over',
     command: 'leader transfer',
-    args: { to: lenient(optional(MEMBER, 'the next leader')) },
+    args: { to: lenient(optional(MEMBER, 'the next leader')), ...CONDITIONS },
   },
   leave: {
     ...CHANGING,

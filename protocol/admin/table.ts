@@ -2,7 +2,9 @@
  * The table of all admin operations. The typed call, the node's checks, the HTTP route and its
  * OpenAPI entry come from a row. CONTRIBUTING.md says how to add one.
  */
+
 import { BUCKET_OPERATIONS, LAYOUT_OPERATIONS } from './buckets.ts'
+import { ERRAND_OPERATIONS } from './errands.ts'
 import {
   BACKUP_OPERATIONS,
   FUNCTION_OPERATIONS,
@@ -34,6 +36,7 @@ const TABLE = {
   ...PURGE_OPERATIONS,
   ...BACKUP_OPERATIONS,
   ...FUNCTION_OPERATIONS,
+  ...ERRAND_OPERATIONS,
 }
 type Table = typeof TABLE
 type NamesWith<Part> = {

@@ -9,10 +9,18 @@ export interface DashboardCluster {
   run(...args: string[]): Promise<string>
 }
 
-export async function startNamed(args: readonly string[] = []): Promise<DashboardCluster> {
+/** Only n1 gets `firstArgs`. */
+export async function startNamed(
+  args: readonly string[] = [],
+  firstArgs: readonly string[] = [],
+): Promise<DashboardCluster> {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   const nodes = ['n1', 'n2', 'n3'].map(
-    (name) => new NodeProcess({ env, args: ['--name', name, ...args] }),
+    (name) =>
+      new NodeProcess({
+        env,
+        args: ['--name', name, ...args, ...(name === 'n1' ? firstArgs : [])],
+      }),
   )
   await agreed(nodes)
   const run = async (...command: string[]): Promise<string> => {

@@ -1,8 +1,10 @@
-/** The running apps, each with its links and its load. */
+/** The running apps, each with its links, its load and its actions. */
+
 import { signal } from '@preact/signals'
 import { domainUrl } from '../../diagnosis/domains.ts'
 import { PROXY_PORTS } from '../../protocol/proxy.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
+import { useAppActions } from './app-actions.tsx'
 import { Card, numberText, Table } from './elements.tsx'
 import { useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
@@ -25,6 +27,7 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
   const { value } = useReading({ hasLeader: true }, () => cluster.ask<Listing>('/v1/apps'), [
     cluster,
   ])
+  const { buttonsOf, dialog } = useAppActions(cluster)
   const isProxied = cluster.isProxied.value
   const loads = status.reports?.flatMap(({ functions = [] }) => functions) ?? []
   const names = new Set([...loads, ...(value?.apps ?? [])].map(({ name }) => name))
@@ -59,12 +62,13 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
             </>
           ),
       ...(loads.length > 0 ? load : []),
+      buttonsOf(name),
     ]
   })
-  return rows.length === 0 ? null : (
+  return rows.length === 0 && dialog === null ? null : (
     <Card title="Apps" aside={loads.length > 0 && "since each machine's last start"}>
       <Table
-        heads={['Name', 'Open', ...(loads.length > 0 ? LOAD_HEADS : [])]}
+        heads={['Name', 'Open', ...(loads.length > 0 ? LOAD_HEADS : []), 'Actions']}
         rows={rows}
         empty={null}
       />
@@ -82,6 +86,7 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
           />
         </label>
       )}
+      {dialog}
     </Card>
   )
 }

@@ -1,4 +1,5 @@
 /** Browses the folders of one bucket, a page at a time, and offers what the user's grants allow. */
+
 import { useState } from 'preact/hooks'
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
@@ -9,6 +10,7 @@ import { Card, Problem, Table, timeText } from './elements.tsx'
 import { FileChoice } from './file-choice.tsx'
 import { download, LinkDialog } from './file-links.tsx'
 import { FileRemoval } from './file-removal.tsx'
+import { UndoButton } from './file-undo.tsx'
 import { problemOf, type Store, useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
 
@@ -88,6 +90,8 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
     <Card title={`Files of ${bucket}`}>
       <div class="row">
         {[`${bucket}/`, ...folders].map((label, at) => link(label, folders.slice(0, at).join('')))}
+        <span class="grow" />
+        <UndoButton store={store} path={`${bucket}/${prefix}`} label="Undo…" />
       </div>
       {isGranted(write, prefix) ? (
         <FileChoice

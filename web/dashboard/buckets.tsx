@@ -4,12 +4,14 @@
  */
 
 import { useState } from 'preact/hooks'
+import { plain } from '../../base/pure/advice.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { CHECK_FILES, diskState, objectsOf, survivalText } from '../../diagnosis/objects.ts'
 import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
 import { BucketFiles } from './bucket-files.tsx'
 import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
+import { UndoButton } from './file-undo.tsx'
 import { type Store, useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
 import { membersByName } from './statuses.ts'
@@ -45,7 +47,7 @@ function Copies({ objects }: { objects: ObjectsStatus }) {
       <Figures figures={figures} />
       {unreadableChunks > 0 && (
         <p>
-          List the damaged objects with <Command text={CHECK_FILES} />
+          List the damaged objects with <Command text={plain(CHECK_FILES)} />
         </p>
       )}
     </Card>
@@ -96,6 +98,11 @@ function BucketList({ store, cluster, status }: Props) {
             </>
           }
         />
+        {store.role === 'admin' && (
+          <div class="row">
+            <UndoButton store={store} path="" label="Bring back a bucket…" />
+          </div>
+        )}
       </Card>
       {info && <BucketFiles key={chosen} {...{ store, cluster, info }} />}
     </>

@@ -38,7 +38,9 @@ export function Table(props: {
           {props.rows.map((cells, row) => (
             <tr key={row}>
               {cells.map((cell, column) => (
-                <td key={column}>{cell}</td>
+                <td key={column} data-head={props.heads[column]}>
+                  {cell}
+                </td>
               ))}
             </tr>
           ))}
@@ -97,11 +99,21 @@ export function Command({ text }: { text: string }) {
   )
 }
 
+export function NeedsAdmin({ to }: { to: string }) {
+  return (
+    <p class="muted">
+      To {to}, open the link from <Command text="raft-p2p dashboard --role admin" />
+    </p>
+  )
+}
+
 /** A dialog that confirms a change. When `onConfirm` is null, the confirming button is disabled. */
 export function Confirmation(
   props: Titled & {
     verb: string
     other?: ComponentChildren
+    /** Closing the dialog does not cancel a change that runs, so the button must not say so. */
+    isRunning?: boolean | undefined
     onConfirm: (() => void) | null
     onClose: () => void
   },
@@ -120,7 +132,7 @@ export function Confirmation(
       </button>
     </>
   )
-  return <Dialog {...props} closing="Cancel" buttons={buttons} />
+  return <Dialog {...props} closing={props.isRunning ? 'Hide' : 'Cancel'} buttons={buttons} />
 }
 
 export function Dialog(

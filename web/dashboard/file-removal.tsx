@@ -1,7 +1,9 @@
 /** Asks before it deletes a file or a folder. It deletes only the versions that it has counted. */
+
 import { useEffect, useState } from 'preact/hooks'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { askToRead, listPages } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
@@ -26,12 +28,12 @@ export function FileRemoval(props: {
   const fail = (error: unknown): void => setProblem(problemOf(error))
   const list = async (prefix: string): Promise<void> => {
     const all: FileInfo[] = []
-    const page = { bucket, prefix, delimiter: '', after: '', listsVersions: true }
-    do {
-      const { head } = await askFiles(client, 'list', page, { signal })
-      all.push(...head.files)
-      page.after = head.next ?? ''
-    } while (page.after !== '')
+    const pages = listPages((page) => askToRead(client, 'list', page, { signal }), {
+      bucket,
+      prefix,
+      listsVersions: true,
+    })
+    for await (const page of pages) all.push(...page.files)
     setFiles(all)
   }
   const remove = async (all: readonly FileInfo[]): Promise<void> => {

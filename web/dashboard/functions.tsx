@@ -3,11 +3,13 @@
  * (functions/store/record.ts). Any client with a write token can overwrite those records, and the
  * page checks no signature. So a record may hold anything.
  */
+
 import { useMemo, useState } from 'preact/hooks'
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client, ReadOptions } from '../../client/client.ts'
 import { toBytes } from '../../protocol/kv/transaction.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
+import { useAppActions } from './app-actions.tsx'
 import { Apps } from './apps.tsx'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
@@ -34,6 +36,7 @@ export function Functions({
   const known = useMemo(() => new Map<string, Deployed>(), [])
   const { value, problem } = useReading(store, (options) => readAll(store.client, known, options))
   const [chosen, setChosen] = useState<string | null>(null)
+  const { buttonsOf, dialog } = useAppActions(cluster)
   const opened = value?.find(({ name }) => name === chosen)
   const rows = value?.map(({ name, record }) => [
     <button key="name" type="button" aria-pressed={name === chosen} onClick={() => setChosen(name)}>
@@ -77,13 +80,8 @@ export function Functions({
                 : fieldText(opened.record?.code)}
             </pre>
           </Scroller>
-          <p class="muted">
-            What it prints: <Command text={`raft-p2p functions logs ${opened.name}`} />
-          </p>
-          <p class="muted">
-            Back to the version before:{' '}
-            <Command text={`raft-p2p functions rollback ${opened.name}`} />
-          </p>
+          {buttonsOf(opened.name)}
+          {dialog}
         </Card>
       )}
     </>
@@ -98,8 +96,7 @@ async function readAll(client: Client, known: Map<string, Deployed>, options: Re
   const all: Deployed[] = []
   for await (const { key, revision } of client.list(PREFIX, { ...options, keysOnly: true })) {
     const name = key.slice(PREFIX.length)
-    // Unusual names are skipped, because the name becomes part of a command that a person copies
-    // into a shell.
+    // The other keys under the prefix hold earlier versions, files and the hosts' records.
     if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) continue
     let deployed = known.get(name)
     if (deployed?.revision !== revision) {

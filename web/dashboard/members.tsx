@@ -2,14 +2,17 @@
  * The Members view, with admin actions such as promote and remove. Each action shows a dry run
  * before the user confirms it.
  */
+
 import type { ComponentChildren } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import type { ChangeResult, Client, MemberStatus, NodeStatus } from '../../client/client.ts'
+import { useState } from 'preact/hooks'
+import { callAdmin, dryRun } from '../../client/admin/call.ts'
+import type { Client, MemberStatus, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../diagnosis/diagnosis.ts'
 import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
-import { Card, Command, Confirmation, numberText, Problem, Table } from './elements.tsx'
-import { problemOf, type Store } from './hooks.ts'
+import { Card, Confirmation, NeedsAdmin, numberText, Problem, Table } from './elements.tsx'
+import type { Store } from './hooks.ts'
+import { usePlannedChange } from './planned-change.ts'
 import { membersByName } from './statuses.ts'
 
 const VERBS = {
@@ -98,11 +101,7 @@ export function Members({ store, status }: { store: Store; status: NodeStatus })
         {done.length > 0 && `Accepted: ${done.join('; ')}`}
       </p>
       {!store.hasLeader && <p class="warn">Members cannot change without a leader.</p>}
-      {store.role !== 'admin' && (
-        <p class="muted">
-          To change members, open the link from <Command text="raft-p2p dashboard --role admin" />
-        </p>
-      )}
+      {store.role !== 'admin' && <NeedsAdmin to="change members" />}
       {action !== null && <DryRun client={store.client} action={action} onEnd={end} />}
     </Card>
   )
@@ -125,30 +124,24 @@ function DryRun(props: {
   onEnd: (changes: readonly string[]) => void
 }) {
   const { label, id, name } = props.action
-  const [plan, setPlan] = useState<ChangeResult | null>(null)
-  const [problem, setProblem] = useState<string | null>(null)
-  const ask = (options: object, answered: (result: ChangeResult) => void): void => {
-    const member = label === 'Make leader' ? { to: id } : { id }
-    setPlan(null)
-    props.client.admin(VERBS[label], { ...member, ...options }).then(
-      (result) => answered(result as ChangeResult),
-      (error) => setProblem(problemOf(error)),
-    )
-  }
-  useEffect(() => ask({ dryRun: true }, setPlan), [])
-  // With `ifConfig` the leader refuses if the members have changed since the dry run.
-  const confirm =
-    plan && (() => ask({ ifConfig: plan.configIndex }, ({ changes }) => props.onEnd(changes)))
+  const member = label === 'Make leader' ? { to: id } : { id }
+  const { plan, isRunning, problem, confirm } = usePlannedChange(
+    (signal) => dryRun(props.client, VERBS[label], member, { signal }),
+    // With `ifConfig` the leader refuses if the members have changed since the dry run.
+    async ({ configIndex: ifConfig }) =>
+      props.onEnd((await callAdmin(props.client, VERBS[label], { ...member, ifConfig })).changes),
+  )
   return (
     <Confirmation
       title={`${label}: ${name}`}
       verb={label}
+      isRunning={isRunning}
       onConfirm={confirm}
       onClose={() => props.onEnd([])}
     >
       <div role="status">
-        {plan === null && problem === null && <p class="muted">Asking the leader…</p>}
-        {plan !== null && (
+        {!plan && !problem && <p class="muted">Asking the leader…</p>}
+        {plan && (
           <>
             <p>Dry run: nothing has changed yet. This would happen:</p>
             <ul>
@@ -156,13 +149,18 @@ function DryRun(props: {
                 <li key={change}>{change}</li>
               ))}
             </ul>
+            {plan.losses?.map(({ text }) => (
+              <p key={text} class="warn">
+                {text}
+              </p>
+            ))}
             <p class="muted">
               Voters then: {plan.voters.length}. Stand-bys: {plan.learners.length}.
             </p>
           </>
         )}
       </div>
-      <Problem text={problem} />
+      <Problem text={problem ?? null} />
     </Confirmation>
   )
 }

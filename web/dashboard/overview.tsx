@@ -1,8 +1,9 @@
 /**
- * The first view: the nodes drawn as a ring, the figures of the log, recent events, and the charts.
+ * The first view: first what the owner keeps here, which is files, backups and apps, beside the
+ * ring of nodes. The members, the charts and recent events follow.
  */
 
-import { durationText, sizeText } from '../../diagnosis/diagnosis.ts'
+import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { missingLink } from '../../diagnosis/links.ts'
 import type { MemberStatus, NodeStatus } from '../../protocol/status.ts'
 import { Ring, type RingLink, type RingNode } from '../ring.tsx'
@@ -39,24 +40,13 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
         <Card title="Cluster" aside={status.clusterId?.slice(0, 8)}>
           <Ring nodes={nodes} links={ringLinks(status)} />
         </Card>
-        <div class="stack beside-ring">
-          <section class="card stack" aria-label="Log and members">
-            <LogFigures status={status} />
-            <MemberTable status={status} more={loadColumns(status)} />
-          </section>
-          <Card title="Events" aside="since this page was opened">
-            <Scroller>
-              <ul class="events">
-                {cluster.events.value.map(({ atMs, text }) => (
-                  <li key={`${atMs} ${text}`}>
-                    <time class="muted">{timeText(atMs)}</time> {text}
-                  </li>
-                ))}
-              </ul>
-            </Scroller>
-          </Card>
-        </div>
+        <Upkeep status={status} />
       </div>
+      <Apps cluster={cluster} status={status} />
+      <section class="card stack" aria-label="Log and members">
+        <LogFigures status={status} />
+        <MemberTable status={status} more={loadColumns(status)} />
+      </section>
       <div class="charts">
         {Object.entries(CHARTS).map(([title, lines]) => (
           <Card key={title} title={title} aside={`at ${statuses.length} of ${nodes.length} nodes`}>
@@ -64,22 +54,28 @@ export function Overview({ cluster, status }: { cluster: LiveCluster; status: No
           </Card>
         ))}
       </div>
-      <Apps cluster={cluster} status={status} />
-      <Upkeep status={status} />
+      <Card title="Events" aside="since this page was opened">
+        <Scroller>
+          <ul class="events">
+            {cluster.events.value.map(({ atMs, text }) => (
+              <li key={`${atMs} ${text}`}>
+                <time class="muted">{timeText(atMs)}</time> {text}
+              </li>
+            ))}
+          </ul>
+        </Scroller>
+      </Card>
     </>
   )
 }
 
 function LogFigures({ status }: { status: NodeStatus }) {
-  const { state, backup } = status
+  const { state } = status
   const figures = {
     Leader: leaderName(status) ?? 'none',
     Term: numberText(status.term),
     Committed: numberText(status.commitIndex),
     State: state === null ? '–' : `${sizeText(state.bytes)} of ${sizeText(state.bytesMax)}`,
-    ...(backup && {
-      Backup: backup.ageMs === null ? 'none yet' : `${durationText(backup.ageMs)} old`,
-    }),
   }
   return <Figures figures={figures} />
 }

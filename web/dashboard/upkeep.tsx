@@ -1,24 +1,40 @@
-/** The card of the overview for a cluster that is left running: its room and backups. */
+/** The card of the overview that says what is stored, and how it is protected. */
+import { plain } from '../../base/pure/advice.ts'
+import { durationText, sizeText } from '../../base/pure/amounts.ts'
 import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import { domainText } from '../../diagnosis/domains.ts'
-import { roomText } from '../../diagnosis/objects.ts'
+import { objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { Card, Table } from './elements.tsx'
+import { Card, Figures, numberText, Table } from './elements.tsx'
 
 export function Upkeep({ status }: { status: NodeStatus }) {
   const { points, backup, alerts, zones = [], domains = [] } = status
   const rows = [
     ['Room', roomText(status)],
     ...zones.map((one) => ['Zone', zoneText(status, one)]),
-    ['Undo', points && pointsText(points)],
+    ['Undo', points && plain(pointsText(points))],
     ['Backups', backup ? backupText(backup) : 'none'],
     ['Alerts', alerts ? `to ${alerts}` : 'no webhook is set'],
     ...domains.map((one) => ['Domain', domainText(one, status.reports)]),
   ]
+  const objects = objectsOf(status)
+  const figures = {
+    ...(objects && {
+      Files: <a href="#buckets">{numberText(objects.objects)}</a>,
+      Size: sizeText(objects.bytes),
+    }),
+    'Last backup': ageText(backup?.ageMs),
+    ...(points && { 'Last restore point': ageText(points.newestAgeMs) }),
+  }
   return (
-    <Card title="Operation">
+    <Card title="Files and backups" aside={objects && survivalText(objects)}>
+      <Figures figures={figures} />
       <Table heads={['Subject', 'State']} rows={rows.filter(([, text]) => text)} empty={null} />
     </Card>
   )
+}
+
+function ageText(ageMs: number | null = null): string {
+  return ageMs === null ? 'none' : `${durationText(ageMs)} ago`
 }

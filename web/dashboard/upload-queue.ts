@@ -24,7 +24,9 @@ export class UploadQueue {
   #cancelled = new AbortController()
   #last = Promise.resolve()
 
-  /** Uploads need their own client, because any failed request ends its connection's transfer. */
+  /**
+   * Uploads need their own client, because the page replaces its client when it learns of a node.
+   */
   constructor(connect: () => Client) {
     this.#connect = connect
   }

@@ -2,10 +2,12 @@
  * The Users view: lists the named users, adds them, and changes their grants and tokens. It needs
  * the admin role.
  */
+
 import { useState } from 'preact/hooks'
+import { callAdmin } from '../../client/admin/call.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
-import { Card, Command, Confirmation, Problem, Table } from './elements.tsx'
+import { Card, Command, Confirmation, NeedsAdmin, Problem, Table } from './elements.tsx'
 import { problemOf, type Store, useReading } from './hooks.ts'
 
 interface Change {
@@ -41,10 +43,7 @@ export function Users({ store }: { store: Store }) {
   if (store.role === 'admin') return <UserAdmin store={store} />
   return (
     <Card title="Users">
-      <p class="muted">
-        To see and change users, open the link from{' '}
-        <Command text="raft-p2p dashboard --role admin" />
-      </p>
+      <NeedsAdmin to="see and change users" />
     </Card>
   )
 }
@@ -54,13 +53,12 @@ function UserAdmin({ store }: { store: Store }) {
   const [outcome, setOutcome] = useState<{ name?: string; token?: string; problem?: string }>({})
   const { value, problem } = useReading(
     store,
-    ({ consistency: _, ...options }) =>
-      store.client.admin('users.list', {}, options) as Promise<{ users: UserInfo[] }>,
+    ({ signal }) => callAdmin(store.client, 'users.list', {}, { signal }),
     [outcome],
   )
   const run = ({ action, args }: Change): void => {
     setQuestion(null)
-    store.client.admin(`users.${action}`, args).then(
+    callAdmin(store.client, `users.${action}`, args).then(
       (result) => setOutcome(result as typeof outcome),
       (error) => setOutcome({ problem: problemOf(error) }),
     )

@@ -10,7 +10,7 @@ import type { Page } from 'playwright-core'
 import { type Client, connect } from '../../../client/node.ts'
 import { closeBrowser, openPage } from '../../support/browser.ts'
 import { shows, startNamed } from '../../support/dashboard.ts'
-import { cleanUp, leaderOf, ROOT } from '../../support/process/harness.ts'
+import { cleanUp, leaderOf, ROOT, temporaryDirectory } from '../../support/process/harness.ts'
 
 /** Fills the charts. */
 const LOAD_MS = 30_000
@@ -33,12 +33,22 @@ async function load(client: Client, signal: AbortSignal): Promise<void> {
 Object.assign(process.env, { RAFT_P2P_DHT: 'off' })
 const ended = new AbortController()
 try {
-  const { nodes, run } = await startNamed(['--no-lan', '--election', '3s'])
+  const { nodes, run } = await startNamed(
+    ['--no-lan', '--election', '3s'],
+    ['--functions', '127.0.0.1:0'],
+  )
   const urls = await Promise.all(nodes.map((node) => node.url()))
   const { signal } = ended
-  void load(await connect(urls, { token: await run('token'), signal }), signal)
+  const client = await connect(urls, { token: await run('token'), signal })
+  await run('bucket', 'create', 'photos')
+  for (let at = 0; at < 24; at++) await client.files.put('photos', `${at}.jpg`, new Uint8Array(2e6))
+  await run('deploy', 'hello', join(ROOT, 'examples/hello.js'))
+  await run('points', 'take')
+  const target = [join(temporaryDirectory(), 'backups'), '--no-encryption']
+  for (const action of ['init', 'run']) await run('backup', action, ...target)
+  void load(client, signal)
   const { page } = await openPage(await run('dashboard'), {
-    viewport: { width: 1200, height: 780 },
+    viewport: { width: 1280, height: 780 },
     colorScheme: 'dark',
   })
   await sleep(LOAD_MS)

@@ -11,7 +11,7 @@ import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
-import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import { diagnose, withVerdictOf } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
 import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
@@ -264,6 +264,10 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     stores({ room: { bytes: 0, limit: 'max-state', memberIds: [], metadataBytes: 0 } }),
     'degraded 3 objects-state-full()'],
   'a member without a zone': [{ zones: [HOME] }, 'healthy 3 zone-missing(n3)', 'set n3 --zone <zone>'],
+  'members of two homes without a zone': [
+    { zones: [{ ...HOME, memberIds: [1] }], n2: { routerAddress: '192.0.2.1' }, n3: { routerAddress: '192.0.2.2' } },
+    'healthy 3 zone-missing(n2,n3)', 'set n2 --zone <zone>'],
+  'a fault that a named user may not see': [{ withheld: 'warning' }, 'degraded 3 details-withheld()'],
   'a zone without room': [
     { ...stores(), zones: [{ ...HOME, waitingBytes: 9 }, { ...HOME, name: 'away', memberIds: [3] }] },
     'degraded 3 zone-copies-missing()', 'layout'],
@@ -298,6 +302,16 @@ const ALL_SITUATIONS = [
     .filter((kind) => specOf(kind).alarm)
     .map((kind) => ({ n2: raises(kind), reports: [] })),
 ]
+
+diagnosis("a named user's part of the status gives the verdict of the whole", () => {
+  for (const situation of ALL_SITUATIONS) {
+    const whole = statusOf(situation)
+    const { objects: _, ...part } = { ...whole, state: null, reports: [] }
+    const { health } = diagnose(whole)
+    if (health !== 'healthy') assert.is(diagnose(withVerdictOf(whole, part)).health, health)
+    else assert.is(withVerdictOf(whole, part).withheld, undefined)
+  }
+})
 
 diagnosis('each declared kind arises in some situation, with a declared severity', () => {
   const found = ALL_SITUATIONS.flatMap((one) => diagnose(statusOf(one)).findings)

@@ -263,6 +263,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'points'
         | 'backup'
         | 'isDrill'
+        | 'withheld'
         | 'domains'
         | 'alerts'
       >,
@@ -297,6 +298,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         { evictedMsAgo: WHOLE },
       ),
       isDrill: FLAG,
+      withheld: oneOfWords('warning', 'critical', 'down'),
       backup: object(
         { ageMs: orNull(WHOLE) },
         {

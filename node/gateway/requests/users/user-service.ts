@@ -4,7 +4,9 @@
  * reports and admin operations bypass the state machine, so they are checked here, by the same
  * rights.
  */
+
 import { createHash } from 'node:crypto'
+import { withVerdictOf } from '../../../../diagnosis/diagnosis.ts'
 import { type ByteWriter, encodeBriefly } from '../../../../protocol/bytes.ts'
 import type { ObjectRights } from '../../../../protocol/objects.ts'
 import {
@@ -151,9 +153,11 @@ export class User {
         return node.admin(name, args)
       },
       status: () => {
-        const { objects, ...status } = node.status()
+        const whole = node.status()
+        const { objects, ...status } = whole
         const visible = this.mayRead(ALL_KEYS) ? status : withoutCounts(status)
-        return objects && this.objectRights?.read.includes('') ? { ...visible, objects } : visible
+        const seesFiles = objects && this.objectRights?.read.includes('')
+        return withVerdictOf(whole, seesFiles ? { ...visible, objects } : visible)
       },
       metrics: () => {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)

@@ -10,9 +10,6 @@ import type { ERRAND_OPERATIONS } from '../protocol/admin/errands.ts'
 import type { Handlers } from '../protocol/admin/row.ts'
 import { ERROR_CODES, errorBody } from '../protocol/protocol.ts'
 
-/** A host that sends no lines for this long is reported as silent. */
-const LOG_WAIT_MS = 10_000
-
 export function errandOperations(
   openClient: () => Promise<Client>,
 ): Handlers<typeof ERRAND_OPERATIONS> {
@@ -40,7 +37,7 @@ export function errandOperations(
     },
     async 'functions.logs'({ name }) {
       const { storedLogs } = await import('../functions/host/logs.ts')
-      return onApp(name, (access) => storedLogs(access, { name }, LOG_WAIT_MS))
+      return onApp(name, (access) => storedLogs(access, { name }))
     },
     'functions.rollback': ({ name, dryRun, ifVersion }) =>
       onApp(name, (access) =>

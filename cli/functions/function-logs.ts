@@ -38,7 +38,7 @@ export async function printLogs(
   const wanted = wantedOf(invocation, name)
   if ((await hostsOf(access)).length === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
-  const { lines, silent } = await storedLogs(access, wanted, timeoutOf(invocation))
+  const { lines, silent } = await storedLogs(access, wanted, { waitMs: timeoutOf(invocation) })
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
   return report(invocation, lines, lines.map(shown))
 }

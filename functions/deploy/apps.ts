@@ -1,10 +1,12 @@
 /** Apps for programs. It checks the options, and calls what the commands call. */
+
 import { existsSync } from 'node:fs'
 import { failureOf, UsageError } from '../../base/command-error.ts'
 import {
   checkFields,
   FLAG,
   type Kind,
+  MS,
   oneOf,
   type Rules,
   SIGNAL,
@@ -17,6 +19,7 @@ import { aborted } from '../../client/retry.ts'
 import { checkName, hostNameIn } from '../build/names.ts'
 import { checkCron } from '../build/project/cron.ts'
 import { type Access, accessOf } from '../host/access.ts'
+import { storedLogs } from '../host/logs.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { functionNames, presentOf, unsignedWarning } from '../store/versions.ts'
 import type {
@@ -143,6 +146,22 @@ export class Apps {
   /** Removes a setting or a secret. A rollback does not bring it back. */
   unset(name: string, key: string, options: AppOptions = {}): Promise<AppChange> {
     return this.#vary('unset', { name, key, variable: null }, options)
+  }
+
+  /**
+   * Returns what an app has printed on all machines, the oldest line first: the last 100 lines of
+   * each, or those since the time `sinceMs`. `silent` names the machines that have not answered.
+   */
+  async logs(
+    name: string,
+    options: AppOptions & { readonly sinceMs?: number | undefined } = {},
+  ): Promise<{ lines: { at: string; node: string; text: string }[]; silent: string[] }> {
+    const rules = { ...CALL, sinceMs: MS }
+    const { access } = await this.#find('logs', name, options, rules)
+    await requireApp(access, name)
+    const logs = await storedLogs(access, { name, sinceMs: options.sinceMs }, options)
+    requireWanted(options)
+    return logs
   }
 
   /** Removes an app with its versions, settings and secrets. Its stored data stays. */

@@ -42,6 +42,7 @@ export const READERS_PREFIX = `${FUNCTIONS_PREFIX}.readers/`
  */
 const LINES_MAX = 100
 const BATCH_MS = 200
+const SILENT_MS = 10_000
 
 interface Reader extends LogRequest {
   readonly end: AbortController
@@ -145,12 +146,12 @@ export type NodeLine = LogLine & { readonly node: string }
 export async function storedLogs(
   access: Access,
   wanted: WantedLines,
-  waitMs: number,
+  { waitMs = SILENT_MS, signal }: { waitMs?: number; signal?: AbortSignal | undefined } = {},
 ): Promise<{ readonly lines: NodeLine[]; readonly silent: string[] }> {
   const silent = new Set((await hostsOf(access)).map(({ node }) => node))
   if (silent.size === 0) return { lines: [], silent: [] }
   const all: NodeLine[] = []
-  const end = new AbortController()
+  const end = linkedSignal(signal)
   const late = setTimeout(() => end.abort(), waitMs).unref()
   for await (const { node, lines, more } of followLogs(access, wanted, end.signal)) {
     all.push(...lines.map((line) => ({ node, ...line })))

@@ -1,7 +1,7 @@
 /** Browses the folders of one bucket, a page at a time, and offers what the user's grants allow. */
 
 import { useState } from 'preact/hooks'
-import { askFiles } from '../../client/file-requests.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
@@ -30,14 +30,12 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
     async ({ signal }) => ({
       place,
       ...(isGranted(read, prefix)
-        ? (
-            await askFiles(
-              store.client,
-              'list',
-              { bucket, delimiter: '/', listsVersions: true, consistency: 'fallback', ...place },
-              { ...(signal && { signal }) },
-            )
-          ).head
+        ? await callAdmin(
+            store.client,
+            'files.list',
+            { bucket, delimiter: '/', listsVersions: true, consistency: 'fallback', ...place },
+            { signal },
+          )
         : grantedBelow(read, prefix)),
     }),
     [place, doomed, cluster.uploads.pending.value, JSON.stringify(read)],

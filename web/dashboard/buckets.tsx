@@ -5,7 +5,7 @@
 
 import { useState } from 'preact/hooks'
 import { plain } from '../../base/pure/advice.ts'
-import { askFiles } from '../../client/file-requests.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { CHECK_FILES, diskState, objectsOf, survivalText } from '../../diagnosis/objects.ts'
 import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
@@ -56,15 +56,14 @@ function Copies({ objects }: { objects: ObjectsStatus }) {
 
 function BucketList({ store, cluster, status }: Props) {
   const [chosen, choose] = useState<string | null>(null)
-  const { value, problem } = useReading(store, async ({ signal, consistency }) => {
-    const { head } = await askFiles(
+  const { value, problem } = useReading(store, ({ signal, consistency }) =>
+    callAdmin(
       store.client,
-      'buckets',
+      'buckets.list',
       { listsGrants: true, ...(consistency === 'stale' && { consistency }) },
-      { ...(signal && { signal }) },
-    )
-    return head
-  })
+      { signal },
+    ),
+  )
   const rows = value?.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
     <button
       key="name"

@@ -1,9 +1,9 @@
 /** Asks before it deletes a file or a folder. It deletes only the versions that it has counted. */
 
 import { useEffect, useState } from 'preact/hooks'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
-import { askToRead, listPages } from '../../client/files/requests.ts'
+import { listPages } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
@@ -28,7 +28,7 @@ export function FileRemoval(props: {
   const fail = (error: unknown): void => setProblem(problemOf(error))
   const list = async (prefix: string): Promise<void> => {
     const all: FileInfo[] = []
-    const pages = listPages((page) => askToRead(client, 'list', page, { signal }), {
+    const pages = listPages((page) => callAdmin(client, 'files.list', page, { signal }), {
       bucket,
       prefix,
       listsVersions: true,
@@ -48,7 +48,7 @@ export function FileRemoval(props: {
         keys: some.map(({ key }) => key),
         ...(versions.length === some.length && { versions }),
       }
-      kept += (await askFiles(client, 'remove', request, { signal })).head?.length ?? 0
+      kept += (await callAdmin(client, 'files.remove', request, { signal }))?.length ?? 0
     }
     if (kept === 0) return props.onEnd()
     setDeleted(all.length - kept)

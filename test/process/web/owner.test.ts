@@ -3,12 +3,14 @@
 /**
  * What an owner does in the dashboard, in Chromium: logs, rollback, undo, and removing a member.
  */
+
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import * as assert from 'uvu/assert'
 import { callAdmin } from '../../../client/admin/call.ts'
 import { type Client, connect } from '../../../client/node.ts'
+import { Apps } from '../../../functions/deploy/apps.ts'
 import { axeFindings, browserSuite, openPage } from '../../support/browser.ts'
 import { type DashboardCluster, shows, startNamed } from '../../support/dashboard.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
@@ -38,11 +40,12 @@ test.before(async () => {
     ['--functions', '127.0.0.1:0', '--functions-unconfined'],
   )
   url = `${await cluster.nodes[0]?.url()}`
-  db = await connect(url, { token: await cluster.run('token', '--role', 'admin') })
+  const token = await cluster.run('token', '--role', 'admin')
+  db = await connect(url, { token })
   await callAdmin(db, 'buckets.create', { bucket: 'photos' })
-  await db.files.put('photos', LONG_NAME.repeat(4), new Uint8Array(100_000))
+  await db.files.put('photos', LONG_NAME.repeat(4), new Uint8Array(2_000_000))
   await deploy('one')
-  ;({ page } = await openPage(await cluster.run('dashboard', '--role', 'admin')))
+  ;({ page } = await openPage(`${url}/#token=${token}`))
 })
 test.after.each(() => page.keyboard.press('Escape'))
 test.after(() => db.end().then(cleanUp))
@@ -78,6 +81,10 @@ test('an app shows its logs, and is rolled back only from the version that was s
   await deploy('two')
   await click('Logs: shop')
   await says('n1 <b>one</b>')
+  const logged = async (sinceMs: number) =>
+    JSON.stringify(await new Apps(db).logs('shop', { sinceMs }))
+  assert.match(await logged(0), '<b>one</b>')
+  assert.not.match(await logged(Date.now()), '<b>one</b>')
   assert.equal(await axeFindings(page), [])
   await click('Close')
   await click('Roll back: shop')
@@ -152,7 +159,7 @@ test('a named user may run no errand, and sees the verdict of an administrator',
   const own = (await openPage(`${url}/#token=${token}`)).page
   await shows(own, 'Health', 'Healthy')
   // Only the status of the object store shows that the disks are full.
-  await cluster.run('layout', 'set', 'n1', 'n2', 'n3', '--capacity', '1KiB')
+  await cluster.run('layout', 'set', 'n1', 'n2', 'n3', '--capacity', '2MiB')
   await shows(page, 'Health', /Needs attention|Act now/)
   await shows(own, 'Health', /(Needs attention|Act now).*your user may not see/)
 })

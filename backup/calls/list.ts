@@ -1,6 +1,6 @@
 /** Lists the backups of a target, and chooses one. */
 import { CommandError } from '../../base/command-error.ts'
-import { counted } from '../../diagnosis/objects.ts'
+import { counted, timeText } from '../../diagnosis/objects.ts'
 import type { Repository, StoredBackup } from '../repository.ts'
 import type { BackupInfo, BackupList } from './types.ts'
 
@@ -50,8 +50,6 @@ export async function backupAt(
 
 /** Returns a text such as "2 backups: 4 of 2027-01-01T03:00:00Z, 5 of 2027-01-02T03:00:00Z". */
 export function backupsText(backups: readonly StoredBackup[]): string {
-  const names = backups.map(
-    ({ id, atMs }) => `${id} of ${new Date(atMs).toISOString().slice(0, 19)}Z`,
-  )
+  const names = backups.map(({ id, atMs }) => `${id} of ${timeText(atMs)}`)
   return `${counted(names.length, 'backup')}${names.length > 0 ? `: ${names.join(', ')}` : ''}`
 }

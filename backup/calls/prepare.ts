@@ -1,8 +1,10 @@
 /** Prepares a target for this cluster's backups. */
+
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
+import type { Loss } from '../../protocol/status.ts'
 import { currentStatus } from '../cluster-calls.ts'
 import { hasSameBucket, refuseOwnBucket } from '../own-bucket.ts'
 import { Repository, type RepositoryAccess, requireUnused } from '../repository.ts'
@@ -28,7 +30,7 @@ export interface FoundTarget {
   /** Null if the target is new. */
   readonly repository: Repository | null
   /** What the operator must agree to. */
-  readonly losses: readonly string[]
+  readonly losses: readonly Loss[]
   prepare(): Promise<RepositoryAccess>
 }
 
@@ -48,16 +50,20 @@ export async function findTarget(
   // A missing key is refused before any question, unless one will be made.
   if (!given.makeKey) access()
   const repository = (await hasConfig(target)) ? await Repository.open(access(), { stop }) : null
-  const losses: string[] = []
+  const losses: Loss[] = []
   if (!given.isDryRun) await refuseOwnBucket(client, { location, target })
   else if (await hasSameBucket(client, location))
-    losses.push(
-      `The cluster has a bucket of the same name, and refuses ${location} if it is that one. A dry run cannot tell, because it writes nothing.`,
-    )
+    losses.push({
+      kind: 'target',
+      text: `The cluster has a bucket of the same name, and refuses ${location} if it is that one. A dry run cannot tell, because it writes nothing.`,
+    })
   if (repository === null) await requireUnused(location, target, true)
   else if (!isTakeOver || status.isDrill) repository.requireOwner(status)
   else if (repository.owner !== clusterId)
-    losses.push(`Cluster ${repository.owner} can no longer back up to ${location}.`)
+    losses.push({
+      kind: 'target',
+      text: `Cluster ${repository.owner} can no longer back up to ${location}.`,
+    })
 
   if (repository === null && !given.isNew) {
     const isHere = (one: UsedTarget): boolean => isSameLocation(real(one.location), real(location))
@@ -76,9 +82,10 @@ export async function findTarget(
       )
     // A script that empties a folder and prepares it again keeps working.
     if (wasUsed)
-      losses.push(
-        `${location} had backups, and has none now. If its disk is not mounted, the new ones go to the disk below it.`,
-      )
+      losses.push({
+        kind: 'target',
+        text: `${location} had backups, and has none now. If its disk is not mounted, the new ones go to the disk below it.`,
+      })
   }
 
   const prepare = async (): Promise<RepositoryAccess> => {

@@ -1,9 +1,11 @@
 /** Sets and ends the schedule of backups. Each setting that a caller omits stays as it is. */
+
 import { CommandError } from '../../base/command-error.ts'
 import { joinedRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
 import { memberOf } from '../../diagnosis/finding.ts'
 import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
+import type { Loss } from '../../protocol/status.ts'
 import { currentStatus, persistently, SLOW } from '../cluster-calls.ts'
 import { planPrune } from '../prune.ts'
 import { Repository } from '../repository.ts'
@@ -23,7 +25,7 @@ interface PlannedSchedule {
   readonly runner: string | null
   /** Whether the target has had no schedule before. */
   readonly isFirst: boolean
-  readonly losses: readonly string[]
+  readonly losses: readonly Loss[]
   /** Resolves with warnings. */
   apply(): Promise<string[]>
 }
@@ -59,7 +61,10 @@ export async function plannedSchedule(
   const losses = [...found.losses]
   const earlier = status.backup?.target
   if (earlier !== undefined && !isSameLocation(location, earlier))
-    losses.push(`A cluster has one schedule, so that to ${earlier} ends. Its backups stay.`)
+    losses.push({
+      kind: 'schedule',
+      text: `A cluster has one schedule, so that to ${earlier} ends. Its backups stay.`,
+    })
   if (hasBackups)
     losses.push(...(await shortened(repository, `${status.clusterId}`, before, settings)))
 
@@ -82,7 +87,7 @@ async function shortened(
   clusterId: string,
   before: Settings | null,
   after: Settings,
-): Promise<string[]> {
+): Promise<Loss[]> {
   if (before?.keep === after.keep && !before.isAppendOnly) return []
   const planning = { isAlone: false, next: { atMs: Date.now(), clusterId, tickMs: 0 } }
   const removedBy = async (settings: Settings | null) =>
@@ -91,7 +96,6 @@ async function shortened(
       : (await planPrune(repository, tiersOf(settings.keep), planning)).removed
   const anyway = (await removedBy(before)).map(({ name }) => name)
   const removed = (await removedBy(after)).filter(({ name }) => !anyway.includes(name))
-  return removed.length === 0
-    ? []
-    : [`After the next backup, the retention ${after.keep} removes ${backupsText(removed)}.`]
+  const text = `After the next backup, the retention ${after.keep} removes ${backupsText(removed)}.`
+  return removed.length === 0 ? [] : [{ kind: 'backups', text }]
 }

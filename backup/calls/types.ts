@@ -1,4 +1,5 @@
 /** The options and results of the library's calls for backups. */
+import type { Loss } from '../../protocol/status.ts'
 
 export interface BackupTarget {
   /** A folder on this machine, or the URL of a bucket. Default: the scheduled target. */
@@ -67,7 +68,7 @@ export interface ExportOptions extends BackupProgress {
 export interface PreparedTarget {
   readonly target: string
   /** What the change takes away. The command asks before it goes on. */
-  readonly losses: readonly string[]
+  readonly losses: readonly Loss[]
 }
 
 export interface ScheduledBackups extends PreparedTarget {

@@ -3,6 +3,8 @@
  * so they need Node, Bun or Deno.
  */
 
+export { Backups } from '../../backup/calls/backups.ts'
+export type * from '../../backup/calls/types.ts'
 export { type UndoOptions, undoApp, undoFiles, undoKeys } from '../../backup/undo/calls.ts'
 export type * from '../../functions/deploy/app-types.ts'
 export { Apps } from '../../functions/deploy/apps.ts'

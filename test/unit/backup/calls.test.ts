@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Backups } from '../../../backup/calls/backups.ts'
+import { Backups } from '../../../client/admin/node.ts'
 import { BackupLab, command } from '../../support/backup-lab.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
 import { eventually } from '../../support/wait.ts'
@@ -52,7 +52,7 @@ test('a schedule keeps omitted settings, and the other calls use its target', as
   await backups.schedule({ target: mock.url, key: null, env, keep: '1w:1y', prune: false })
   await eventually('a backup', () => lab.node.status().backup?.ageMs != null)
   const moved = await backups.schedule({ target: `${lab.folder}-2`, key: null, dryRun: true })
-  assert.match(`${moved.keep} ${moved.losses}`, /^7d:365d A cluster has one schedule/)
+  assert.match(`${moved.keep} ${moved.losses[0]?.text}`, /^7d:365d A cluster has one schedule/)
   assert.is(lab.node.status().backup?.isAppendOnly, true)
   assert.is((await backups.run()).id, 2)
   const ids = async () => (await backups.list()).backups.map(({ id }) => id)
@@ -80,7 +80,7 @@ test('a dry run only reads, also where the cluster has a bucket of the same name
       env,
     )
     assert.equal([...methods], ['GET'])
-    assert.match(output, `${losses[0]}`)
+    assert.match(output, `${losses[0]?.text}`)
   }
 })
 

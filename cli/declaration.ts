@@ -4,6 +4,7 @@
  * code of a command only when it runs.
  */
 
+import { joined, plain } from '../base/pure/advice.ts'
 import type { ClientRole } from '../client/node.ts'
 import type { OperationType, QueryType } from '../protocol/protocol.ts'
 import { CommandError, EXIT, type Invocation, type Run } from './command.ts'
@@ -126,6 +127,13 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
   const { role, read, run, plan, shell, flags, ...described } = command
   function inShell(given: Given): Work {
     return async (client, view) => {
+      if (plan && (given as { readonly isDryRun?: boolean }).isDryRun) {
+        const { value, lines } = (await import('./output/confirm.ts')).dryRunOf(
+          await plan(client, given),
+        )
+        await view.print(`${view.json ? JSON.stringify(value) : plain(joined(lines, '\n'))}\n`)
+        return EXIT.ok
+      }
       const planned = view.confirm && (await plan?.(client, given))
       if (planned && !planned.isMinor && !(await view.confirm?.(planned.what)))
         throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')

@@ -315,6 +315,8 @@ function writeCommand(command: WriteCommand): CommandSpec {
   const takesBytes = argument === '<value...>'
   const shellName = name.toUpperCase()
   const flags = flagsOf(specs)
+  const dryRun = { flag: 'dry-run', takes: null, help: 'only show what would go' }
+  const shellSpecs = shared.plan ? [...specs, dryRun] : specs
   const forms = {
     [`${name} <key> <value...>`]: 'several words are joined by a space',
     [`${name} <key> -`]: 'the bytes of stdin, a last newline included',
@@ -339,7 +341,7 @@ function writeCommand(command: WriteCommand): CommandSpec {
       help: [
         shared.help,
         takesBytes && 'the value is the rest of the line',
-        ...specs.map(
+        ...shellSpecs.map(
           ({ flag, takes, help }) =>
             `with --${flag}${takes === null ? '' : ` ${takes.toLowerCase()}`}: ${help}`,
         ),
@@ -348,12 +350,20 @@ function writeCommand(command: WriteCommand): CommandSpec {
         .join('; '),
       takesKey: true,
       read(line) {
-        const { key, given } = flagsAndKeyFrom(line, specs)
+        const { key, given } = flagsAndKeyFrom(line, shellSpecs)
+        const isDryRun = shared.plan && (line.takesLast('--dry-run') || given.has('dry-run'))
         const lease = given.has('lease') ? wholeNumber(given.get('lease'), '--lease') : undefined
         const ttlMs = given.has('ttl') ? ttlFrom(given.get('ttl')) : undefined
         if (takesBytes && line.atEnd) throw new UsageError(`${shellName} needs a key and a value`)
         if (argument === undefined) endAfterKey(line)
-        return { key, value: line.rest(), lease, ttlMs, isPrefix: given.has('prefix') }
+        return {
+          key,
+          value: line.rest(),
+          lease,
+          ttlMs,
+          isPrefix: given.has('prefix'),
+          ...(isDryRun && { isDryRun }),
+        }
       },
     },
   })

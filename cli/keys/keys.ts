@@ -46,6 +46,8 @@ export interface WriteArguments {
   readonly value: BytesLike
   readonly lease?: number | undefined
   readonly ttlMs?: number | undefined
+  /** In the shell: print the plan, and change nothing. */
+  readonly isDryRun?: boolean
   /** Delete all keys that begin with `key`. */
   readonly isPrefix?: boolean
 }

@@ -57,13 +57,19 @@ export function needsPlan(invocation: Invocation): boolean {
 /** With `--dry-run`, prints the plan and returns true. It never asks. */
 export function reportsDryRun(invocation: Invocation, plan: Plan): boolean {
   if (!switchFlag(invocation, 'dry-run')) return false
+  const { value, lines } = dryRunOf(plan)
+  report(invocation, value, lines)
+  return true
+}
+
+/** Returns what a dry run prints: `value` with --json, and otherwise `lines`. */
+export function dryRunOf(plan: Plan): { value: object; lines: Text[] } {
   const what = linesOfPlan(plan)
   const value = { losses: plan.losses, ...plan.value }
-  report(invocation, { ...value, dryRun: true, plan: what }, [
-    ...what.map((line) => escapeControls(line, 'layout')),
-    'Nothing was changed.',
-  ])
-  return true
+  return {
+    value: { ...value, dryRun: true, plan: what },
+    lines: [...what.map((line) => escapeControls(line, 'layout')), 'Nothing was changed.'],
+  }
 }
 
 /**

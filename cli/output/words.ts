@@ -77,6 +77,13 @@ export class LineReader {
     return words
   }
 
+  /** Takes the rest of the line if it is just this word. */
+  takesLast(word: string): boolean {
+    const isLast = this.#line.slice(this.#at).trimEnd() === word
+    if (isLast) this.#at = this.#line.length
+    return isLast
+  }
+
   #bare(): Word {
     const start = this.#at
     while (!this.atEnd && !isSpace(this.#line[this.#at])) this.#at++

@@ -36,7 +36,12 @@ export function memoryFor(stateBytes: number): number {
  * room must still start if it can, or nothing could be deleted.
  */
 export function mayHold({ bytes, swapBytes }: MachineMemory, dataBytes: number): boolean {
-  return QUIET_BYTES + dataBytes <= bytes + swapBytes
+  return memoryToHold(dataBytes) <= bytes + swapBytes
+}
+
+/** Returns the least memory for which `mayHold` is true. */
+export function memoryToHold(dataBytes: number): number {
+  return QUIET_BYTES + dataBytes
 }
 
 /** Returns the factor for buffers. At a quarter, each still holds the largest request twice. */

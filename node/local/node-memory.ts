@@ -1,9 +1,10 @@
 /** The memory of this node's machine, and the check that its stored data fits into it. */
+
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type MachineMemory, machineMemory } from '../../base/machine-memory.ts'
 import type { Log } from '../../options/log.ts'
-import { mayHold } from '../../options/memory.ts'
+import { mayHold, memoryToHold } from '../../options/memory.ts'
 import { shortageText } from '../runtime/monitors/memory-shortage.ts'
 import {
   decodeRecordHeader,
@@ -56,14 +57,15 @@ export function checkStoredData(
   log: Log,
 ): void {
   const { bytes, logBytes } = storedSize(directory)
-  const text = `${shortageText('its snapshot and log', bytes, memory)} ${WAY_OUT}.`
+  // Replaying the log may add its size to the state, and blocks have some slack.
+  const peakBytes = 1.25 * (bytes + logBytes)
+  const text = `${shortageText('its snapshot and log', bytes, memory, memoryToHold(peakBytes))} ${WAY_OUT}.`
   if (level >= REFUSED_FROM_LEVEL && !mayHold(memory, bytes))
     throw new StartError(
       'memory',
       `${text} The data is unchanged. To try anyway, name a larger size with --memory.`,
     )
-  // Replaying the log may add its size to the state, and blocks have some slack.
-  if (!mayHold(memory, 1.25 * (bytes + logBytes))) log('warn', 'memory.short', { text })
+  if (!mayHold(memory, peakBytes)) log('warn', 'memory.short', { text })
 }
 
 /** The log keeps many spare segments, in which no record has a valid checksum. */

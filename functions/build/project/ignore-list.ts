@@ -48,8 +48,9 @@ export class IgnoreList {
 
   /** Whether a `!` line asks for a file although it may hold this secret. */
   asksFor(name: string, { certainty }: Secret): boolean {
-    if (certainty === 'possible') return this.#all.test(name.normalize()).unignored
-    return certainty === 'likely' && this.names(name)
+    if (certainty === 'possible' && this.#all.test(name.normalize()).unignored) return true
+    // As a pattern, the line `![id].json` does not match the file of that name.
+    return certainty !== 'certain' && this.names(name)
   }
 
   /**

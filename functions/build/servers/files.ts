@@ -116,7 +116,7 @@ function collect(
     const secret = secretAt(real)
     if (secret !== null && !ignored.asksFor(asRule, secret))
       found.notes.push(
-        `${name} is not deployed, because it holds ${secret.what}${secret.certainty === 'certain' ? '' : `. To deploy it, add the line !${name} to ${IGNORE_FILE}`}`,
+        `${name} is not deployed, because it holds ${secret.what}${secret.certainty === 'certain' ? '' : `. To deploy it, add the line !${name.replace(/[*?\\]/g, '\\$&')} to ${IGNORE_FILE}`}`,
       )
     else if (stat.isFile()) {
       found.files.add(path)

@@ -3,6 +3,11 @@ import type { MachineMemory } from '../../../base/machine-memory.ts'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { memoryFor } from '../../../options/memory.ts'
 
-export function shortageText(what: string, dataBytes: number, { bytes }: MachineMemory): string {
-  return `This node needs about ${sizeText(memoryFor(dataBytes))} of memory for ${what} (${sizeText(dataBytes)}), but has ${sizeText(bytes)}.`
+export function shortageText(
+  what: string,
+  dataBytes: number,
+  { bytes }: MachineMemory,
+  neededBytes = memoryFor(dataBytes),
+): string {
+  return `This node needs about ${sizeText(neededBytes)} of memory for ${what} (${sizeText(dataBytes)}), but has ${sizeText(bytes)}.`
 }

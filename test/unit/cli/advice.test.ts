@@ -1,7 +1,9 @@
 /** Advice goes to the cluster of the command that has printed it. */
 
+import { truncateSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { MachineMemory } from '../../../base/machine-memory.ts'
 import { advice, locally, messageIn, onCluster, onMachine } from '../../../base/pure/advice.ts'
 import { aimOf } from '../../../cli/advice.ts'
 import {
@@ -13,10 +15,17 @@ import {
   warn,
 } from '../../../cli/command.ts'
 import { CHEAT_SHEETS } from '../../../cli/help/cheat-sheets.ts'
+import { IgnoreList } from '../../../functions/build/project/ignore-list.ts'
+import type { Secret } from '../../../functions/build/project/secret-files.ts'
+import { checkStoredData } from '../../../node/local/node-memory.ts'
+import type { Log } from '../../../options/log.ts'
 import { RaftError, readErrorBody } from '../../../protocol/errors.ts'
 import { errorBody } from '../../../protocol/protocol.ts'
+import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
+import { writeFiles } from '../../support/project-files.ts'
 
 const test = suite('advice')
+test.after(cleanUp)
 
 const inProd = aimOf({ flags: { context: 'prod' } }, {})
 const DATA = 'my: raft-p2p status, `raft-p2p points`.txt'
@@ -99,6 +108,29 @@ test('a failure after a step does not say that nothing was changed', () => {
     printed,
     'raft-p2p: nothing more was changed\n  Done before this failure: version 2 is stored\n',
   )
+})
+
+test('the advised line !NAME deploys a file with brackets in its name', () => {
+  const folder = writeFiles(temporaryDirectory(), { '.assetsignore': '!data/[id].json' })
+  const asks = (certainty: Secret['certainty']) =>
+    new IgnoreList(folder, () => {}).asksFor('data/[id].json', { what: '', certainty })
+  assert.equal([asks('possible'), asks('likely'), asks('certain')], [true, true, false])
+})
+
+test('a start asks for the least memory with which it does not warn', () => {
+  const folder = writeFiles(temporaryDirectory(), { 'snapshots/1.snapshot': '' })
+  truncateSync(`${folder}/snapshots/1.snapshot`, 200 * 2 ** 20)
+  const warningWith = (mib: number): string => {
+    let warning = ''
+    const memory = { bytes: mib * 2 ** 20, swapBytes: 0 } as MachineMemory
+    checkStoredData(folder, 1, memory, ((_, __, fields) => {
+      warning = `${fields?.text}`
+    }) as Log)
+    return warning
+  }
+  const asked = Number(/needs about (\d+) MiB/.exec(warningWith(128))?.[1])
+  assert.is(warningWith(asked + 1), '')
+  assert.match(warningWith(asked - 1), 'needs about')
 })
 
 test('a cheat sheet changes only names of its own', () => {

@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
+import { plain } from '../../../base/pure/advice.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'
 import { parseHostPort, parseNodeUrl } from '../../../options/addresses.ts'
 import {
@@ -316,7 +317,7 @@ test('no text makes a parser throw or return something out of range', () => {
 test('what only seeds the replicated settings is named when the cluster overrules it', () => {
   const mine = options({ flags: { expect: '3', heartbeat: '50ms' } })
   const settings = { ...seedSettings(options()), expect: 3 }
-  assert.equal(overruledFlags(mine, settings), [
+  assert.equal(overruledFlags(mine, settings).map(plain), [
     '--heartbeat 50 is ignored: the cluster has it at 100; see: raft-p2p config',
   ])
   assert.equal(overruledFlags(options(), { heartbeatMs: 50 }), [])

@@ -6,7 +6,7 @@
 import { render } from '../base/pure/advice.ts'
 import { pastable } from '../options/data-flag.ts'
 import { type Invocation, type Io, textFlag } from './command.ts'
-import { archiveCommand } from './installation.ts'
+import { archiveCommand, commandElsewhere } from './installation.ts'
 import type { Aim } from './output/types.ts'
 
 const SHOWN = ['context', 'connect', 'data', 'topic-file', 'config', 'bootstrap', 'tls-ca']
@@ -24,10 +24,9 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, env: Io['env']): Ai
   })
   return (text) =>
     render(text, ({ words, on }) => {
-      // An archive's command needs its path where the shell or sudo would not find it. Another
-      // machine may have it at another path.
-      const path =
-        on === 'machine' ? null : archiveCommand(on === 'sudo' ? { ...env, PATH: SUDO_PATH } : env)
-      return `${path ?? 'raft-p2p'} ${words}${on === 'cluster' ? flags.join('') : ''}`
+      // An archive's command needs its path where the shell or sudo would not find it.
+      const here = archiveCommand(on === 'sudo' ? { ...env, PATH: SUDO_PATH } : env) ?? 'raft-p2p'
+      const program = on === 'machine' ? commandElsewhere(here) : here
+      return `${program} ${words}${on === 'cluster' ? flags.join('') : ''}`
     })
 }

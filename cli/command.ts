@@ -109,8 +109,6 @@ export function aimedJson(where: Parameters<typeof aimed>[0], value: unknown): s
   })
 }
 
-export const reportData = report
-
 export function printJson(io: Io, value: unknown): void {
   io.stdout.write(`${aimedJson(io, value)}\n`)
 }

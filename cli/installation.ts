@@ -35,6 +35,14 @@ export function typedCommand(env: Io['env']): string {
   return found.includes('/node_modules/.bin/') ? 'npx raft-p2p' : 'raft-p2p'
 }
 
+/**
+ * Returns what starts this program on another machine, given what does so here. A path of this
+ * machine means nothing there, except the one that the installer uses for every user.
+ */
+export function commandElsewhere(here: string): string {
+  return ['npx raft-p2p', '~/.local/bin/raft-p2p'].includes(here) ? here : 'raft-p2p'
+}
+
 /** With `~`, the path also fits another machine on which the user has another name. */
 export function pastablePath(path: string, { HOME }: Io['env']): string {
   const isAtHome = HOME && path.startsWith(`${HOME}/`)

@@ -88,7 +88,7 @@ function detailOf({ detail, commands }: Alarm): Text {
 
 export const ADD_VOTER: readonly Step[] = [
   step('Print an invitation', onCluster('invite')),
-  step('On each new machine, run the line that it prints, or without S3 and apps', JOIN_INVITED),
+  step('On each new machine, run the line that it prints', JOIN_INVITED),
 ]
 
 const ONE_VOTER = step(

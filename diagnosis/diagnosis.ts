@@ -198,7 +198,7 @@ function startFindings(status: NodeStatus): Finding[] {
         step('On a member', onMachine('a member', 'invite')),
         step(
           `Stop ${name}, and start it with that in place of the topic`,
-          locally('join <invitation> <its usual flags>'),
+          onMachine(name, 'start <invitation> <its usual flags>'),
         ),
       ]
       return [finding('awaits-admission', { severity: 'warning', members: [name], problem, steps })]

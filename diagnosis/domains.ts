@@ -8,8 +8,8 @@ const NOTICE_MS = 7 * 24 * 3_600_000
 export const HOOK_ADVICE = 'Add --dns-hook <file> to `join` or `service install` on any one machine'
 
 /** The URL has a port unless some member listens on 443. Members of 0.4.0 do not report theirs. */
-export function domainUrl(name: string, reports: NodeStatus['reports'] = []): string {
-  const ports = reports.flatMap(({ httpsPort }) => httpsPort ?? [])
+export function domainUrl(domain: DomainStatus, reports: NodeStatus['reports'] = []): string {
+  const { name, ports = reports.flatMap(({ httpsPort }) => httpsPort ?? []) } = domain
   return `https://${name}${ports.length === 0 || ports.includes(443) ? '' : `:${Math.min(...ports)}`}`
 }
 
@@ -18,12 +18,10 @@ export function domainWord(name: string): string {
   return /^\*\.[\w.-]+$/.test(name) ? `'${name}'` : shellWord(name, '<name>')
 }
 
-export function domainText(
-  { name, kind, to, isAutomatic, validForMs }: DomainStatus,
-  reports?: NodeStatus['reports'],
-): string {
+export function domainText(domain: DomainStatus, reports?: NodeStatus['reports']): string {
+  const { kind, to, isAutomatic, validForMs } = domain
   const target = kind === 's3' ? 'the S3 API' : `the ${kind} ${to}`
-  return `${domainUrl(name, reports)} leads to ${target}; ${validityText(validForMs)}${isAutomatic ? '' : ', and you renew it'}`
+  return `${domainUrl(domain, reports)} leads to ${target}; ${validityText(validForMs)}${isAutomatic ? '' : ', and you renew it'}`
 }
 
 function validityText(ms: number | null): string {
@@ -66,12 +64,10 @@ function hookFindings(domains: readonly DomainStatus[]): Finding[] {
   ]
 }
 
-function orphanFindings(
-  { name, kind, to, isOrphaned }: DomainStatus,
-  reports: NodeStatus['reports'],
-): Finding[] {
+function orphanFindings(domain: DomainStatus, reports: NodeStatus['reports']): Finding[] {
+  const { name, kind, to, isOrphaned } = domain
   if (!isOrphaned) return []
-  const problem = `${domainUrl(name, reports)} leads to the ${kind} ${to}, which does not exist.`
+  const problem = `${domainUrl(domain, reports)} leads to the ${kind} ${to}, which does not exist.`
   const steps = [
     step(`To keep the domain, ${kind === 'app' ? 'deploy' : 'create'} ${to} again`),
     step('Or stop serving it', onCluster(`domain remove ${domainWord(name)}`)),

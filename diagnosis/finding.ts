@@ -61,7 +61,7 @@ export function step(text: Text, command: Text | null = null): Step {
 
 export const JOIN = locally('join <topic>')
 /** With the bare topic, new machines that do not reach the cluster could found a second one. */
-export const JOIN_INVITED = locally('join <invitation>')
+export const JOIN_INVITED = onMachine('the new machine', 'start <invitation>')
 
 /**
  * Returns the words that select a member's node on its machine. With them a command fails on the

@@ -7,7 +7,6 @@ import {
   type Finding,
   finding,
   idOf,
-  JOIN,
   listed,
   type Step,
   shellWord,
@@ -189,8 +188,8 @@ function outOfReach(
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = step(
-    advice`On ${names}, start the node as before: by \`${locally('service restart')}\`, by \`start\`, or with the same topic, flags and data`,
-    advice`${JOIN} <its usual flags>`,
+    advice`On ${names}, start the node as before: by \`${onMachine(names, 'service restart')}\`, by its \`join\` command, or with`,
+    onMachine(names, 'start'),
   )
   if (dial === 'silent') {
     // A certificate is too large for one small packet, so such a link never comes up to flap.

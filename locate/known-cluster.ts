@@ -6,7 +6,7 @@
 
 import { resolve } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
-import { advice, joined, locally, type Text } from '../base/pure/advice.ts'
+import { advice, joined, locally, onMachine, type Text } from '../base/pure/advice.ts'
 import { toHex } from '../base/pure/hex.ts'
 import { withLineFeeds } from '../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
@@ -43,6 +43,8 @@ import type { NamedTopic } from './named-topic.ts'
 import { LOCAL, withContext } from './saved-contexts.ts'
 import type { Env, Wanted } from './wanted.ts'
 import { textFlag, warn } from './wanted.ts'
+
+export const BECOME_ADMIN = advice`To manage a cluster from another machine, run this beside one of its nodes: ${onMachine('a member', 'user add laptop --admin')}`
 
 export interface Target {
   /** ws:// or wss:// addresses, at least one. */
@@ -95,8 +97,7 @@ export type Discover = (
 /** Throws UsageError, TopicError, or CommandError `unreachable`. */
 export async function findKnownCluster(wanted: Wanted, discover: Discover): Promise<Target> {
   const { env } = wanted.io
-  const written = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
-  const token = written && bareToken(written)
+  const token = givenToken(wanted)
   const { data, connect, topic } = namedCluster(wanted)
   const ca = certificatesIn(wanted)
   if (data === null && connect !== null) {
@@ -145,6 +146,12 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     const tls = { ca, fingerprints: fingerprintsOf(found) }
     return { ...targetOf(found, token, env), tls }
   }
+  if (data === null && named === null && token && nodes.length === 0)
+    throw new CommandError(
+      'unreachable',
+      'no node of this user runs on this machine, and this token does not say where its cluster is',
+      advice`Name a node with --connect URL.\n${BECOME_ADMIN}`,
+    )
   if (data !== null || named === null) throw noneRuns(nodes, data)
   const derived = await Promise.all(candidates.map((one) => derive(one, env)))
   const discovered = await search(derived)
@@ -161,6 +168,23 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   // This throws if the topic is malformed, which is the more useful error.
   await named.here()
   throw noneFound('topic', advice`Start one with: ${locally('join <topic>')}`)
+}
+
+function givenToken(wanted: Wanted): string | null {
+  const written = textFlag(wanted, 'token') ?? credentialIn(wanted, 'RAFT_P2P_TOKEN')
+  return written && bareToken(written)
+}
+
+/** Whether a roaming token is all that this machine has of the cluster: no topic, and no node. */
+export async function hasOnlyRoamingToken(wanted: Wanted): Promise<boolean> {
+  const roaming = roamingTokenOf(givenToken(wanted))
+  if (roaming === null || namesDirectory(wanted) || wantedTopic(wanted) !== null) return false
+  return (await nodesOfUser(wanted.io.env, toHex(roaming.discoveryKey))).length === 0
+}
+
+/** Whether the nodes may be in another network, so that only a proxy leads to their ports. */
+export function isAway({ finder, token }: Target): boolean {
+  return finder !== undefined || roamingTokenOf(token) !== null
 }
 
 function noneFound(by: 'topic' | 'token', remedy: Text): CommandError {
@@ -402,7 +426,8 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
       ? `These nodes are stopped. Start them with the same start, join or service as before:\n  ${pathsOf(stopped)}`
       : joined([
           advice`Start one with: ${locally('start')}, or ${locally('join <topic>')}, or name a cluster with --connect URL or --topic T\n`,
-          'For the node of another user run this as that user: sudo -u USER raft-p2p ...',
+          'For the node of another user run this as that user: sudo -u USER raft-p2p ...\n',
+          BECOME_ADMIN,
         ]),
   )
 }

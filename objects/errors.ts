@@ -1,5 +1,5 @@
 /** The errors of the object store. They have S3's codes, whichever API the request came through. */
-import { advice, onCluster, plain, type Text } from '../base/pure/advice.ts'
+import { advice, onCluster, onMachine, plain, type Text } from '../base/pure/advice.ts'
 import { type ErrorBody, type ErrorCode, errorBody } from '../protocol/protocol.ts'
 import type { Outcome } from './catalog/changes.ts'
 import { BUCKETS_MAX } from './catalog/records.ts'
@@ -104,7 +104,7 @@ export function clusterError(body: ErrorBody): ObjectError {
 }
 
 const MESSAGES = {
-  AccessDenied: advice`the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with \`${onCluster('user grant <name> --read-bucket <bucket>')}\`, or --write-bucket`,
+  AccessDenied: advice`the caller needs a grant on this bucket or prefix, but has none; an administrator gives one with \`${onMachine('a member', 'user grant <name> --read-bucket <bucket>')}\`, or --write-bucket`,
   NoSuchBucket: advice`the bucket does not exist; create it with \`${onCluster('bucket create')}\``,
   NoSuchKey: 'the bucket has no object with this key',
   NoSuchUpload:

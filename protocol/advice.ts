@@ -89,7 +89,9 @@ function olderCommands(text: string): CommandSpan[] {
   return [...text.matchAll(OLDER_COMMAND)].map(({ 0: found, index: start }) => {
     const end = start + found.length
     const isElsewhere =
-      text.endsWith('beside a node with ', start) || /^` (prints )?on /.test(text.slice(end))
+      /(beside a node|an administrator [a-z ]+) with `?$/.test(
+        text.slice(Math.max(0, start - 60), start),
+      ) || /^` (prints )?on /.test(text.slice(end))
     const on = isElsewhere ? 'machine' : OLDER_OF_CLUSTER.test(found) ? 'cluster' : 'local'
     return { start, end, on }
   })

@@ -265,6 +265,8 @@ export interface DomainStatus {
   readonly kind: 'app' | 's3' | 'bucket'
   /** The name of that app or bucket. */
   readonly to: string
+  /** The members' ports for HTTPS. It is present for a user who may not read their reports. */
+  readonly ports?: readonly number[]
   /** Whether its certificate comes by ACME. */
   readonly isAutomatic: boolean
   /** It is present if the domain uses the DNS challenge. */

@@ -3,7 +3,7 @@
  * envelope in which a user's request reaches the state machine. Only a node's own gateway makes
  * these encodings, and it refuses them from clients. Pure.
  */
-import { advice, onCluster, plain } from '../base/pure/advice.ts'
+import { advice, onMachine, plain } from '../base/pure/advice.ts'
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { type Checked, flag, hex, type Shape, text } from '../base/pure/shapes.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
@@ -24,6 +24,11 @@ export const ENVELOPE_CODE = 24
 export const DENIED = 255
 /** As in etcd, a user with the role of this name may do everything. */
 export const ROOT_ROLE = 'root'
+/**
+ * The prefix of a named user's token. The read, write and admin tokens contain no dot, so none of
+ * them starts with it.
+ */
+export const USER_TOKEN_PREFIX = 'user.'
 
 export const NAME_CHARS_MAX = 128
 export const S3_SECRET_CHARS_MAX = 256
@@ -34,7 +39,7 @@ export const GRANT_KEY_BYTES_MAX = 4097
 /** Thrown for a query that its user may not ask. The message is the same whatever the keys hold. */
 export class DeniedError extends Error {
   static readonly TEXT =
-    advice`permission denied: each key, prefix and name must be within the grants of this user, and a lease must be its own; an administrator sees the grants with \`${onCluster('user list')}\``
+    advice`permission denied: each key, prefix and name must be within the grants of this user, and a lease must be its own; an administrator sees the grants with \`${onMachine('a member', 'user list')}\``
   override readonly name = 'DeniedError'
   override readonly message = plain(DeniedError.TEXT)
 }

@@ -2,8 +2,9 @@
  * Parses the arguments of `status`, `members`, `leader` and `config`. The commands themselves are
  * in status.ts and changes.ts.
  */
-import { advice, onMachine } from '../../base/pure/advice.ts'
+import { advice, onCluster, onMachine } from '../../base/pure/advice.ts'
 import type { ChangeOptions } from '../../client/admin/members.ts'
+import { isAway } from '../../locate/find-cluster.ts'
 import { settingOf } from '../../options/settings.ts'
 import {
   CommandError,
@@ -37,11 +38,17 @@ export const status: Run = async (invocation) => {
   return withClient(
     invocation,
     'read',
-    (client, view, target) =>
-      showStatus(client, view, isCheck, async (work) => {
+    async (client, view, target) => {
+      const code = await showStatus(client, view, isCheck, async (work) => {
         const admin = await openClient({ ...target, ...HERE, role: 'admin', timeoutMs: ADMIN_MS })
         return work(admin).finally(() => admin.close())
-      }),
+      })
+      if (isAway(target) && view.isTerminal && !view.json)
+        view.remark(
+          advice`\nThese URLs are of the nodes' own networks. For addresses on this machine: ${onCluster('proxy')}`,
+        )
+      return code
+    },
     HERE,
   ).catch((error) => {
     if (failureOf(error).code !== 'timeout') throw error

@@ -16,13 +16,12 @@ export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
   const target = await findCluster(invocation)
   const user = roamingTokenOf(target.token)
-  if (user !== null && textFlag(invocation, 'role') !== null)
-    throw new UsageError('--role needs the topic or the admin token, but this is a roaming token')
+  const needsRoleToken = user === null || textFlag(invocation, 'role') !== null
   const added = textFlag(invocation, 'user')
   if (added !== null && role === 'admin')
     throw new UsageError('--user takes --role read or write, but the role is admin')
   const tokenOf = async (client: Client): Promise<string> => {
-    if (added === null) return user?.token ?? roleToken(client, role)
+    if (added === null) return needsRoleToken ? roleToken(client, role) : user.token
     const grants = { [role]: [{ from: '', to: null }, { bucket: '*' }] }
     return ((await client.admin('users.add', { name: added, ...grants })) as Made).token
   }
@@ -41,11 +40,13 @@ export const dashboard: Run = async (invocation) => {
     const url = link.replace('#', `${query}#`)
     if (isTerminal)
       invocation.io.stdout.write(
-        `Open this link. It holds ${added ? `${added}'s` : user ? 'your' : `the ${role}`} token: keep it secret.\n`,
+        `Open this link. It holds ${added ? `${added}'s` : !needsRoleToken ? 'your' : `the ${role}`} token: keep it secret.\n`,
       )
-    return report(invocation, added ? { url, role, user: added } : user ? { url } : { url, role }, [
-      url,
-    ])
+    return report(
+      invocation,
+      added ? { url, role, user: added } : !needsRoleToken ? { url } : { url, role },
+      [url],
+    )
   }
   const { finder, ended: _, ...direct } = target
   if (namesAddresses(invocation) || (target.token !== null && !finder)) return printLink(target)

@@ -11,9 +11,18 @@ import { nodeDisk } from '../../directory/node-disk.ts'
 import { findCluster, localNodes, namesAddresses, wantedTopic } from '../../locate/find-cluster.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { runtimeName } from '../../options/version.ts'
-import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from '../command.ts'
+import {
+  CommandError,
+  dataFlag,
+  EXIT,
+  failureOf,
+  type Invocation,
+  type Run,
+  report,
+} from '../command.ts'
 import { openNode, timeoutOf, viewOf, withClientAt } from '../connect/with-client.ts'
 import { identityOf, joinCommand } from '../data/local-data.ts'
+import { hasKeptFlags } from '../node/kept-flags.ts'
 import { missingFile } from '../service/startable.ts'
 import { commandFor, installedServices, serviceCommand } from '../service/systemd.ts'
 import type { Unit } from '../service/unit.ts'
@@ -138,10 +147,10 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
   const service = serviceCommand(invocation.io.env, path)
-  const start = step(
-    'Start it as before',
-    service ? advice`${service} restart` : advice`${joinCommand(path)} <its usual flags>`,
-  )
+  const byHand = hasKeptFlags(dataRoot(invocation.io.env), path)
+    ? locally(`start ${dataFlag(path)}`)
+    : advice`${joinCommand(path)} <its usual flags>`
+  const start = step('Start it as before', service ? advice`${service} restart` : byHand)
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {
     const client = await openNode(node, timeoutOf(invocation))

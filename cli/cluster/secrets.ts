@@ -4,7 +4,7 @@
  */
 
 import { hostname } from 'node:os'
-import { advice, locally, onCluster } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster, onMachine } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin/members.ts'
 import type { Client } from '../../client/client.ts'
@@ -16,6 +16,7 @@ import { writeTopic } from '../../directory/stored-topic.ts'
 import {
   derive,
   findCluster,
+  hasOnlyRoamingToken,
   localNodes,
   namesAddresses,
   namesDirectory,
@@ -36,15 +37,15 @@ import {
   type Invocation,
   type Run,
   report,
-  reportData,
   switchFlag,
   textFlag,
   UsageError,
   warn,
 } from '../command.ts'
+import { sharedFlagsOf } from '../connect/shared-flags.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
-import { typedCommand } from '../installation.ts'
+import { commandElsewhere, typedCommand } from '../installation.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
@@ -61,6 +62,12 @@ export const topic: Run = async (invocation) => {
  * so an invitation made from a stopped node's data has none.
  */
 export const invite: Run = async (invocation) => {
+  if (await hasOnlyRoamingToken(invocation))
+    throw new CommandError(
+      'no-topic',
+      'an invitation contains the topic, but this machine has only a roaming token',
+      advice`Run this beside a node: ${onMachine('a member', 'invite')}`,
+    )
   const named = await topicOfCluster(invocation)
   const options = {
     once: switchFlag(invocation, 'once'),
@@ -91,21 +98,15 @@ export const invite: Run = async (invocation) => {
   // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
   // has just shown which reading this cluster uses.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))
-  reportData(invocation, { invite: made, clusterId }, [made])
+  report(invocation, { invite: made, clusterId }, [made])
   if (isForPerson) {
     const words = [made, ...(flags ?? [])].map(pastable).join(' ')
     const more = flags === null ? ', with the discovery flags of the members' : ''
     io.stderr.write(
-      `\nTo add a machine, run this on it${more}:\n  ${typedCommand(io.env)} start ${escapeControls(words)}\n`,
+      `\nTo add a machine, run this on it${more}:\n  ${commandElsewhere(typedCommand(io.env))} start ${escapeControls(words)}\n`,
     )
   }
   return EXIT.ok
-}
-
-/** Returns null for a node before 0.5.0, which does not tell the values of its flags. */
-async function sharedFlagsOf(client: Client): Promise<readonly string[] | null> {
-  const answer = await client.admin('flags', { shared: true }).catch(() => null)
-  return (answer as { readonly shared?: readonly string[] } | null)?.shared ?? null
 }
 
 /**
@@ -159,13 +160,17 @@ function warnUnconfirmed({ io }: Invocation, what: string): void {
 
 export const token: Run = async (invocation) => {
   const role = roleOf(invocation)
-  const named = await topicOfCluster(invocation)
   const ask = async (client: Client): Promise<string> => {
     const answer = (await client.admin('token', { role })) as { readonly token: string }
     const { leaderId, members } = await client.status()
     if (leaderId === null && members.length > 1) warnUnconfirmed(invocation, 'token')
     return answer.token
   }
+  if (await hasOnlyRoamingToken(invocation)) {
+    const asked = await withClient(invocation, 'admin', ask, OPERATOR)
+    return report(invocation, { role, token: asked }, [asked])
+  }
+  const named = await topicOfCluster(invocation)
   const current =
     (await askLocalNode(invocation, ask)) ??
     (namesAddresses(invocation) ? await askRemote(invocation, ask) : null)

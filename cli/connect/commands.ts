@@ -24,7 +24,7 @@ export const CONTEXT: CommandGroup = {
     {
       usage: 'context add <name>',
       help: 'save the given flags under this name',
-      flags: { ...SAVED, ...COMMON },
+      flags: { ...SAVED, use: 'also send commands to this cluster from now on', ...COMMON },
       load: async () => (await import('./context.ts')).add,
     },
     {

@@ -6,7 +6,7 @@
 import { resolve } from 'node:path'
 import { advice, locally } from '../../base/pure/advice.ts'
 import { bareToken } from '../../base/text/token.ts'
-import { connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
+import { BECOME_ADMIN, connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
 import { namedTopic } from '../../locate/named-topic.ts'
 import {
   CLUSTER_FLAGS,
@@ -22,7 +22,16 @@ import {
 import { parseTopic } from '../../options/topic.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
-import { EXIT, type Invocation, type Run, report, textFlag, UsageError, warn } from '../command.ts'
+import {
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
@@ -80,10 +89,14 @@ async function addContext(
   const before = saved.contexts.find((one) => one.name === name)?.flags ?? {}
   const flags = withKept(await flagsOf(invocation), before)
   const dropped = Object.keys(before).filter((flag) => !(flag in flags))
-  saveContexts(invocation.io.env, { ...saved, contexts: [...others, { name, flags }] })
+  const isUsed = switchFlag(invocation, 'use')
+  const current = isUsed ? name : saved.current
+  saveContexts(invocation.io.env, { current, contexts: [...others, { name, flags }] })
   if (dropped.length > 0)
     warn(invocation.io, `${name} no longer has its earlier ${flagsText(dropped)}`)
-  const line = advice`Saved ${name}. Give --context ${name}, or choose it: ${locally(`context use ${name}`)}`
+  const line = isUsed
+    ? `Saved ${name}. ${goesTo(name)}`
+    : advice`Saved ${name}. Give --context ${name}, or choose it: ${locally(`context use ${name}`)}`
   return report(invocation, { added: name }, [line])
 }
 
@@ -112,7 +125,7 @@ async function flagsOf(invocation: Invocation): Promise<Context['flags']> {
   if (!roams && CLUSTER_FLAGS.every((flag) => textFlag(invocation, flag) === null)) {
     throw new UsageError(
       'a context needs --connect, --topic, --topic-file or --data, or a roaming --token',
-      HELP,
+      advice`${HELP}\n${BECOME_ADMIN}`,
     )
   }
   const names = ['connect', 'data', 'token', 'tls-ca', 'bootstrap']

@@ -2,15 +2,18 @@
  * Connects to the cluster that the command line names, for the duration of one command. It also
  * builds the command's View, through which the command prints and asks for confirmation.
  */
+
+import { addHint } from '../../base/command-error.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { PATIENT } from '../../client/connection/call.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
-import { stillStarting } from '../../locate/known-cluster.ts'
+import { BECOME_ADMIN, stillStarting } from '../../locate/known-cluster.ts'
 import { adminAccess } from '../../locate/local-pass.ts'
 import { timeoutOf } from '../../locate/wanted.ts'
+import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
 import { aimed, CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
@@ -127,7 +130,12 @@ export async function withClient<T>(
   const timeoutMs = timeoutOf(invocation)
   const target = await findCluster(invocation)
   return withClientAt({ ...target, role, timeoutMs, ...options }, (client) =>
-    work(client, viewOf(invocation), target),
+    work(client, viewOf(invocation), target).catch((error) => {
+      const isRefused = role === 'admin' && error?.code === 'unauthorised' && !error.hint
+      throw isRefused && target.token?.startsWith(USER_TOKEN_PREFIX)
+        ? addHint(error, BECOME_ADMIN)
+        : error
+    }),
   )
 }
 

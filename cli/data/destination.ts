@@ -2,7 +2,7 @@
 
 import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
+import { advice, afterSudo, locally, onMachine, type Text } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
 import {
   dataRoot,
@@ -244,9 +244,9 @@ export function startLines(
   if (!invites)
     return [
       service === null
-        ? advice`Start it with its usual flags: ${locally(`join <topic> ${dataFlag(path)}${flags}`)}`
+        ? advice`Start it with its usual flags: ${locally(`start <topic> ${dataFlag(path)}${flags}`)}`
         : advice`Start it with: ${service} install${flags}`,
-      advice`On other machines: ${locally(`join <topic>.${clusterId}`)}`,
+      advice`On other machines: ${onMachine('the others', `start <topic>.${clusterId}`)}`,
       AFTER_ROTATION,
       oldData,
     ]

@@ -46,7 +46,7 @@ export async function theDirectory(
     throw new CommandError(
       'no-data',
       `there is no ${kind} on this machine`,
-      advice`Name its data directory with --data DIR, or start a node with: ${locally('join <topic>')}`,
+      advice`Name its data directory with --data DIR, or start a node with: ${locally('start')}`,
     )
   }
   if (others.length > 0) {

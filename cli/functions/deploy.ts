@@ -25,6 +25,7 @@ import {
   warn,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { addressLines } from './app-addresses.ts'
 import { engineOfFlag, hostsOfFlag, portOfFlag } from './deploy-flags.ts'
 import { NO_HOST } from './function-logs.ts'
 import { rollback, withAccess } from './functions.ts'
@@ -74,7 +75,7 @@ export const deploy: Run = async (invocation) => {
   const topicFile = given ? expandHome(given) : null
   const built = await buildApp({ path, name, environment, topicFile, engine })
   const { plan } = built
-  return withAccess(invocation, async (access) => {
+  return withAccess(invocation, async (access, target) => {
     const planned = await planDeploy(access, built, choices, (warnings) =>
       printWarnings(invocation, { warnings }),
     )
@@ -105,7 +106,13 @@ export const deploy: Run = async (invocation) => {
     const needsAddress = plan.recognised && record.port === null && record.hosts.length === 0
     const lines = [
       `deployed ${record.name}, version ${record.version}`,
-      ...(nodes.length === 0 ? [NO_HOST] : urls.map((url) => `  ${url}`)),
+      ...(nodes.length === 0
+        ? [NO_HOST]
+        : await addressLines(
+            { io: invocation.io, client: access.client, target },
+            record.name,
+            urls,
+          )),
       ...engineNote(record),
       ...recognisedNote(plan),
       ...(record.keepsRunning

@@ -30,6 +30,7 @@ import {
   unsignedWarning,
 } from '../../functions/store/versions.ts'
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
+import type { Target } from '../../locate/find-cluster.ts'
 import {
   CommandError,
   EXIT,
@@ -95,11 +96,16 @@ function onName(action: Action): Run {
 /** The client stays with its node, because a move would end the transfer of the kept classes. */
 export function withAccess<T>(
   invocation: Invocation,
-  work: (access: Access) => Promise<T>,
+  work: (access: Access, target: Target) => Promise<T>,
 ): Promise<T> {
-  return withClient(invocation, 'admin', (client) => accessOf(client).then(work), {
-    followLeader: false,
-  })
+  return withClient(
+    invocation,
+    'admin',
+    async (client, _, target) => work(await accessOf(client), target),
+    {
+      followLeader: false,
+    },
+  )
 }
 
 // --- actions -------------------------------------------------------------------------------------

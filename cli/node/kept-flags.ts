@@ -52,6 +52,16 @@ export function keptFlags(root: string, data: string | null, without: string | n
   )
 }
 
+/** Whether `start` has run the node of this directory, and so knows its flags. */
+export function hasKeptFlags(root: string, data: string): boolean {
+  try {
+    return Object.hasOwn(storedIn(root), data)
+  } catch {
+    // `start` itself reports a damaged file.
+    return false
+  }
+}
+
 export function lastingWords(given: GivenOptions): string[] {
   return wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
 }

@@ -17,8 +17,8 @@ import { pastable } from '../../options/data-flag.ts'
 import { sharedFlags } from '../../options/shared-flags.ts'
 import { inviteOf } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
-import { dataFlag, type Invocation, type Io, reportData } from '../command.ts'
-import { lasting, pastablePath, typedCommand } from '../installation.ts'
+import { dataFlag, type Invocation, type Io, report } from '../command.ts'
+import { commandElsewhere, lasting, pastablePath, typedCommand } from '../installation.ts'
 
 interface Started {
   readonly node: LocalNode
@@ -78,7 +78,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
     invitation === null
       ? 'Copy that file to the machine, and run there'
       : 'To add a machine, run this on it. The line contains the secret',
-    program,
+    commandElsewhere(program),
     'start',
     invitation === null ? '--topic-file invitation.txt' : pastable(invitation),
     ...sharedFlags(options, node.url).map(pastable),
@@ -86,7 +86,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
   const secretFile = `${node.directory}/topic`
   // The node keeps running if the reader closes the pipe.
   io.stdout.removeAllListeners('error').on('error', () => {})
-  reportData({ io, json }, { secretFile, steps }, [
+  report({ io, json }, { secretFile, steps }, [
     '',
     `The cluster's secret is in ${pastablePath(secretFile, io.env)}. Keep a copy elsewhere.`,
     'Next steps, in another terminal:',

@@ -265,6 +265,6 @@ function nothingArchived(path: string): CommandError {
   return new CommandError(
     'no-data',
     `there is no data of a node in ${path}: nothing was archived`,
-    advice`Its next start is blank: ${locally('join <topic>')}; or name another directory with --data DIR`,
+    advice`Its next start is blank: ${locally('start')}; or name another directory with --data DIR`,
   )
 }

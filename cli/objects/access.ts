@@ -10,7 +10,6 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
 import { shellWord } from '../../diagnosis/finding.ts'
-import { PROXY_PORTS } from '../../protocol/proxy.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { grantText } from '../../protocol/user-text.ts'
 import {
@@ -33,11 +32,10 @@ import {
   warn,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { proxyFor } from '../proxy/running-proxy.ts'
 import { CLIENT_CONFIGS, REGION } from './client-configs.ts'
 import { type ObjectPath, pathOf, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
-
-const PROXY_ENDPOINT = `http://127.0.0.1:${PROXY_PORTS.s3}`
 
 export const access: Run = async (invocation) => {
   const path = pathOf(invocation.args[0])
@@ -50,7 +48,8 @@ export const access: Run = async (invocation) => {
   const isReadOnly = switchFlag(invocation, 'read-only')
   const named = textFlag(invocation, 'user')
   const s3Secret = await secretOf(invocation)
-  return withFiles(invocation, 'admin', async (client, view, { token, finder }) => {
+  return withFiles(invocation, 'admin', async (client, view, target) => {
+    const { token, finder } = target
     // A grant on a misspelt bucket would go unnoticed.
     await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
     const own = named === null && !isReadOnly ? await roamingUser(client, token) : undefined
@@ -81,7 +80,10 @@ export const access: Run = async (invocation) => {
       : `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
     const direct = endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
     const hasProxy = finder && (await client.status()).featureLevel >= ROAMING_LEVEL
-    const endpoint = given ?? (own || (hasProxy && !direct) ? PROXY_ENDPOINT : direct)
+    const proxy = own || hasProxy ? await proxyFor(invocation.io, target, 's3') : null
+    const proxied = `http://127.0.0.1:${proxy?.port}`
+    const endpoint =
+      given ?? (own || (hasProxy && (!direct || roamingTokenOf(token))) ? proxied : direct)
     if (endpoint === undefined) {
       throw new CommandError(
         'no-s3',
@@ -103,9 +105,9 @@ export const access: Run = async (invocation) => {
       granted,
       config.usage(s3, shellWord(`${bucket}/${prefix}`, `${bucket}/PREFIX`)),
       ...(given === null && endpoint === direct ? endpointRemarks(endpoint, endpoints) : []),
-      ...(given === null && (own || hasProxy)
+      ...(given === null && proxy
         ? [
-            advice`From any network, the endpoint ${PROXY_ENDPOINT} works while this runs: ${onCluster('proxy')}`,
+            advice`From any network, the endpoint ${proxied} works while this runs: ${proxy.command}`,
           ]
         : []),
     ]

@@ -1,6 +1,6 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
 
-import { advice, onCluster } from '../../base/pure/advice.ts'
+import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { timeText } from '../../base/pure/amounts.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
@@ -142,7 +142,7 @@ export const remove: Run = async (invocation) => {
     await ask(client, 'deleteBucket', { bucket }).catch((error) => {
       // The name is valid, so this code can only mean that the bucket has objects.
       if (error?.code !== 'bad-request') throw error
-      throw new CommandError(error.code, error.message, hint)
+      throw new CommandError(error.code, messageIn(error), hint)
     })
     return report(invocation, { bucket }, [`The bucket ${bucket} is removed.`])
   })

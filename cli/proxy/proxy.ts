@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
-import { advice, onCluster, plain } from '../../base/pure/advice.ts'
+import { advice, onMachine, plain } from '../../base/pure/advice.ts'
 import { splice } from '../../base/streams.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { findCluster, type Target } from '../../locate/find-cluster.ts'
@@ -23,10 +23,9 @@ import {
 import { timeoutOf } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import type { NodePool } from './node-pool.ts'
+import { type Ports, recordProxy } from './running-proxy.ts'
 
-type Ports = Partial<Record<ProxyService, number>>
-
-const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onCluster('user add NAME --roaming')}\``
+const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onMachine('a member', 'user add NAME --roaming')}\``
 const HINTS = {
   unauthorised: MAKE_A_TOKEN,
   unsupported: 'Upgrade the nodes first',
@@ -42,7 +41,10 @@ const LINGER_MS = 2000
 
 export const proxy: Run = async (invocation) => {
   const wanted = Object.fromEntries(PROXY_SERVICES.flatMap((one) => portOf(invocation, one)))
-  return runProxy(invocation, await findCluster(invocation), wanted, ({ api, s3, apps }) => {
+  const target = await findCluster(invocation)
+  return runProxy(invocation, target, wanted, async (ports) => {
+    await recordProxy(invocation.io, target, ports)
+    const { api, s3, apps } = ports
     const urlOf = (port?: number): string | null => (port ? `http://127.0.0.1:${port}` : null)
     const lines = [
       api && `HTTP, etcd and dashboard  ${urlOf(api)}`,

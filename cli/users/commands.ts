@@ -41,7 +41,12 @@ export const USER: CommandGroup = {
       usage: 'user add <name>',
       help: 'add a user with the grants of the flags, and print its token',
       notes: [...GRANT_NOTES, 'Example: raft-p2p user add billing --write billing/ --read config/'],
-      flags: { ...GRANTS, ...ROAMING, ...CLIENT },
+      flags: {
+        ...GRANTS,
+        ...ROAMING,
+        admin: 'a roaming user that may do everything, to manage the cluster from a laptop',
+        ...CLIENT,
+      },
       load: async () => (await import('./user.ts')).add,
     },
     {

@@ -8,6 +8,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'
+import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
 import { type GrantedKeys, ROAMING_LEVEL, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
 import {
@@ -20,9 +21,13 @@ import {
   switchFlag,
   UsageError,
 } from '../command.ts'
+import { contextCommand } from '../connect/shared-flags.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { mayProceed, type Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
+
+/** `deploy` and other commands fetch the admin token, so its thief may have done so too. */
+const AFTER_ADMIN = advice`This user could read the admin token. If its own was stolen, also run: ${onCluster('token rotate --revoke')}`
 
 export const list: Run = (invocation) => perform('list', invocation)
 export const show: Run = (invocation) => perform('show', invocation)
@@ -49,22 +54,43 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
     'admin',
     async (client, view) => {
       const kind = await tokenKindOf(invocation, client)
+      let wasAdmin = false
       if (['remove', 'revoke', 'token'].includes(action)) {
         const user = (await client.admin('users.show', { name })) as UserInfo
+        wasAdmin = user.roles.includes(ROOT_ROLE) && !hasGrants
         if (!(await mayProceed(invocation, planOf(action, user, [...read, ...write]))))
           return EXIT.ok
       }
-      const result = (await client.admin(`users.${action}`, {
-        name,
-        ...(hasGrants && { read, write }),
-        ...kind,
-      })) as { users?: UserInfo[]; token?: string }
+      const result = (await client
+        .admin(`users.${action}`, {
+          name,
+          ...(hasGrants && { read, write }),
+          ...kind,
+        })
+        .catch((error) => {
+          // A node of 0.5.0 quotes the field that it does not know.
+          if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
+            throw error
+          throw new CommandError(
+            'unsupported',
+            '--admin needs a node of 0.6.0 or later, but this one is older',
+            'Upgrade it first',
+          )
+        })) as { users?: UserInfo[]; token?: string }
+      if (wasAdmin) view.remark(AFTER_ADMIN)
       if (result.users !== undefined) return report(invocation, result, tableOf(result.users))
       if (action === 'remove')
         return report(invocation, result, [`The user ${name} is removed. Its keys stay.`])
       if (result.token !== undefined) {
         if (view.isTerminal && !view.json) view.remark(`This token of ${name} is shown only once:`)
-        return report(invocation, result, [result.token])
+        report(invocation, result, [result.token])
+        // The stderr of a script may end in a log, which must not get the token.
+        const isShown = view.isTerminal && invocation.io.stderr.isTTY
+        if (!view.json && roamingTokenOf(result.token) && (isShown || kind.admin)) {
+          const command = await contextCommand(client, isShown ? result.token : null)
+          view.remark(advice`On the other machine, run:\n  ${escapeControls(command)}`)
+        }
+        return EXIT.ok
       }
       if (action !== 'show') markDone(invocation, `the user ${name} is changed`)
       const info = (
@@ -77,13 +103,17 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
 }
 
 /** Returns the field that the flags ask for. Older nodes refuse it, even if it is false. */
-async function tokenKindOf(invocation: Invocation, client: Client): Promise<{ roaming?: boolean }> {
-  const roaming = switchFlag(invocation, 'roaming')
+async function tokenKindOf(
+  invocation: Invocation,
+  client: Client,
+): Promise<{ roaming?: boolean; admin?: true }> {
+  const admin = switchFlag(invocation, 'admin')
+  const roaming = admin || switchFlag(invocation, 'roaming')
   if (!roaming && !switchFlag(invocation, 'no-roaming')) return {}
   // After this linearizable read, the node knows the present level.
   await client.admin('users.list', {})
   const { featureLevel = 1 } = await client.status()
-  if (featureLevel >= ROAMING_LEVEL) return { roaming }
+  if (featureLevel >= ROAMING_LEVEL) return { roaming, ...(admin && { admin }) }
   if (!roaming) return {}
   throw new CommandError(
     'unsupported',

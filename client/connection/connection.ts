@@ -5,7 +5,7 @@
  */
 
 import { decodeJsonObject } from '../../base/json.ts'
-import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
 import { LOOK_UP_MS_MAX, NAME_SERVER_MS, needsLookUp } from '../../base/pure/look-up.ts'
 import { messageText } from '../../protocol/advice.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
@@ -631,7 +631,7 @@ function failureOf(
   // is reserved for applications.
   const code = REFUSALS[status ?? event.code - 4000]
   if (code === 'unauthorised' && status !== undefined) {
-    const message = advice`${url} refused this client: its token is missing, wrong or revoked. \`${onCluster('token')}\` prints the token of a role, and \`${onCluster('user token <name>')}\` a new one for a user`
+    const message = advice`${url} refused this client: its token is missing, wrong or revoked. \`${onMachine('a member', 'token')}\` prints the token of a role, and \`${onMachine('a member', 'user token <name>')}\` a new one for a user`
     return { code, message, refused: true, tooBig: false }
   }
   // A node that uses TLS resets a plaintext connection.

@@ -9,7 +9,14 @@ import type { AddressInfo, Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
-import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import {
+  inNetworks,
+  isLoopback,
+  isWildcard,
+  LOOPBACK,
+  reachableHosts,
+  urlOf,
+} from '../../discovery/addresses.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
 import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { Admission } from '../admission.ts'
@@ -46,6 +53,7 @@ const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
 export class Router {
   readonly #parts: RouterParts
   readonly #http: HttpServer
+  #shownHost = ''
   #host = ''
   #port = 0
   #crowdedBy: string | undefined
@@ -93,6 +101,9 @@ export class Router {
     // A connection that cannot be accepted, for lack of descriptors, must not end the host.
     server.on('error', () => {})
     this.#host = host
+    // On a machine with only IPv6, its name does not lead to a listener on IPv4.
+    const isOnlyLocal = host === '0.0.0.0' && reachableHosts('::')[0]?.includes(':')
+    this.#shownHost = isOnlyLocal ? LOOPBACK : isWildcard(host) ? hostname() : host
     this.#port = (server.address() as AddressInfo).port
     return this.#urlOf(this.#port)
   }
@@ -192,7 +203,7 @@ export class Router {
   }
 
   #urlOf(port: number): string {
-    return urlOf({ host: isWildcard(this.#host) ? hostname() : this.#host, port }, 'http')
+    return urlOf({ host: this.#shownHost, port }, 'http')
   }
 
   #handOverFor(port: number): ((socket: Socket) => void) | null {

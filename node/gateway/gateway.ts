@@ -10,7 +10,7 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
-import { advice, onCluster, plain } from '../../base/pure/advice.ts'
+import { advice, onMachine, plain } from '../../base/pure/advice.ts'
 import { originOf } from '../../base/pure/shares.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
@@ -135,7 +135,7 @@ export interface GatewayOptions extends TokenEpochs {
 type Pipeline = Exchange[]
 
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
-const TOPIC_ALONE = advice`the cluster has renewed its secret, and the topic alone is not enough: \`${onCluster('token')}\` prints a token`
+const TOPIC_ALONE = advice`the cluster has renewed its secret, and the topic alone is not enough: \`${onMachine('a member', 'token')}\` prints a token`
 /**
  * Stands in for the remote address (`origin`) of clients that connect over a link with the topic,
  * so they all count as one host.

@@ -66,7 +66,12 @@ export const USER_OPERATIONS = {
     ...CHANGING,
     summary: 'add a user; its token is shown only here',
     command: 'user add',
-    args: { ...NAME, ...GRANTS, roaming: ROAMING },
+    args: {
+      ...NAME,
+      ...GRANTS,
+      roaming: ROAMING,
+      admin: optional(FLAG, 'give it the role root, which may do everything'),
+    },
     result: WITH_TOKEN,
   },
   'users.grant': {

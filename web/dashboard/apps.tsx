@@ -101,7 +101,7 @@ function urlsOf(
     ...(isProxied ? [`http://${app}.localhost:${proxyPort.value}/`] : []),
     ...domains
       .filter(({ kind, to, name }) => kind === 'app' && to === app && !name.includes('*'))
-      .map(({ name }) => `${domainUrl(name, reports)}/`),
+      .map((domain) => `${domainUrl(domain, reports)}/`),
     ...(listing?.apps.find(({ name }) => name === app)?.urls ?? []),
   ].slice(0, LINKS_MAX)
 }

@@ -8,7 +8,7 @@
 
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { advice, onCluster, onMachine } from '../../../base/pure/advice.ts'
+import { advice, onMachine } from '../../../base/pure/advice.ts'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
@@ -217,7 +217,7 @@ export function withoutAdmin(role: ClientRole): ClientRole {
 }
 
 export function tokenNeeded(reason: string): Refusal {
-  const remedy = advice`send "Authorization: Bearer <token>"; \`${onCluster('token')}\` prints it`
+  const remedy = advice`send "Authorization: Bearer <token>"; \`${onMachine('a member', 'token')}\` prints it`
   return refuse('unauthorised', advice`a token is needed, because ${reason}: ${remedy}`)
 }
 

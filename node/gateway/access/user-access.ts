@@ -14,11 +14,11 @@ import {
   NO_SUCH_USER,
   roamingTokenOf,
 } from '../../../protocol/secure/roaming-token.ts'
-import { BY_NAME, BY_NAME_OR_WRITER, isName } from '../../../protocol/users.ts'
+import { BY_NAME, BY_NAME_OR_WRITER, isName, USER_TOKEN_PREFIX } from '../../../protocol/users.ts'
 import type { Account, Service, UserDirectory } from '../../service.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
 import type { Store } from '../requests/store.ts'
-import { hashOfToken, isSameText, USER_TOKEN_PREFIX } from '../requests/users/secrets.ts'
+import { hashOfToken, isSameText } from '../requests/users/secrets.ts'
 import { User } from '../requests/users/user-service.ts'
 import {
   type Access,

@@ -1,6 +1,6 @@
 /** With strict access, only administrators write the keys in which apps are stored. */
 
-import { advice, onCluster } from '../../../base/pure/advice.ts'
+import { advice, onMachine } from '../../../base/pure/advice.ts'
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   decodeEtcdRequest,
@@ -22,7 +22,7 @@ import {
 const APP_KEYS = rangeOf(Buffer.from('functions/'))
 const REFUSAL = errorBody(
   'unauthorised',
-  advice`with strict access, a change of keys under functions/ needs the admin token: ${onCluster('token --role admin')}`,
+  advice`with strict access, a change of keys under functions/ needs the admin token: ${onMachine('a member', 'token --role admin')}`,
 )
 
 /** Returns null if a well-formed operation cannot change such a key, in either of its branches. */

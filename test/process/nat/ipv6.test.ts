@@ -82,7 +82,7 @@ inLab('--peer by address and by name; S3 and apps are on IPv6 only where asked',
   await agreed([n1, start(three, '--no-lan --peer ws://first.test:7700', { topic, prefix })])
   await paste(two, 'raft-p2p bucket create pics')
   assert.match(await paste(two, 'raft-p2p bucket access pics'), `http://[${PUBLIC}::2]:7780`)
-  await paste(two, `raft-p2p deploy ${STATEFUL_APP}`)
+  assert.match(await paste(two, `raft-p2p deploy ${STATEFUL_APP}`), 'http://127.0.0.1:7790/fn/')
   const near = await one.door(7790)
   await eventually(
     'the app',

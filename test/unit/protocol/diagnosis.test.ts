@@ -126,9 +126,9 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'third copies are on their way': [stores(ONE_SHORT), 'healthy 3 copies-missing()'],
   'a chunk has one copy': [stores({ fewestCopies: 1, missingCopies: 2 }), 'degraded 3 copies-missing()'],
   'a holder has ended':
-    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'join <invitation>'],
+    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'start <invitation>'],
   'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],
-  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'join <invitation>'],
+  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'start <invitation>'],
   'a restored cluster':
     [stores({ isCollectionHeld: true }), 'degraded 3 collection-held()', 'files resume-collection'],
   'a node that is no member does not judge copies':

@@ -290,7 +290,13 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
             isPending: FLAG,
             validForMs: orNull({ type: 'integer' }),
           },
-          { challenge: oneOfWords('dns'), isOrphaned: FLAG, failure: TEXT, retryInMs: WHOLE },
+          {
+            ports: list(WHOLE),
+            challenge: oneOfWords('dns'),
+            isOrphaned: FLAG,
+            failure: TEXT,
+            retryInMs: WHOLE,
+          },
         ),
       ),
       points: object(

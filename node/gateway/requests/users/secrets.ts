@@ -2,14 +2,10 @@
  * Makes and checks the tokens and passwords of named users. The replicated state stores only their
  * hashes.
  */
-import { hash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
-import { refuse } from '../refusal.ts'
 
-/**
- * The prefix of a named user's token. The read, write and admin tokens contain no dot, so none of
- * them starts with it.
- */
-export const USER_TOKEN_PREFIX = 'user.'
+import { hash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { USER_TOKEN_PREFIX } from '../../../../protocol/users.ts'
+import { refuse } from '../refusal.ts'
 
 /**
  * A password hash is this name, the salt and the derived key, joined by colons. The name stands for

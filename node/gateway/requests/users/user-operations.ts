@@ -10,6 +10,7 @@ import {
   type Grant,
   type GrantedKeys,
   isS3Secret,
+  ROOT_ROLE,
   S3_SECRET_RULE,
   type UserChange,
   type UserInfo,
@@ -65,7 +66,12 @@ export async function runUserOperation(
   )
   const credentials = { tokenHash, ...(roaming && { roaming }) }
   const changes: Record<typeof operation, Omit<UserChange, 'of' | 'name'>> = {
-    'users.add': { action: 'add', grants, ...credentials },
+    'users.add': {
+      action: 'add',
+      grants,
+      ...credentials,
+      ...(args.admin && { roles: [ROOT_ROLE] }),
+    },
     'users.grant': { action: 'grant', grants },
     'users.revoke': namesGrants ? { action: 'ungrant', grants } : { action: 'revoke' },
     'users.token': { action: 'credentials', ...credentials },

@@ -287,5 +287,15 @@ function withoutCounts({
   access: ___,
   ...status
 }: NodeStatus): NodeStatus {
-  return { ...status, state: null, stateHash: null, stateHashes: [], snapshot: null, reports: [] }
+  const ports = status.reports?.flatMap(({ httpsPort }) => httpsPort ?? []) ?? []
+  const domains = status.domains?.map((one) => ({ ...one, ports }))
+  return {
+    ...status,
+    ...(domains && { domains }),
+    state: null,
+    stateHash: null,
+    stateHashes: [],
+    snapshot: null,
+    reports: [],
+  }
 }

@@ -1,0 +1,32 @@
+/** Asks a node for the flags with which another machine finds its cluster. */
+import { onMachine, type Text } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
+import type { Client } from '../../client/client.ts'
+import { pastable } from '../../options/data-flag.ts'
+
+/** Returns null for a node before 0.5.0, which does not tell the values of its flags. */
+export async function sharedFlagsOf(client: Client): Promise<readonly string[] | null> {
+  const answer = await callAdmin(client, 'flags', { shared: true }).catch(() => null)
+  return answer !== null && 'shared' in answer ? answer.shared : null
+}
+
+/**
+ * Returns the command that saves a roaming token on another machine, and chooses its cluster.
+ * Without `token` it has a placeholder.
+ */
+export async function contextCommand(client: Client, token: string | null): Promise<Text> {
+  const shared = (await sharedFlagsOf(client)) ?? []
+  const flag = (name: string): string | undefined =>
+    shared.find((one) => one.startsWith(`--${name}=`))
+  const bootstrap = shared.includes('--dht=off') ? undefined : flag('bootstrap')
+  // A cluster outside any DHT is found only by an address.
+  const isPublic = (flag('dht') ?? '--dht=public') === '--dht=public'
+  const way = bootstrap ?? (isPublic ? undefined : flag('peer')?.replace('peer', 'connect'))
+  // With a fixed name, the line would replace the context of another cluster, and lose its token.
+  const name = `cluster-${(await client.status()).clusterId?.slice(0, 6)}`
+  const words = [name, '--use', ...(way ? [way] : [])]
+  return onMachine(
+    'the laptop',
+    `context add ${words.map(pastable).join(' ')} --token ${token === null ? '<token>' : pastable(token)}`,
+  )
+}

@@ -1,0 +1,33 @@
+/** The addresses of an app that work on the machine of the command. */
+import { advice, type Text } from '../../base/pure/advice.ts'
+import type { Client } from '../../client/client.ts'
+import { domainUrl } from '../../diagnosis/domains.ts'
+import { isAway, type Target } from '../../locate/find-cluster.ts'
+import { ROAMING_LEVEL } from '../../protocol/users.ts'
+import type { Io } from '../command.ts'
+import { proxyFor } from '../proxy/running-proxy.ts'
+
+const OF_OWN_MACHINE = /^http:\/\/(([\w-]+\.)?localhost|127(\.\d+){3}|\[::1\]):/
+
+/**
+ * `urls` are those that the hosts report. On a laptop in another network they lead nowhere, and a
+ * loopback one leads to the laptop itself.
+ */
+export async function addressLines(
+  { io, client, target }: { readonly io: Io; readonly client: Client; readonly target: Target },
+  app: string,
+  urls: readonly string[],
+): Promise<Text[]> {
+  const status = isAway(target) && urls.length > 0 ? await client.status() : null
+  if (!status || !(status.featureLevel >= ROAMING_LEVEL)) return urls.map((url) => `  ${url}`)
+  const { port, command } = await proxyFor(io, target, 'apps')
+  const near = urls.filter((url) => !OF_OWN_MACHINE.test(url))
+  return [
+    ...(status.domains ?? [])
+      .filter(({ kind, to, name }) => kind === 'app' && to === app && !name.includes('*'))
+      .map((domain) => `  ${domainUrl(domain, status.reports)}/`),
+    advice`On this machine, while this runs: ${command}`,
+    `  http://${app}.localhost:${port}/`,
+    ...(near.length > 0 ? ["In the nodes' own network:", ...near.map((url) => `  ${url}`)] : []),
+  ]
+}

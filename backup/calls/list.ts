@@ -1,6 +1,6 @@
 /** Lists the backups of a target, and chooses one. */
 import { CommandError } from '../../base/command-error.ts'
-import { counted, timeText } from '../../diagnosis/objects.ts'
+import { counted, timeText } from '../../base/pure/amounts.ts'
 import type { Repository, StoredBackup } from '../repository.ts'
 import type { BackupInfo, BackupList } from './types.ts'
 

@@ -10,6 +10,7 @@ export interface BackupTarget {
    * The variables with the target's credentials, such as `process.env`. None is read by default.
    */
   readonly env?: Readonly<Record<string, string | undefined>> | undefined
+  /** Ends the call with the code `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -62,27 +63,36 @@ export interface ExportOptions extends BackupProgress {
   readonly secrets?: boolean | undefined
   /** Reads a backup instead of the cluster: that of the number `id`, or else the newest. */
   readonly from?: (Omit<BackupTarget, 'signal'> & { readonly id?: number | undefined }) | undefined
+  /** Ends the call with the code `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
 export interface PreparedTarget {
+  /** Its absolute path or its URL. */
   readonly target: string
   /** What the change takes away. The command asks before it goes on. */
   readonly losses: readonly Loss[]
 }
 
 export interface ScheduledBackups extends PreparedTarget {
+  /** When backups are made, in UTC. */
   readonly cron: string
+  /** The retention that applies. */
   readonly keep: string
+  /** What the command would print as warnings. */
   readonly warnings: readonly string[]
 }
 
 export interface BackupInfo {
+  /** The backups of a target are numbered from 1. */
   readonly id: number
+  /** When it was taken, in milliseconds since 1970. */
   readonly atMs: number
+  /** The cluster that made it. */
   readonly clusterId: string
   /** The index of the log up to which it has all writes. */
   readonly index: number
+  /** The size of its keys and metadata. */
   readonly stateBytes: number
   /** The size of the files that are too large to be in the state. */
   readonly chunkBytes: number
@@ -98,22 +108,29 @@ export interface BackupList {
 }
 
 export interface MadeBackup extends Omit<BackupInfo, 'clusterId' | 'isWhole'> {
+  /** What this run has written to the target. */
   readonly sentBytes: number
+  /** What the command would print as warnings. */
   readonly warnings: readonly string[]
 }
 
 export interface PrunedBackups {
+  /** The retention that applies. */
   readonly keep: string
   /** The numbers of the backups. */
   readonly removed: readonly number[]
+  /** The room that was gained. It is 0 in a dry run. */
   readonly freedBytes: number
   /** The size of the deleted files that a versioned bucket still stores. */
   readonly versionedBytes: number
+  /** What the command would print as warnings. */
   readonly warnings: readonly string[]
 }
 
 export interface BackupDamage {
+  /** The number of the backup. */
   readonly backup: number
+  /** Which file of the target is missing or damaged. */
   readonly problem: string
   /** `BUCKET/KEY`, or null if the damage is not to one object. */
   readonly file: string | null
@@ -124,8 +141,11 @@ export interface BackupDamage {
 export interface VerifiedBackups {
   /** Whether all four lists are empty. */
   readonly isWhole: boolean
+  /** How many backups were read. */
   readonly backups: number
+  /** How many chunks of files were read. */
   readonly chunks: number
+  /** The damage that no second copy covers. */
   readonly damaged: readonly BackupDamage[]
   /** The problems of files that have a whole second copy. */
   readonly damagedCopies: readonly string[]
@@ -133,6 +153,7 @@ export interface VerifiedBackups {
   readonly unreadable: readonly string[]
   /** The backups that only a later version can read. */
   readonly newer: readonly number[]
+  /** How many files `repair` has written. */
   readonly repaired: number
   /** How many files an earlier version has stored without a second copy. */
   readonly singleCopies: number
@@ -142,18 +163,24 @@ export interface VerifiedBackups {
 export interface ExportProblem {
   /** The path that it should have had. */
   readonly name: string
+  /** Why it is missing or incomplete. */
   readonly problem: string
 }
 
 export interface Exported {
+  /** The cluster whose data it is. */
   readonly clusterId: string
-  /** The instant, as an index of the log and as a time. */
+  /** The instant, as an index of the log. */
   readonly index: number
+  /** The time of the instant, in milliseconds since 1970. */
   readonly atMs: number
   /** The number of the backup that was read, or null. */
   readonly backup: number | null
+  /** Whether an earlier call began this export. */
   readonly isResumed: boolean
+  /** How many files the manifest lists. */
   readonly files: number
+  /** Their size. */
   readonly bytes: number
   /** How many files are in `renamed/`. */
   readonly renamed: number

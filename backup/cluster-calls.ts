@@ -5,13 +5,16 @@ import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { isTransient, retry } from '../client/retry.ts'
-import { ChunkLostError } from '../protocol/errors.ts'
+import { ChunkLostError, DisksFullError } from '../protocol/errors.ts'
 import { BATCH_MAX } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, RENEW_MS } from '../protocol/points.ts'
+import { errorBody } from '../protocol/protocol.ts'
 
 const PAUSE_MS = { first: 100, max: 5000 }
 /** This outlasts the reboot of a member, a router or a target. */
 const RETRYING_MS = 300_000
+/** In this time a client moves to a node with room, if there is one. */
+const FULL_MS_MAX = 3000
 /** A first contact is tried only this long, because a wrong address is the likelier cause. */
 export const FIRST_CONTACT_MS = 16_000
 /** A chunk may have to cross a slow line. */
@@ -40,7 +43,10 @@ export function persistently<T>(
     abortError: ({ reason }) => reason,
     pauseMs: PAUSE_MS,
     failingMsMax: RETRYING_MS,
-    mayPass: (error, failingMs) => isTransient(error) && !givesUp?.(error as Error, failingMs),
+    mayPass: (error, failingMs) =>
+      isTransient(error) &&
+      !(error instanceof DisksFullError && failingMs > FULL_MS_MAX) &&
+      !givesUp?.(error as Error, failingMs),
     onFailure(error, failingMs) {
       if (failingMs > PAUSE_MS.max) for (const tell of waitListeners) tell(error as Error)
     },
@@ -54,13 +60,22 @@ function isFullDisk({ kind }: { readonly kind: string }): boolean {
 export function currentStatus(client: Client, retrying: Retrying = {}): Promise<NodeStatus> {
   const attempt = async (): Promise<NodeStatus> => {
     const status = await client.status()
-    if (status.leaderId === null || status.memberId === null)
-      throw new CommandError(
-        'no-leader',
-        [status, ...(status.reports ?? [])].some(({ alarms }) => alarms.some(isFullDisk))
-          ? 'a backup needs a cluster with a leader, but has none while a disk is full'
-          : 'a backup needs a majority of the voters, but this node knows no leader',
+    if (status.leaderId === null || status.memberId === null) {
+      const isFull = [status, ...(status.reports ?? [])].some(({ alarms }) =>
+        alarms.some(isFullDisk),
       )
+      throw isFull
+        ? new DisksFullError(
+            errorBody(
+              'no-leader',
+              'a backup needs a cluster with a leader, but has none while a disk is full',
+            ),
+          )
+        : new CommandError(
+            'no-leader',
+            'a backup needs a majority of the voters, but this node knows no leader',
+          )
+    }
     if (status.featureLevel >= POINTS_LEVEL) return status
     throw new CommandError(
       'unsupported',

@@ -143,7 +143,7 @@ export interface ErrorBody {
   readonly quorumLost?: boolean
   /** No member that the answering node reaches has a whole copy of the chunk of a `readChunk`. */
   readonly chunkLost?: boolean
-  /** No node leads because disks are full, which no election or restart will end. */
+  /** The cause of `no-leader` is a full disk, which no election or restart will end. */
   readonly diskFull?: boolean
 }
 

@@ -61,6 +61,9 @@ export function answerOf(
 export class Answers {
   readonly #requests: RequestTable
   readonly #out: EffectQueue
+  /** The requests that were open at the last call of `failStalled`, while a disk was full. */
+  #waiting: readonly Pending[] = []
+  #fullVoters: string | null = null
 
   constructor(requests: RequestTable, out: EffectQueue) {
     this.#requests = requests
@@ -79,6 +82,9 @@ export class Answers {
 
   fail(pending: Pending, code: ErrorCode, message: Text, maybeApplied = false): void {
     const isQuery = pending.request.type === 'query'
+    // A leader that commits nothing soon reaches its limit of uncommitted entries.
+    if (code === 'overloaded' && !isQuery && this.#fullVoters !== null)
+      return this.#failAsFull(pending, maybeApplied)
     this.finish(pending, { ok: false, error: errorBody(code, message, maybeApplied && !isQuery) })
   }
 
@@ -131,6 +137,35 @@ export class Answers {
     const cause = { quorumLost: true, ...(why.areVotersFull && { diskFull: true }) }
     this.finish(pending, { ok: false, error: { ...error, ...cause } })
     return true
+  }
+
+  /**
+   * Suppose that n1 leads, and the disks of n2 and n3 are full. They still answer heartbeats, so n1
+   * stays the leader, but commits nothing. This fails the requests that have been open since the
+   * last call, so that they name that cause instead of timing out. If only this node's disk is
+   * full, its reads stall, because it cannot apply what the others commit.
+   */
+  failStalled(fullVoters: string | null, isOwnFull: boolean): void {
+    const stalled = this.#waiting
+    this.#fullVoters = fullVoters
+    const cause = fullVoters ?? (isOwnFull ? 'the disk of this node is full' : null)
+    this.#waiting = cause === null ? [] : [...this.#requests.open]
+    if (cause === null) return
+    for (const pending of stalled) {
+      if (pending.request.type === 'query') {
+        const error = errorBody('no-leader', `this node cannot catch up: ${cause}`)
+        this.finish(pending, { ok: false, error: { ...error, quorumLost: true, diskFull: true } })
+      } else if (fullVoters !== null) this.#failAsFull(pending, pending.dispatched)
+    }
+  }
+
+  #failAsFull(pending: Pending, maybeApplied: boolean): void {
+    this.fail(
+      pending,
+      'disk-full',
+      `no majority can store a write: ${this.#fullVoters}`,
+      maybeApplied,
+    )
   }
 
   close(): void {

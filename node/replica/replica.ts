@@ -402,6 +402,11 @@ export class Replica {
     }
   }
 
+  /** `fullVoters` names the full disks if they leave no majority. See `Answers.failStalled`. */
+  failStalled(fullVoters: string | null): void {
+    this.#answers.failStalled(fullVoters, this.#raft.diskFull)
+  }
+
   /** A frame from an authenticated peer of this cluster. */
   receive(from: PeerId, frame: PeerFrame): void {
     switch (frame.type) {

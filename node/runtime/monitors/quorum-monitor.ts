@@ -85,6 +85,7 @@ export class QuorumMonitor {
   #withoutQuorumSince: Date
   /** For how many ticks this node has had links to a majority, but no leader. */
   #ticksLeaderless = 0
+  #ticksWithLeader = 0
   #raised: { readonly kind: 'no-quorum' | 'no-leader'; readonly since: Date } | null = null
 
   constructor(options: QuorumMonitorOptions, shown: QuorumMonitorParts) {
@@ -113,6 +114,8 @@ export class QuorumMonitor {
     this.#count(isReached, leader !== null)
     if (leader !== null) {
       replica.quorumLost = this.lost = null
+      if (++this.#ticksWithLeader % this.#ticksOf(1) === 0)
+        replica.failStalled(this.#fullDisks(replica, reaches))
       return this.#clearAlarm()
     }
     const patience = this.#wasReached ? PATIENCE : PATIENCE_AT_START

@@ -17,6 +17,8 @@ export interface Condition {
   readonly exhaust?: (fleet: Fleet) => Promise<void>
 }
 
+const FULL_DISK = /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is
+
 let fillerCount = 0
 
 /** Another program takes each block of these disks, also those that become free. */
@@ -32,6 +34,33 @@ function keepFull(disks: readonly string[]): () => void {
     clearInterval(timer)
     for (const path of fillers) rmSync(path)
   }
+}
+
+async function fillDataDisks({ db }: Fleet, members: readonly Member[]) {
+  const end = keepFull(members.map(({ dataDisk }) => dataDisk))
+  return async () => {
+    end()
+    await eventually('a delete', () => db.delete('filler').catch(() => null))
+  }
+}
+
+/** A log first uses the room that its files have. */
+async function fillLogs({ db, members }: Fleet): Promise<void> {
+  await eventually('that most logs stop', () =>
+    db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
+      () => false,
+      async () => {
+        const all = await Promise.all(members.map(({ app }) => app.node.status()))
+        // A member that has started on a full disk links to no other.
+        const stopped = all.filter(
+          ({ memberId, reports = [], leaderId }) =>
+            (members.length > 1 && leaderId === null) ||
+            reports.some((one) => one.memberId === memberId && one.isLogFull),
+        )
+        return 2 * stopped.length > members.length
+      },
+    ),
+  )
 }
 
 async function turnOff(members: readonly Member[]): Promise<() => void> {
@@ -79,34 +108,26 @@ export const CONDITIONS = {
     },
   },
   'a full data disk': {
-    cause: /disk.*(full|no room|reserved for the log)|(full|no room).*disk/is,
+    cause: FULL_DISK,
     isWorstCase: true,
-    async begin({ db, members }) {
-      const end = keepFull(members.map(({ dataDisk }) => dataDisk))
-      return async () => {
-        end()
-        await eventually('a delete', () => db.delete('filler').catch(() => null))
-      }
+    begin: (fleet) => fillDataDisks(fleet, fleet.members),
+    async exhaust(fleet) {
+      await fillLogs(fleet)
+      await unseatLeader(fleet.members)
     },
-    // The log first uses the room that its files have.
-    async exhaust({ db, members }) {
-      await eventually('that most logs stop', () =>
-        db.put('filler', 'f'.repeat(500_000), { timeoutMs: 3000 }).then(
-          () => false,
-          async () => {
-            const all = await Promise.all(members.map(({ app }) => app.node.status()))
-            // A member that has started on a full disk links to no other.
-            const stopped = all.filter(
-              ({ memberId, reports = [], leaderId }) =>
-                (members.length > 1 && leaderId === null) ||
-                reports.some((one) => one.memberId === memberId && one.isLogFull),
-            )
-            return 2 * stopped.length > members.length
-          },
-        ),
+  },
+  "full data disks but the leader's": {
+    cause: FULL_DISK,
+    isWorstCase: true,
+    async begin(fleet) {
+      const leader = fleet.members[1] as Member
+      await fleet.first.app.raft('leader', 'transfer', (await leader.app.node.status()).name)
+      return fillDataDisks(
+        fleet,
+        fleet.members.filter((one) => one !== leader),
       )
-      await unseatLeader(members)
     },
+    exhaust: fillLogs,
   },
   'a full disk for files': {
     cause: /no room|full/i,

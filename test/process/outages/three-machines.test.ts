@@ -4,6 +4,7 @@ import { testRows } from './table.ts'
 
 testRows(3, [
   'a full data disk',
+  "full data disks but the leader's",
   'a full disk for files',
   'a saturated uplink',
   'one member down',

@@ -9,11 +9,11 @@ import { CommandError } from '../base/command-error.ts'
 import { inParallel } from '../base/in-parallel.ts'
 import { advice, onCluster } from '../base/pure/advice.ts'
 import { RateLimit } from '../base/pure/rate-limit.ts'
+import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import type { Extent } from '../objects/catalog/records.ts'
 import type { EarlierTokens } from '../protocol/host-answers.ts'
-import { EARLIER_TOKENS_OPERATION } from '../protocol/host-ports.ts'
 import { ID_DIGITS } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import {
@@ -117,7 +117,11 @@ export class BackupRun {
   async #copyHeld(): Promise<StoredBackup> {
     const [client, blob] = [this.#client, randomBytes(ID_DIGITS / 2).toString('hex')]
     const tokens = async (): Promise<readonly string[]> =>
-      ((await persistently(() => client.admin(EARLIER_TOKENS_OPERATION))) as EarlierTokens).trusted
+      (
+        (await persistently(() =>
+          callAdmin(client, 'functions.earlier-tokens', {}),
+        )) as EarlierTokens
+      ).trusted
     const before = await tokens()
     this.#options.stop.throwIfAborted()
     this.#hold = blob

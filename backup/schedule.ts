@@ -14,9 +14,6 @@ import type { NodeStatus } from '../protocol/status.ts'
 import { isSameLocation } from './target.ts'
 import { ADDRESS_FIELDS, findKind } from './targets/kinds.ts'
 
-/** The admin operation that answers with StoredSchedule. A snapshot reveals the same secrets. */
-export const BACKUP_STORED_OPERATION = 'backup.stored'
-
 /**
  * The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup on the
  * scheduled target, or without a schedule on any. `targets` has the other targets, and `places`

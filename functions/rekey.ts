@@ -1,4 +1,5 @@
 /** The writes with which a node gives the functions new keys (node/functions/rekeying.ts). */
+import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
 import { decodeRecordText, FUNCTIONS_PREFIX, openWithAny, sealRecord } from './store/record.ts'
 import { functionKeys } from './store/versions.ts'
@@ -40,6 +41,6 @@ export async function signAgain(
  */
 export async function replaceUserTokens(client: Client): Promise<void> {
   for (const { name, isRevoked } of (await usersOf(client)).filter(isFunctionUser)) {
-    if (!isRevoked) await client.admin('users.token', { name })
+    if (!isRevoked) await callAdmin(client, 'users.token', { name })
   }
 }

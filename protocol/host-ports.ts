@@ -13,20 +13,6 @@ import {
   text,
 } from '../base/pure/shapes.ts'
 
-/** The admin operation that opens the ports, and answers with HostPorts. */
-export const HOST_PORTS_OPERATION = 'functions.ports'
-/** The admin operation that answers with EarlierTokens. */
-export const EARLIER_TOKENS_OPERATION = 'functions.earlier-tokens'
-/**
- * The admin operation that takes a HostReport, which the host repeats every few seconds. It answers
- * with the `folder` of HostPorts.
- */
-export const HOST_REPORT_OPERATION = 'functions.report'
-/**
- * The admin operation that takes what `isLogQuery` accepts, and answers with the lines on the
- * node's own disk.
- */
-export const STORED_LOG_OPERATION = 'functions.log'
 /** The name of a function's user is this prefix and the function's name. */
 export const FUNCTION_USER_PREFIX = 'fn_'
 /**

@@ -6,10 +6,6 @@
 import type { Shape } from '../base/pure/shapes.ts'
 
 export const NOTES_LEVEL = 4
-/** The admin operation that answers with the text of the note `{ name }`, as `{ text }`. */
-export const NOTE_GET_OPERATION = 'notes.get'
-/** The admin operation that takes a NoteChange. */
-export const NOTE_SET_OPERATION = 'notes.set'
 
 export const NOTE_CHARS_MAX = 24_000
 /** Each configuration entry repeats all notes, and the header of a snapshot holds 1 MiB. */

@@ -5,10 +5,6 @@ export const POINTS_LEVEL = 4
 export const SEGMENTS_LEVEL = 5
 /** A point that is in use is renewed this often. It counts as unused after ten times as long. */
 export const RENEW_MS = 60_000
-/** The admin operation that sets or ends the schedule of backups. */
-export const BACKUP_SCHEDULE_OPERATION = 'backup.schedule'
-/** The admin operation by which a command reports a whole backup. */
-export const BACKUP_DONE_OPERATION = 'backup.done'
 
 export interface PointInfo {
   /** The points of a cluster are numbered from 1. */

@@ -4,12 +4,6 @@ import { type Checked, hex, integer, listOf, objectOf } from '../base/pure/shape
 export const PURGE_LEVEL = 6
 /** The name of the note (notes.ts) with the last purge. */
 export const PURGE_NOTE = 'purge'
-/** The admin operation that begins a purge. */
-export const PURGE_OPERATION = 'snapshot.purge'
-/**
- * The admin operation that answers with `{ pending }`, the ids of the members that are not done.
- */
-export const PURGE_PENDING_OPERATION = 'snapshot.purge-pending'
 
 export const isPurge = objectOf({
   id: hex(16),

@@ -1,9 +1,11 @@
 /** Opens the target that a command or a program names. The schedule has the defaults. */
+
 import { CommandError, UsageError } from '../../base/command-error.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { currentStatus, persistently } from '../cluster-calls.ts'
 import { Repository, type RepositoryAccess } from '../repository.ts'
-import { BACKUP_STORED_OPERATION, type Schedule, type StoredSchedule } from '../schedule.ts'
+import type { Schedule, StoredSchedule } from '../schedule.ts'
 import { isSameLocation } from '../target.ts'
 import { addressOf, type Environment, kindOf } from '../targets/kinds.ts'
 
@@ -49,7 +51,7 @@ export async function openTarget(client: Client | null, named: NamedTarget): Pro
 
 /** Asks the cluster for its schedule. A node of 0.4.0 tells only where that goes. */
 export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSchedule> {
-  return persistently(() => client.admin(BACKUP_STORED_OPERATION) as Promise<StoredSchedule>, {
+  return persistently(() => callAdmin(client, 'backup.stored', {}) as Promise<StoredSchedule>, {
     signal,
   }).catch(async (error: CommandError) => {
     if (error.code !== 'bad-request') throw error

@@ -1,6 +1,6 @@
 /** Makes one backup on request, and tells the cluster of it. */
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { BACKUP_DONE_OPERATION } from '../../protocol/points.ts'
 import { persistently, statusAtStart } from '../cluster-calls.ts'
 import { BackupRun, requireWhole } from '../run.ts'
 import type { Settings } from '../schedule.ts'
@@ -33,7 +33,7 @@ export async function runBackup(client: Client, given: Running): Promise<MadeBac
     )
   const { id, atMs, index, stateBytes, chunkBytes } = backup
   const done = { atMs, location: repository.location, repository: repository.id }
-  await persistently(() => client.admin(BACKUP_DONE_OPERATION, done), given).catch(
+  await persistently(() => callAdmin(client, 'backup.done', done), given).catch(
     ({ message }: Error) =>
       warnings.push(`the backup is whole, but status will not show it: ${message}`),
   )

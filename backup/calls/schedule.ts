@@ -2,14 +2,14 @@
 
 import { CommandError } from '../../base/command-error.ts'
 import { joinedRetention } from '../../base/retention.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { memberOf } from '../../diagnosis/finding.ts'
-import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { currentStatus, persistently, SLOW } from '../cluster-calls.ts'
 import { planPrune } from '../prune.ts'
 import { Repository } from '../repository.ts'
-import { BACKUP_STORED_OPERATION, isSettings, levelProblem, type Settings } from '../schedule.ts'
+import { isSettings, levelProblem, type Settings } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
 import { isSameLocation } from '../target.ts'
 import { isShared } from '../targets/kinds.ts'
@@ -31,7 +31,7 @@ interface PlannedSchedule {
 }
 
 export async function endSchedule(client: Client, signal?: AbortSignal): Promise<void> {
-  await client.admin(BACKUP_SCHEDULE_OPERATION, { schedule: null }, { signal })
+  await callAdmin(client, 'backup.schedule', { schedule: null }, { signal })
 }
 
 export async function plannedSchedule(
@@ -52,7 +52,7 @@ export async function plannedSchedule(
   }
   const settings = isSettings.pick({ ...(before ?? moved), ...given })
   // A node of 0.4.0 would ignore the setting and prune. It refuses this operation instead.
-  if (settings.isAppendOnly) await persistently(() => client.admin(BACKUP_STORED_OPERATION), named)
+  if (settings.isAppendOnly) await persistently(() => callAdmin(client, 'backup.stored', {}), named)
 
   const isKept = named.target === undefined && !status.backup?.isInherited
   const member = isKept ? status.backup?.memberId : undefined
@@ -70,7 +70,7 @@ export async function plannedSchedule(
 
   const apply = async (): Promise<string[]> => {
     const schedule = { ...(await found.prepare()), ...settings, member }
-    await persistently(() => client.admin(BACKUP_SCHEDULE_OPERATION, { schedule }, SLOW), named)
+    await persistently(() => callAdmin(client, 'backup.schedule', { schedule }, SLOW), named)
     // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
     return storeSettings(repository ?? (await Repository.open(schedule)), settings).then(
       () => [],

@@ -3,10 +3,10 @@
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { PARALLEL_CHUNKS, persistently, SLOW } from '../../backup/cluster-calls.ts'
+import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
+import { chunkOrNull, refillChunks } from '../../backup/refill.ts'
 import {
   nullIfDamaged,
-  PATHS,
   type Repository,
   SALVAGED,
   type StoredBackup,
@@ -17,7 +17,6 @@ import { inParallel } from '../../base/in-parallel.ts'
 import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { runWhole } from '../../base/pure/slices.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { askFiles } from '../../client/file-requests.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
@@ -36,7 +35,6 @@ import type { ByteRange, FileEdit } from '../../objects/host.ts'
 import { PackReader } from '../../objects/packs/pack-reader.ts'
 import { dataFlag } from '../../options/data-flag.ts'
 import { BATCH_MAX, isChunkName } from '../../protocol/object-names.ts'
-import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,
@@ -47,7 +45,7 @@ import {
   warn,
 } from '../command.ts'
 import { type RestoreSource, restoreFrom } from '../data/snapshot-restore.ts'
-import { ask, withFiles } from '../objects/requests.ts'
+import { withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
 import { openBackup, openRepository } from './given.ts'
 import {
@@ -277,45 +275,12 @@ async function writeChunks(
   return lost
 }
 
-function chunkOrNull(repository: Repository, name: string): Promise<Buffer | null> {
-  return repository.read(PATHS.chunk(name)).catch((error: CommandError) => {
-    if (error.code === 'bad-file') return null
-    throw error
-  })
-}
-
 export const refill: Run = (invocation) =>
   withFiles(invocation, 'admin', async (client) => {
     const repository = await openRepository(invocation, invocation.args[0], client)
-    const counts = { refilled: 0, lost: 0 }
-    const send = async (chunk: string, bytes: Buffer): Promise<void> => {
-      for (let start = 0; start < bytes.length; start += FILE_PIECE_BYTES)
-        await askFiles(
-          client,
-          'refillChunk',
-          { chunk, start },
-          { ...SLOW, body: bytes.subarray(start, start + FILE_PIECE_BYTES) },
-        )
-    }
-    await withProgress(
-      invocation,
-      { label: 'refilling', unit: 'bytes', total: null },
-      async (advance) => {
-        for (let after: string | null = ''; after !== null; ) {
-          const page: { chunks: readonly string[]; next: string | null } = await ask(
-            client,
-            'lostChunks',
-            { after },
-          )
-          for (const chunk of page.chunks) {
-            const bytes = await chunkOrNull(repository, chunk)
-            if (bytes !== null) await persistently(() => send(chunk, bytes))
-            counts[bytes === null ? 'lost' : 'refilled']++
-            advance(bytes?.length ?? 0)
-          }
-          after = page.next
-        }
-      },
+    const stage = { label: 'refilling', unit: 'bytes', total: null } as const
+    const counts = await withProgress(invocation, stage, (advance) =>
+      refillChunks(client, repository, advance),
     )
     report(invocation, counts, [
       `Refilled ${counted(counts.refilled, 'chunk')}.`,

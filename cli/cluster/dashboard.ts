@@ -1,5 +1,7 @@
 /** `raft-p2p dashboard`: prints a link that signs a browser in (docs/guide/dashboard.md). */
+
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import type { ClientRole } from '../../client/node.ts'
 import { findCluster, namesAddresses, type Target } from '../../locate/find-cluster.ts'
@@ -7,10 +9,6 @@ import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { roleOf } from './secrets.ts'
-
-interface Made {
-  readonly token: string
-}
 
 export const dashboard: Run = async (invocation) => {
   const role = roleOf(invocation)
@@ -23,7 +21,7 @@ export const dashboard: Run = async (invocation) => {
   const tokenOf = async (client: Client): Promise<string> => {
     if (added === null) return needsRoleToken ? roleToken(client, role) : user.token
     const grants = { [role]: [{ from: '', to: null }, { bucket: '*' }] }
-    return ((await client.admin('users.add', { name: added, ...grants })) as Made).token
+    return (await callAdmin(client, 'users.add', { name: added, ...grants })).token
   }
   const isTerminal = !invocation.json && invocation.io.stdout.isTTY === true
   const printLink = async (at: Target, query = ''): Promise<number> => {
@@ -81,7 +79,7 @@ export async function dashboardLink(
 }
 
 async function roleToken(client: Client, role: ClientRole): Promise<string> {
-  return ((await client.admin('token', { role })) as Made).token
+  return (await callAdmin(client, 'token', { role })).token
 }
 
 function linkOf(urls: readonly string[], token: string): string {

@@ -6,6 +6,7 @@
 
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
 import { REKEYING_LEVEL, USERS_LEVEL } from '../../protocol/users.ts'
@@ -74,7 +75,7 @@ async function replaceKeys(invocation: Invocation, names: readonly string[]): Pr
   const left = [...names]
   const replace = async (client: Client, view: View): Promise<void> => {
     for (const name of names) {
-      const made = (await client.admin('users.token', { name })) as { readonly token: string }
+      const made = await callAdmin(client, 'users.token', { name })
       report(invocation, made, [`The new token of ${escapeControls(name)}: ${made.token}`])
       left.shift()
     }

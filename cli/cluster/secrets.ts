@@ -6,10 +6,10 @@
 import { hostname } from 'node:os'
 import { advice, locally, onCluster, onMachine } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin/members.ts'
 import type { Client } from '../../client/client.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
-import { durationText } from '../../diagnosis/finding.ts'
 import { dataRoot, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { writeTopic } from '../../directory/stored-topic.ts'
@@ -42,11 +42,11 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { mayRun } from '../connect/operation.ts'
 import { sharedFlagsOf } from '../connect/shared-flags.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
 import { commandElsewhere, typedCommand } from '../installation.ts'
-import { mayProceed } from '../output/confirm.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
 
@@ -161,7 +161,7 @@ function warnUnconfirmed({ io }: Invocation, what: string): void {
 export const token: Run = async (invocation) => {
   const role = roleOf(invocation)
   const ask = async (client: Client): Promise<string> => {
-    const answer = (await client.admin('token', { role })) as { readonly token: string }
+    const answer = await callAdmin(client, 'token', { role })
     const { leaderId, members } = await client.status()
     if (leaderId === null && members.length > 1) warnUnconfirmed(invocation, 'token')
     return answer.token
@@ -194,14 +194,16 @@ export const rotate: Run = async (invocation) => {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
   return withRevocation(invocation, async (client) => {
-    const grace = graceMs === undefined ? 'the grace period' : durationText(graceMs)
-    const what = [
-      `This renews the secret of the cluster for good. Its old tokens end ${revoke && !graceMs ? 'at once' : `after ${grace}`}, and new machines then need an invitation.`,
-      ...(switchFlag(invocation, 'replace-keys')
-        ? ['The tokens and S3 keys of all named users end too.']
-        : []),
-    ]
-    if (!(await mayProceed(invocation, { what, wasUnasked: true }))) return EXIT.ok
+    const what = switchFlag(invocation, 'replace-keys')
+      ? ['The tokens and S3 keys of all named users end.']
+      : []
+    if (
+      !(await mayRun(invocation, client, ['token.rotate', { revoke, graceMs }], {
+        what,
+        wasUnasked: true,
+      }))
+    )
+      return EXIT.ok
     await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
     return report(invocation, { rotated: true, revoke }, [
       advice`The secret of the cluster is renewed. \`${onCluster('token')}\` prints the new tokens,`,

@@ -1,5 +1,5 @@
 /** Reads and changes the cluster's notes (protocol/notes.ts), as an administrator. */
-import { NOTE_GET_OPERATION, NOTE_SET_OPERATION } from '../../protocol/notes.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { ShellClient } from '../output/types.ts'
 
 const ATTEMPTS_MAX = 20
@@ -7,7 +7,7 @@ const RETRY_MS = 100
 
 /** The node answers from its own copy, which may be behind. */
 export async function readNote(client: ShellClient, name: string): Promise<string> {
-  return ((await client.admin(NOTE_GET_OPERATION, { name })) as { readonly text: string }).text
+  return (await callAdmin(client, 'notes.get', { name })).text
 }
 
 /** `change` maps the present text to the new one. It runs again if another change comes first. */
@@ -20,7 +20,7 @@ export async function changeNote(
     const ifText = await readNote(client, name)
     const text = await change(ifText)
     try {
-      return void (await client.admin(NOTE_SET_OPERATION, { name, text, ifText }))
+      return void (await callAdmin(client, 'notes.set', { name, text, ifText }))
     } catch (error) {
       if ((error as { code?: string }).code !== 'compare-failed' || attempt === ATTEMPTS_MAX)
         throw error

@@ -1,27 +1,24 @@
 /** `raft-p2p snapshot purge`: removes deleted data from the history, the logs and the snapshots. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { listed } from '../../diagnosis/finding.ts'
-import { PURGE_OPERATION, PURGE_PENDING_OPERATION } from '../../protocol/purge.ts'
 import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
+import { mayRun } from '../connect/operation.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
-import { mayProceed } from '../output/confirm.ts'
 
 /** Each member writes its whole state once. */
 const WAIT_MS = { step: 250, max: 600_000 }
-const WHAT = [
-  'Deleted and replaced keys and small files are removed from the log and the snapshots of each member.',
-  'The history is emptied, so no watch or read can begin at an earlier revision.',
-]
 
 export const purge: Run = (invocation) =>
   withClient(
     invocation,
     'admin',
     async (client) => {
-      if (!(await mayProceed(invocation, { what: WHAT }))) return EXIT.ok
-      await client.admin(PURGE_OPERATION).catch((error: CommandError) => {
+      if (!(await mayRun(invocation, client, ['snapshot.purge', {}]))) return EXIT.ok
+      await callAdmin(client, 'snapshot.purge', {}).catch((error: CommandError) => {
         if (error.code !== 'bad-request') throw error
         throw new CommandError(
           'unsupported',
@@ -45,9 +42,7 @@ export const purge: Run = (invocation) =>
 /** Waits for the members that run, and returns the names of those that are not done. */
 async function pendingAfterWait(client: Client): Promise<string[]> {
   for (const endMs = performance.now() + WAIT_MS.max; ; await sleep(WAIT_MS.step)) {
-    const { pending } = (await persistently(() => client.admin(PURGE_PENDING_OPERATION))) as {
-      pending: number[]
-    }
+    const { pending } = await persistently(() => callAdmin(client, 'snapshot.purge-pending', {}))
     const { members } = await persistently(() => client.status())
     const left = members.filter(({ memberId }) => pending.includes(memberId))
     if (left.every(({ link }) => link === 'down') || performance.now() > endMs)

@@ -2,7 +2,7 @@
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { onCluster } from '../../base/pure/advice.ts'
-import { askFiles } from '../../client/file-requests.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { readPair } from '../../node/gateway/certificate.ts'
@@ -29,7 +29,7 @@ export async function targetOf(
     throw new UsageError(`a domain takes only ${ONE_TARGET}`)
   if (isS3) return { kind: 's3', to: '' }
   if (bucket !== null) {
-    const found = (await askFiles(access.client, 'buckets', {})).head.find(
+    const found = (await callAdmin(access.client, 'buckets.list', {})).find(
       (one) => one.name === bucket,
     )
     if (found === undefined) throw new CommandError('not-found', `there is no bucket ${bucket}`)

@@ -3,6 +3,7 @@
 import type { LogLine } from '../../base/files/log-file.ts'
 import { advice, onMachine } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Access } from '../../functions/host/access.ts'
 import {
   followLogs,
@@ -12,7 +13,6 @@ import {
 } from '../../functions/host/logs.ts'
 import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
-import { STORED_LOG_OPERATION } from '../../protocol/host-ports.ts'
 import {
   aimed,
   EXIT,
@@ -58,7 +58,7 @@ export async function printOwnLogs(
     throw Object.assign(failure, { hint: 'Without --follow, it prints the lines of this node' })
   const [{ name: node }, lines] = await Promise.all([
     client.status(),
-    client.admin(STORED_LOG_OPERATION, wantedOf(invocation, name)) as Promise<LogLine[]>,
+    callAdmin(client, 'functions.log', wantedOf(invocation, name)) as Promise<LogLine[]>,
   ]).catch(() => Promise.reject(failure))
   if (lines.length === 0) throw failure
   warn(invocation.io, `these are only the lines on the disk of ${node}: ${failure.message}`)

@@ -4,6 +4,7 @@
  */
 
 import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
+import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
@@ -28,7 +29,7 @@ import {
 } from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
-import { drainBeforeLeaving, undrainedText } from '../objects/drain.ts'
+import { drainBeforeLeaving } from '../objects/drain.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { serviceCommand } from '../service/systemd.ts'
 import { votesAfterLeaving } from './one-voter.ts'
@@ -72,7 +73,7 @@ export const stop: Run = async (invocation) => {
 export async function stopNode(node: NodeDirectory): Promise<void> {
   const client = await openNode(node, ASK_MS_MAX)
   try {
-    await client.admin('stop', {})
+    await callAdmin(client, 'stop', {})
   } finally {
     client.close()
   }
@@ -135,14 +136,12 @@ async function tryLeaving(invocation: Invocation, node: NodeDirectory): Promise<
     const [status, isDrained] = [await client.status(), switchFlag(invocation, 'drain')]
     const id = status.memberId ?? 0
     // A drain moves the last copies away first, so they are no obstacle.
-    await withHint(
-      client.admin('members.remove', { id, dryRun: true, loseData: isDrained }),
-      'leader',
+    const removal = { id, loseData: isDrained }
+    const { losses } = await withHint(dryRun(client, 'members.remove', removal), 'leader')
+    const chunks = losses.filter(({ kind }) => kind === 'copies')
+    return chunks.map(({ text }) =>
+      isDrained ? 'Its chunks move to the other members first.' : text,
     )
-    const chunks = undrainedText(status, [id])
-    return chunks === null
-      ? []
-      : [isDrained ? 'Its chunks move to the other members first.' : chunks]
   } finally {
     client.close()
   }
@@ -155,7 +154,7 @@ async function askToLeave(
 ): Promise<void> {
   const client = await openNode(node, timeoutMs)
   try {
-    await withHint(client.admin('leave', oneVoter ? { oneVoter } : {}), 'leader')
+    await withHint(callAdmin(client, 'leave', oneVoter ? { oneVoter } : {}), 'leader')
   } catch (error) {
     // A node that leaves may close the connection before it answers. `archiveLeft` later checks in
     // the data directory whether it left.

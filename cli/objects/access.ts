@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { shellWord } from '../../diagnosis/finding.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
@@ -51,7 +52,7 @@ export const access: Run = async (invocation) => {
   return withFiles(invocation, 'admin', async (client, view, target) => {
     const { token, finder } = target
     // A grant on a misspelt bucket would go unnoticed.
-    await ask(client, 'list', { bucket, prefix, delimiter: '/', after: '' })
+    await ask(client, 'files.list', { bucket, prefix, delimiter: '/', after: '' })
     const own = named === null && !isReadOnly ? await roamingUser(client, token) : undefined
     const user = own ?? named ?? defaultUser(path, isReadOnly)
     const endsSecret = s3Secret !== null && (await hasOtherSecret(client, user, s3Secret))
@@ -70,11 +71,13 @@ export const access: Run = async (invocation) => {
       : await grant(invocation, client, user, prefix ? `${bucket}/${prefix}` : bucket, isReadOnly)
     if (!own) markDone(invocation, `the user ${user} has the grant`)
     if (s3Secret !== null) {
-      await client.admin('users.secret', { name: user, s3Secret })
+      await callAdmin(client, 'users.secret', { name: user, s3Secret })
       markDone(invocation, 'its secret key is set')
       if (endsSecret) warn(invocation.io, `the earlier S3 secret of ${user} has ended`)
     }
-    const { accessKey, secretKey, endpoints } = await ask(client, 'credentials', { user })
+    const { accessKey, secretKey, endpoints } = await callAdmin(client, 'buckets.credentials', {
+      user,
+    })
     const granted = own
       ? `These are the keys of ${own}, with all its grants`
       : `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
@@ -119,11 +122,11 @@ export const access: Run = async (invocation) => {
 async function hasOtherSecret(client: Client, user: string, secret: string): Promise<boolean> {
   const known = await userOf(client, user)
   if (!known?.hasToken && !known?.hasPassword) return false
-  return (await ask(client, 'credentials', { user })).secretKey !== secret
+  return (await callAdmin(client, 'buckets.credentials', { user })).secretKey !== secret
 }
 
 async function userOf(client: Client, name: string): Promise<UserInfo | undefined> {
-  return (await client.admin('users.show', { name }).catch((error) => {
+  return (await callAdmin(client, 'users.show', { name }).catch((error) => {
     if (error?.code !== 'not-found') throw error
   })) as UserInfo | undefined
 }
@@ -132,7 +135,7 @@ async function userOf(client: Client, name: string): Promise<UserInfo | undefine
 async function roamingUser(client: Client, token: string | null): Promise<string | undefined> {
   const name = roamingTokenOf(token)?.name
   if (name === undefined) return undefined
-  return client.admin('users.show', { name }).then(
+  return callAdmin(client, 'users.show', { name }).then(
     () => undefined,
     (error) => (error?.code === 'unauthorised' ? name : Promise.reject(error)),
   )
@@ -163,7 +166,7 @@ async function grant(
       advice`Give it a new token with: ${onCluster(`user token ${shellWord(name, 'NAME')}`)}`,
     )
   }
-  await client.admin(user === undefined ? 'users.add' : 'users.grant', {
+  await callAdmin(client, user === undefined ? 'users.add' : 'users.grant', {
     name,
     [isReadOnly ? 'read' : 'write']: [{ bucket }],
   })

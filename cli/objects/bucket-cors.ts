@@ -1,7 +1,8 @@
 /** `bucket cors`: lists, adds and removes the origins whose pages may use a bucket. */
+import { callAdmin } from '../../client/admin/call.ts'
 import { type Run, report, switchFlag, UsageError } from '../command.ts'
 import { bucketOf } from './paths.ts'
-import { ask, withFiles } from './requests.ts'
+import { withFiles } from './requests.ts'
 
 export const cors: Run = async (invocation) => {
   const [bucket, given] = [bucketOf(invocation.args[0]), invocation.args.slice(1).map(originOf)]
@@ -9,7 +10,7 @@ export const cors: Run = async (invocation) => {
   if (!isAllowed && given.length === 0)
     throw new UsageError('--remove needs an origin, but none was given')
   const origins = await withFiles(invocation, 'write', (client) =>
-    ask(client, 'origins', { bucket, origins: given, isAllowed }),
+    callAdmin(client, 'buckets.cors', { bucket, origins: given, isAllowed }),
   )
   return report(invocation, { bucket, origins }, [
     origins.length === 0

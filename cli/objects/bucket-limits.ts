@@ -1,11 +1,13 @@
 /**
  * `bucket set`: the quotas of a bucket, the zones that its uploads wait for, and its stale reads.
  */
+
 import { parseBytes, parseWholeNumber } from '../../base/text/numbers.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
 import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'
 import { bucketOf } from './paths.ts'
-import { ask, withFiles } from './requests.ts'
+import { withFiles } from './requests.ts'
 
 const SWITCH = new Map([
   ['on', true],
@@ -38,7 +40,7 @@ export const set: Run = async (invocation) => {
       'bucket set needs --max-size, --max-objects, --zones or --stale-reads, but none was given',
     )
   const limits = await withFiles(invocation, 'admin', (client) =>
-    ask(client, 'limitBucket', { bucket, ...Object.fromEntries(given) }),
+    callAdmin(client, 'buckets.set', { bucket, ...Object.fromEntries(given) }),
   )
   if (Object.fromEntries(given).staleReads === true && limits.staleReads !== true)
     throw new CommandError(

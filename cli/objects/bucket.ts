@@ -1,8 +1,9 @@
 /** `bucket create`, `list`, `public`, `private` and `remove`. */
 
-import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { timeText } from '../../base/pure/amounts.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
@@ -10,13 +11,15 @@ import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,
+  failureOf,
   markDone,
   type Run,
   report,
   switchFlag,
   UsageError,
 } from '../command.ts'
-import { mayProceed, needsPlan } from '../output/confirm.ts'
+import { mayRun } from '../connect/operation.ts'
+import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { bucketOf, type ObjectPath, pathOf, pathText } from './paths.ts'
 import { ask, pagesOf, withFiles } from './requests.ts'
@@ -25,7 +28,7 @@ export const create: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
   const isPublic = switchFlag(invocation, 'public')
   return withFiles(invocation, 'write', async (client, view) => {
-    await ask(client, 'createBucket', { bucket, isPublic })
+    await callAdmin(client, 'buckets.create', { bucket, isPublic })
     const code = report(invocation, { bucket, isPublic }, [
       `The ${isPublic ? 'public ' : ''}bucket ${bucket} is created.`,
     ])
@@ -39,7 +42,7 @@ export const create: Run = async (invocation) => {
 
 export const list: Run = (invocation) =>
   withFiles(invocation, 'read', async (client) => {
-    const buckets = await ask(client, 'buckets', {})
+    const buckets = await ask(client, 'buckets.list', {})
     const isLimited = buckets.some((one) => limitsText(one) !== 'none')
     const rows = buckets.map(
       ({ name, objects, bytes, isPublic, publicPrefixes, createdMs, ...limits }) => [
@@ -85,8 +88,8 @@ export function setPublic(isPublic: boolean): Run {
     ]
     if (!(await mayProceed(invocation, { what, isMinor: !endsAcls }))) return EXIT.ok
     const closed = await withFiles(invocation, 'write', async (client) => {
-      if (prefix === '') await ask(client, 'setPublic', { bucket, isPublic })
-      else await ask(client, 'setPublicPrefix', { ...path, isPublic })
+      if (prefix === '') await callAdmin(client, 'buckets.public', { bucket, isPublic })
+      else await callAdmin(client, 'buckets.public-prefix', { ...path, isPublic })
       if (!endsAcls) return null
       markDone(invocation, `${pathText(path)} is private, except for objects with a public ACL`)
       return closeObjects(client, path)
@@ -112,7 +115,7 @@ async function closeObjects(client: Client, path: ObjectPath): Promise<number> {
   let count = 0
   for await (const { files } of pagesOf(client, path, '')) {
     for (const { key } of files.filter(({ isPublic }) => isPublic)) {
-      await ask(client, 'closeObject', { bucket: path.bucket, key }).then(
+      await callAdmin(client, 'files.close', { bucket: path.bucket, key }).then(
         () => count++,
         // The object was deleted meanwhile.
         (error) => error?.code === 'not-found' || Promise.reject(error),
@@ -126,24 +129,15 @@ export const remove: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
   const hint = advice`See what emptying it would remove: ${onCluster(`files rm --recursive ${bucket} --dry-run`)}`
   return withFiles(invocation, 'write', async (client) => {
-    if (needsPlan(invocation)) {
-      const { files } = await ask(client, 'list', { bucket, prefix: '', delimiter: '', after: '' })
-      if (files.length > 0)
-        throw new CommandError(
-          'bad-request',
-          `only an empty bucket can be removed, but ${bucket} has objects`,
-          hint,
-        )
-      const what = [
-        `This removes the empty bucket ${bucket} with its settings, such as quotas and CORS rules.`,
-      ]
-      if (!(await mayProceed(invocation, { what, value: { bucket } }))) return EXIT.ok
-    }
-    await ask(client, 'deleteBucket', { bucket }).catch((error) => {
+    try {
+      const plan = { value: { bucket }, wasUnasked: true }
+      if (!(await mayRun(invocation, client, ['buckets.remove', { bucket }], plan))) return EXIT.ok
+      await callAdmin(client, 'buckets.remove', { bucket })
+    } catch (error) {
       // The name is valid, so this code can only mean that the bucket has objects.
-      if (error?.code !== 'bad-request') throw error
-      throw new CommandError(error.code, messageIn(error), hint)
-    })
+      const { code, message } = failureOf(error)
+      throw code === 'bad-request' ? new CommandError(code, message, hint) : error
+    }
     return report(invocation, { bucket }, [`The bucket ${bucket} is removed.`])
   })
 }

@@ -219,7 +219,16 @@ export const LAYOUT: CommandGroup = {
       usage: 'layout accept-disk <id>',
       help: "use the disk that has replaced a member's failed one",
       flags: { ...DESTRUCTIVE, ...CLIENT },
-      load: async () => (await import('./layout.ts')).acceptNewDisk,
+      load: async () =>
+        (await import('../connect/operation.ts')).operationCommand(
+          'layout.accept-disk',
+          ({ args: [member = ''] }) => ({ member }),
+          ({ wasFailed }) => [
+            wasFailed
+              ? 'The disk is accepted. Repair now makes the copies that it lacks.'
+              : 'The disk has not failed. Nothing was changed.',
+          ],
+        ),
     },
   ],
 }

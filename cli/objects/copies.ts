@@ -2,8 +2,10 @@
  * `files where` and `files check`: which members hold the chunks of objects, according to the
  * catalog.
  */
+
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
@@ -18,7 +20,7 @@ import { ask, withFiles } from './requests.ts'
 export const where: Run = async (invocation) => {
   const path = objectOf(invocation.args[0])
   return withFiles(invocation, 'read', async (client) => {
-    const found = await ask(client, 'where', path)
+    const found = await ask(client, 'files.where', path)
     const { members } = await client.status()
     const holders = members
       .filter(({ memberId }) => found.isInline || chunksOn(found, memberId) > 0)
@@ -58,7 +60,9 @@ export const check: Run = async (invocation) => {
   const named = invocation.args.length === 0 ? null : bucketOf(invocation.args[0])
   const listsSingle = switchFlag(invocation, 'one-copy')
   return withFiles(invocation, 'admin', async (client) => {
-    const buckets = named ? [named] : (await ask(client, 'buckets', {})).map(({ name }) => name)
+    const buckets = named
+      ? [named]
+      : (await ask(client, 'buckets.list', {})).map(({ name }) => name)
     const damaged: DamagedFile[] = []
     const single: DamagedFile[] = []
     let checked = 0
@@ -66,7 +70,7 @@ export const check: Run = async (invocation) => {
     await withProgress(invocation, task, async (advance) => {
       for (const bucket of buckets) {
         for (let after: string | null = ''; after !== null; ) {
-          const page: FileRequests['check'][1] = await ask(client, 'check', {
+          const page: FileRequests['check'][1] = await callAdmin(client, 'files.check', {
             bucket,
             after,
             listsSingle,

@@ -2,15 +2,15 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { advice, locally, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { listed, sizeText } from '../../diagnosis/finding.ts'
 import { diskState } from '../../diagnosis/objects.ts'
-import type { FileRequests } from '../../protocol/admin/table.ts'
-import type { LayoutChange } from '../../protocol/objects.ts'
+import { bytesOn, copyLosses } from '../../protocol/admin/plans.ts'
+import type { LayoutChange, LayoutPlan } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation, markDone, switchFlag, warn } from '../command.ts'
 import { isAsked, offer } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
-import { ask } from './requests.ts'
 
 const POLL_MS = 500
 /** A drain that has moved nothing for this long is reported as stuck, if a member explains that. */
@@ -18,12 +18,9 @@ const STUCK_MS = 30_000
 /** Without a terminal, the progress is printed this often. */
 const LINE_MS = 10_000
 
-export async function planOf(
-  client: Client,
-  change: LayoutChange,
-): Promise<Omit<FileRequests['planLayout'][1], 'next'>> {
+export async function planOf(client: Client, change: LayoutChange): Promise<LayoutPlan> {
   for (let [after, movingBytes] = ['', 0]; ; ) {
-    const { next, ...page } = await ask(client, 'planLayout', { ...change, after })
+    const { next, ...page } = await callAdmin(client, 'layout.plan', { ...change, after })
     movingBytes += page.movingBytes
     if (next === null) return { ...page, movingBytes }
     after = next
@@ -83,11 +80,11 @@ function requireWayOut(
 export async function drainBeforeLeaving(invocation: Invocation, client: Client): Promise<void> {
   const status = await client.status()
   const members = [status.memberId ?? 0]
-  const warning = undrainedText(status, members)
-  if (warning === null) return
+  const warning = copyLosses(status, members)[0]?.text
+  if (warning === undefined) return
   const change = { members: members.map(String), settings: { isDraining: true } }
   if (!switchFlag(invocation, 'drain')) {
-    const refusal = await ask(client, 'planLayout', { ...change, after: '~' }).then(
+    const refusal = await callAdmin(client, 'layout.plan', { ...change, after: '~' }).then(
       () => null,
       failureOf,
     )
@@ -100,24 +97,7 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
       )
     if (!(await offer(invocation, warning, 'Move them to the other members first?'))) return
   }
-  await ask(client, 'setLayout', change)
+  await callAdmin(client, 'layout.set', change)
   markDone(invocation, 'the member is set to drain')
   await untilDrained(invocation, client, members)
-}
-
-/**
- * Says what the removal of these members does to their chunks, or returns null if they have none.
- */
-export function undrainedText(status: NodeStatus, members: readonly number[]): string | null {
-  const bytes = bytesOn(status, members)
-  return bytes === 0
-    ? null
-    : `The member holds ${sizeText(bytes)} of chunks, which have one copy fewer until repair has replaced it.`
-}
-
-function bytesOn({ objects }: NodeStatus, members: readonly number[]): number {
-  return (objects?.disks ?? []).reduce(
-    (sum, { memberId, bytes }) => sum + (members.includes(memberId) ? bytes : 0),
-    0,
-  )
 }

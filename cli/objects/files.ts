@@ -3,8 +3,9 @@
 import { PlannedVersions } from '../../backup/undo/planned.ts'
 import { messageIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { versionOf } from '../../client/files/requests.ts'
+import { repeatedly, versionOf } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
@@ -74,14 +75,14 @@ export const rm: Run = async (invocation) => {
   const path = objectOf(invocation.args[0], RECURSIVE)
   return withFiles(invocation, 'write', async (client) => {
     // The node accepts the removal of an absent key, which would hide a misspelt one.
-    await ask(client, 'where', path).catch((error) => {
+    await ask(client, 'files.where', path).catch((error) => {
       if (error?.code !== 'not-found' || !isFolder(path)) throw error
       throw new CommandError(error.code, messageIn(error), RECURSIVE)
     })
     const value = { ...path, removed: 1 }
     if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`], value }))
       return EXIT.ok
-    await ask(client, 'remove', { bucket: path.bucket, keys: [path.key] })
+    await callAdmin(client, 'files.remove', { bucket: path.bucket, keys: [path.key] })
     return report(invocation, value, [`Removed ${pathText(path)}`])
   })
 }
@@ -112,7 +113,7 @@ const removeFolder: Run = async (invocation) => {
         // The versions also keep a repeated or delayed request from removing a newer upload.
         const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
         const request = { bucket: path.bucket, keys, versions }
-        const kept = (await ask(client, 'remove', request, { isRepeatable: true })) ?? []
+        const kept = (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
         for (const key of kept) outcome.keep(key)
         removed += files.length - kept.length
         advance(files.length)

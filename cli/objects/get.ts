@@ -34,7 +34,7 @@ export const get: Run = suggestingStale(async (invocation) => {
       return null
     }
     const mayBeObject = path.key !== '' && !(isFolder(path) && isIntoFolder)
-    const info = mayBeObject && (await ask(client, 'open', path).catch(noObject))
+    const info = mayBeObject && (await ask(client, 'files.open', path).catch(noObject))
     if (info)
       return getObject(
         invocation,

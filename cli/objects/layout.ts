@@ -2,14 +2,15 @@
 
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { listed, namesOf, sizeText } from '../../diagnosis/finding.ts'
-import { counted, diskState, roomText } from '../../diagnosis/objects.ts'
+import { diskState, roomText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import { CAPACITY, type Kind, ZONE } from '../../options/kinds.ts'
+import { layoutLosses, linesOf } from '../../protocol/admin/plans.ts'
 import type { LayoutChange, MemberSettings } from '../../protocol/objects.ts'
 import {
-  EXIT,
   type Invocation,
   markDone,
   type Run,
@@ -18,10 +19,10 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { confirmOnTerminal, mayProceed } from '../output/confirm.ts'
+import { confirmOnTerminal } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { planOf, untilDrained } from './drain.ts'
-import { ask, withFiles } from './requests.ts'
+import { withFiles } from './requests.ts'
 
 export const showLayout: Run = (invocation) =>
   withFiles(invocation, 'admin', (client) => show(invocation, client))
@@ -39,11 +40,6 @@ export const setLayout: Run = async (invocation) => {
 export function setDraining(isDraining: boolean): Run {
   return (invocation) => changeMembers(invocation, { isDraining })
 }
-
-export const acceptNewDisk: Run = (invocation) =>
-  withFiles(invocation, 'admin', (client) =>
-    acceptDisk(invocation, client, invocation.args[0] ?? ''),
-  )
 
 function changeMembers(invocation: Invocation, settings: MemberSettings): Promise<number> {
   const members = [...invocation.args]
@@ -64,7 +60,7 @@ function settingOf(invocation: Invocation, flag: string, kind: Kind<unknown>): M
 async function show(invocation: Invocation, client: Client): Promise<number> {
   const status = await client.status()
   const { objects, zones = [] } = status
-  const disks = objects?.disks ?? (await ask(client, 'disks', {}))
+  const disks = objects?.disks ?? (await callAdmin(client, 'layout.disks', {}))
   const members = status.members.map((member) => {
     const { memberId, name } = member
     const disk = disks.find((one) => one.memberId === memberId)
@@ -103,31 +99,25 @@ async function change(
 ): Promise<number> {
   const dryRun = switchFlag(invocation, 'dry-run')
   const plan = await planOf(client, wanted)
-  const { memberIds, movingBytes, copies, zones } = plan
+  const { memberIds, movingBytes } = plan
   const names = escapeControls(listed(namesOf(await client.status(), memberIds)))
-  const losses = [
-    ...(copies[1] < copies[0]
-      ? [`Each chunk then has ${counted(copies[1], 'copy', 'copies')} instead of ${copies[0]}.`]
-      : []),
-    ...(zones[1] < 2 && zones[0] >= 2
-      ? ['The files then no longer survive the loss of a zone.']
-      : []),
-  ]
+  const losses = layoutLosses(plan)
   const effects = [
     movingBytes === 0
       ? 'This moves no data.'
       : `This copies ${sizeText(movingBytes)} between the members.`,
     ...capacityLines(plan.usableBytes),
-    ...losses,
+    ...linesOf(losses),
   ]
-  if (dryRun) return report(invocation, { ...plan, dryRun }, [...effects, 'Nothing was changed.'])
+  if (dryRun)
+    return report(invocation, { ...plan, dryRun, losses }, [...effects, 'Nothing was changed.'])
   if (!invocation.json) report(invocation, null, effects)
   if (movingBytes > 0 || losses.length > 0)
     await confirmOnTerminal(invocation, invocation.json ? effects : [])
-  await ask(client, 'setLayout', { ...wanted, members: memberIds.map(String) })
+  await callAdmin(client, 'layout.set', { ...wanted, members: memberIds.map(String) })
   markDone(invocation, `the layout of ${names} is changed`)
   if (wanted.settings.isDraining) await untilDrained(invocation, client, memberIds)
-  return report(invocation, { ...plan, dryRun }, [
+  return report(invocation, { ...plan, dryRun, losses }, [
     wanted.settings.isDraining
       ? advice`No chunks are left on ${names}, and none go there until: ${onCluster(`layout undrain ${memberIds.join(' ')}`)}`
       : advice`The layout of ${names} is changed. See it with: ${onCluster('layout')}`,
@@ -146,17 +136,4 @@ function capacityLines(
         ? `stays ${next}`
         : `goes from ${old} to ${next}`
   return [`The usable capacity, with all copies, ${change}.`]
-}
-
-async function acceptDisk(invocation: Invocation, client: Client, member: string): Promise<number> {
-  const what = [
-    'The member then writes its share of the chunks into its folder. If the new disk is not mounted there, they fill the disk below.',
-  ]
-  if (!(await mayProceed(invocation, { what }))) return EXIT.ok
-  const { wasFailed } = await ask(client, 'acceptDisk', { member })
-  return report(invocation, { wasFailed }, [
-    wasFailed
-      ? 'The disk is accepted. Repair now makes the copies that it lacks.'
-      : 'The disk has not failed. Nothing was changed.',
-  ])
 }

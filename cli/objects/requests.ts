@@ -1,34 +1,17 @@
 /** Connects for the commands of this folder, and sends their requests. */
 
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
-import { askRepeatedly, listPages, withoutDoubt } from '../../client/files/requests.ts'
+import { listPages } from '../../client/files/requests.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { Target } from '../../locate/find-cluster.ts'
-import type { FileRequests } from '../../protocol/admin/table.ts'
+import type { ArgumentsOf, FileRequests, ResultOf } from '../../protocol/admin/table.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import type { Invocation } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 import type { ObjectPath } from './paths.ts'
 import { obeyingStale, withStaleReads } from './stale.ts'
-
-type RequestType = keyof FileRequests
-
-const CHANGES: readonly RequestType[] = [
-  'createBucket',
-  'setPublic',
-  'setPublicPrefix',
-  'closeObject',
-  'origins',
-  'deleteBucket',
-  'remove',
-  'resumeCollection',
-  'limitBucket',
-  'setLayout',
-  'acceptDisk',
-  'takePoint',
-]
 
 /** A transfer is tied to its connection, so the client does not follow the leader. */
 export function withFiles<T>(
@@ -44,25 +27,13 @@ export function withFiles<T>(
   )
 }
 
-/**
- * Sends a request. After a lost connection it is sent again if it `isRepeatable`, which by default
- * means that it changes nothing.
- */
-export async function ask<Type extends RequestType>(
+/** Sends one of the reads that obey `--stale`. */
+export function ask<Name extends 'buckets.list' | 'files.list' | 'files.where' | 'files.open'>(
   client: Client,
-  type: Type,
-  args: FileRequests[Type][0],
-  { isRepeatable = !CHANGES.includes(type) }: { readonly isRepeatable?: boolean } = {},
-): Promise<FileRequests[Type][1]> {
-  try {
-    return await withStaleReads(client, type, async (reading) => {
-      const request = { ...args, ...reading }
-      if (isRepeatable) return askRepeatedly(client, type, request)
-      return (await askFiles(client, type, request)).head
-    })
-  } catch (error) {
-    throw CHANGES.includes(type) ? error : withoutDoubt(error)
-  }
+  name: Name,
+  args: ArgumentsOf<Name>,
+): Promise<ResultOf<Name>> {
+  return withStaleReads(client, (reading) => callAdmin(client, name, { ...args, ...reading }))
 }
 
 export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileInfo[]> {
@@ -82,5 +53,5 @@ export function pagesOf(
   listsVersions = false,
 ): AsyncGenerator<FileRequests['list'][1]> {
   const query = { bucket, prefix, delimiter, listsVersions }
-  return listPages((page) => ask(client, 'list', page), query)
+  return listPages((page) => ask(client, 'files.list', page), query)
 }

@@ -5,8 +5,8 @@
 
 import { safetyPoint } from '../../backup/safety-point.ts'
 import { advice } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
 import { withoutDoubt } from '../../client/files/requests.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
@@ -34,7 +34,9 @@ const LONG = { timeoutMs: 3_600_000 }
 export const salvage: Run = (invocation) => {
   const named = invocation.args.length === 0 ? null : bucketOf(invocation.args[0])
   return withFiles(invocation, 'admin', async (client) => {
-    const buckets = named ? [named] : (await ask(client, 'buckets', {})).map(({ name }) => name)
+    const buckets = named
+      ? [named]
+      : (await ask(client, 'buckets.list', {})).map(({ name }) => name)
     const { featureLevel, members } = await client.status()
     if (featureLevel < FALLBACKS_LEVEL)
       throw new CommandError(
@@ -46,11 +48,11 @@ export const salvage: Run = (invocation) => {
     const lost: ObjectPath[] = []
     for (const bucket of buckets) {
       for (const key of await damagedUnits(client, bucket)) {
-        const { head } = await askFiles(client, 'salvage', { bucket, key }, LONG).catch((error) =>
-          Promise.reject(withoutDoubt(error)),
+        const earlier = await callAdmin(client, 'files.salvage', { bucket, key }, LONG).catch(
+          (error) => Promise.reject(withoutDoubt(error)),
         )
-        if (head === null) lost.push({ bucket, key })
-        else offers.push({ bucket, key, ...head })
+        if (earlier === null) lost.push({ bucket, key })
+        else offers.push({ bucket, key, ...earlier })
       }
     }
     const rest =
@@ -85,7 +87,7 @@ export const salvage: Run = (invocation) => {
     for (const offer of offers) {
       const { bucket, key, version } = offer
       try {
-        await askFiles(client, 'salvage', { bucket, key, version }, LONG)
+        await callAdmin(client, 'files.salvage', { bucket, key, version }, LONG)
         markDone(invocation, `${pathText(offer)} is salvaged`)
         salvaged.push(offer)
       } catch (error) {
@@ -111,7 +113,7 @@ function offerText({ bucket, key, modifiedMs }: ObjectPath & EarlierVersion): st
 async function damagedUnits(client: Client, bucket: string): Promise<Set<string>> {
   const units = new Set<string>()
   for (let after: string | null = ''; after !== null; ) {
-    const page: FileRequests['check'][1] = await ask(client, 'check', { bucket, after })
+    const page: FileRequests['check'][1] = await callAdmin(client, 'files.check', { bucket, after })
     for (const { key } of page.damaged) units.add(unitOf(bucket, key))
     after = page.next
   }

@@ -1,11 +1,9 @@
 /** `--stale` of `files get` and `files ls`. It holds for each read on the command's connections. */
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
-import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { Staleness } from '../../protocol/objects.ts'
 import { CommandError, failureOf, type Invocation, type Run, switchFlag, warn } from '../command.ts'
 
-const READS: readonly (keyof FileRequests)[] = ['buckets', 'list', 'where', 'open']
 /** A member that follows a leader lags by less than this, which is not worth a warning. */
 const CURRENT_MS = 2000
 
@@ -21,11 +19,10 @@ export function obeyingStale(invocation: Invocation, client: Client): Client {
 /** Sends a request with the fields that its client's reads need. It warns once of an old answer. */
 export async function withStaleReads<Answer>(
   client: Client,
-  type: keyof FileRequests,
   send: (reading: object) => Promise<Answer>,
 ): Promise<Answer> {
   const invocation = staleClients.get(client)
-  if (invocation === undefined || !READS.includes(type)) return send({})
+  if (invocation === undefined) return send({})
   const answer = await send({ consistency: 'stale' })
   const { ageMs = 0 } = (answer as { readonly stale?: Staleness }).stale ?? {}
   if (warned.has(invocation) || (ageMs !== null && ageMs < CURRENT_MS)) return answer

@@ -1,5 +1,7 @@
 /** Runs the file client for a command: with `--timeout`, `--stale`, a progress bar and hints. */
+
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { DamagedDownloadError, Download, type DownloadPlan } from '../../client/files/download.ts'
 import { STALL_MS_DEFAULT } from '../../client/files/pipeline.ts'
@@ -25,7 +27,7 @@ export function send(client: Client, file: NewFile, advance: Advance): Promise<F
   let shownBytes = 0
   return upload(client, {
     ...file,
-    begin: (size) => ask(client, 'create', { bucket, key, size, mediaType }),
+    begin: (size) => callAdmin(client, 'files.create', { bucket, key, size, mediaType }),
     onProgress(bytes) {
       advance(bytes - shownBytes)
       shownBytes = bytes
@@ -38,7 +40,7 @@ export async function receive(
   file: OpenedFile,
   write: Write,
 ): Promise<FileInfo & { readonly md5: string }> {
-  const reopen = (start: number) => ask(client, 'open', { ...file.path, start })
+  const reopen = (start: number) => ask(client, 'files.open', { ...file.path, start })
   try {
     const download = new Download(client, { ...file, reopen })
     await download.writeTo(write)

@@ -1,6 +1,7 @@
 /** `files unshare`: revokes one link to a file, as the dashboard makes them. */
 
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { holderOfTicket } from '../../node/gateway/access/tickets.ts'
 import { Refusal } from '../../node/gateway/requests/refusal.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
@@ -31,7 +32,7 @@ export const unshare: Run = async (invocation) => {
         'Upgrade all members first',
       )
     // A mistyped link would be revoked in vain, and the real one would go on working.
-    const { token: read } = (await client.admin('token', { role: 'read' })) as { token: string }
+    const { token: read } = await callAdmin(client, 'token', { role: 'read' })
     const shown = { ticket, lastEventId: '', origin: null, scope: JSON.stringify({ bucket, key }) }
     const holder = holderOfTicket({ tokens: { read, write: '', admin: '' } }, shown)
     if (holder instanceof Refusal)

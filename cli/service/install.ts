@@ -6,6 +6,7 @@ import { dirname } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
 import { advice, afterSudo, joined, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
 import {
@@ -198,7 +199,7 @@ async function droppedBy(
     ofUnit.push('its invitation, which keeps a blank node from founding a cluster')
   const isByHand = systemd.pid() !== (await service.node()).endpoint?.pid
   const flags = isByHand
-    ? ((await service.ask((client) => client.admin('flags')).catch(() => [])) as string[])
+    ? ((await service.ask((client) => callAdmin(client, 'flags', {})).catch(() => [])) as string[])
     : []
   const ofNode = flags.filter(
     (one) => !options.explicit.has(one) && ![...OWN_FLAGS, 'name', 'log'].includes(one),

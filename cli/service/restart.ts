@@ -4,12 +4,13 @@ import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../diagnosis/diagnosis.ts'
 import { directoryAt, type NodeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { VERSION } from '../../options/version.ts'
-import { NOTE_SET_OPERATION, NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
+import { NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
 import { CommandError, type Invocation, type Run, report, warn } from '../command.ts'
 import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
@@ -118,12 +119,14 @@ export class Service {
         if (ifText !== '' && performance.now() - seenMs < CLAIM_MS_MAX)
           return 'another member restarts'
         this.#claim = JSON.stringify({ name, id: crypto.randomUUID() })
-        return client
-          .admin(NOTE_SET_OPERATION, { name: RESTART_NOTE, text: this.#claim, ifText })
-          .then(
-            () => null,
-            () => 'another member restarts',
-          )
+        return callAdmin(client, 'notes.set', {
+          name: RESTART_NOTE,
+          text: this.#claim,
+          ifText,
+        }).then(
+          () => null,
+          () => 'another member restarts',
+        )
       },
     )
   }
@@ -162,9 +165,11 @@ export class Service {
         if (appliedIndex < wanted) return 'it is behind the leader'
         // A claim that stays only delays the next restart.
         if (this.#claim !== '')
-          await client
-            .admin(NOTE_SET_OPERATION, { name: RESTART_NOTE, text: '', ifText: this.#claim })
-            .catch(() => {})
+          await callAdmin(client, 'notes.set', {
+            name: RESTART_NOTE,
+            text: '',
+            ifText: this.#claim,
+          }).catch(() => {})
         return null
       },
     )

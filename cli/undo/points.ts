@@ -2,11 +2,13 @@
 
 import { persistently } from '../../backup/cluster-calls.ts'
 import { takePoint } from '../../backup/safety-point.ts'
-import { ifKnown, insist } from '../../backup/undo/requests.ts'
+import { ifKnown } from '../../backup/undo/requests.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
 import { counted } from '../../diagnosis/objects.ts'
+import { pointLosses } from '../../protocol/admin/plans.ts'
 import { pointLines } from '../../protocol/point-text.ts'
 import { holdName, type PointInfo } from '../../protocol/points.ts'
 import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
@@ -18,7 +20,7 @@ function shown({ id, atMs, reason, objects, size }: PointInfo): object {
 }
 
 function holdsOf(client: Client): Promise<readonly string[] | null> {
-  return ifKnown(insist(client, 'holds', {}))
+  return ifKnown(persistently(() => callAdmin(client, 'points.holds', {})))
 }
 
 export const list: Run = (invocation) =>
@@ -39,7 +41,11 @@ export const take: Run = (invocation) =>
 
 export const acknowledge: Run = (invocation) =>
   withPoints(invocation, async (client) => {
-    if ((await ifKnown(insist(client, 'acknowledgeEviction', {}).then(() => true))) === null)
+    if (
+      (await ifKnown(
+        persistently(() => callAdmin(client, 'points.acknowledge', {})).then(() => true),
+      )) === null
+    )
       throw new CommandError(
         'unsupported',
         'this needs a node that is newer than 0.4.0, but this one is not',
@@ -73,14 +79,11 @@ export const remove: Run = (invocation) =>
       counted(points.length, 'restore point') +
       (holds.length > 0 ? ` and ${counted(holds.length, 'hold')}` : '')
     const value = { removed: points.map(({ id }) => id), removedHolds: holds.map(holdName) }
-    const what = [
-      ...pointLines(points, holds),
-      `This removes ${count}. Deleted data that no other point has is erased for good.`,
-      ...(holds.length > 0 ? ['A running backup may fail without its hold.'] : []),
-    ]
-    if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok
+    const losses = pointLosses(value.removed, holds.length)
+    if (!(await mayProceed(invocation, { what: pointLines(points, holds), losses, value })))
+      return EXIT.ok
     for (const [done, blob] of [...points.map((one) => one.blob), ...holds].entries())
-      await insist(client, 'removePoint', { blob }).catch((error) => {
+      await persistently(() => callAdmin(client, 'points.remove', { blob })).catch((error) => {
         const { code, message } = failureOf(error)
         const text = `the removal of ${count} has stopped after ${done}: ${message}`
         const failure = new CommandError(

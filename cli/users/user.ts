@@ -5,6 +5,7 @@
 
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'
@@ -21,15 +22,20 @@ import {
   switchFlag,
   UsageError,
 } from '../command.ts'
+import { mayRun, operationCommand } from '../connect/operation.ts'
 import { contextCommand } from '../connect/shared-flags.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
-import { mayProceed, type Plan } from '../output/confirm.ts'
+import type { Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
 /** `deploy` and other commands fetch the admin token, so its thief may have done so too. */
 const AFTER_ADMIN = advice`This user could read the admin token. If its own was stolen, also run: ${onCluster('token rotate --revoke')}`
 
-export const list: Run = (invocation) => perform('list', invocation)
+export const list: Run = operationCommand(
+  'users.list',
+  () => ({}),
+  ({ users }) => tableOf(users),
+)
 export const show: Run = (invocation) => perform('show', invocation)
 export const add: Run = (invocation) => perform('add', invocation)
 export const grant: Run = (invocation) => perform('grant', invocation)
@@ -38,8 +44,11 @@ export const token: Run = (invocation) => perform('token', invocation)
 export const remove: Run = (invocation) => perform('remove', invocation)
 
 /** Sends the request `users.<action>`, and prints the answer. */
-async function perform(action: string, invocation: Invocation): Promise<number> {
-  const [name] = invocation.args
+async function perform(
+  action: 'show' | 'add' | 'grant' | 'revoke' | 'token' | 'remove',
+  invocation: Invocation,
+): Promise<number> {
+  const [name = ''] = invocation.args
   const [read, write] = [
     grantsOf(action, invocation, 'read'),
     grantsOf(action, invocation, 'write'),
@@ -54,34 +63,35 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
     'admin',
     async (client, view) => {
       const kind = await tokenKindOf(invocation, client)
+      const args = { name, ...(hasGrants && { read, write }), ...kind }
       let wasAdmin = false
-      if (['remove', 'revoke', 'token'].includes(action)) {
-        const user = (await client.admin('users.show', { name })) as UserInfo
+      if (action === 'remove' || action === 'revoke' || action === 'token') {
+        const user = await callAdmin(client, 'users.show', { name })
         wasAdmin = user.roles.includes(ROOT_ROLE) && !hasGrants
-        if (!(await mayProceed(invocation, planOf(action, user, [...read, ...write]))))
+        if (
+          !(await mayRun(
+            invocation,
+            client,
+            [`users.${action}`, args],
+            planOf(action, user, hasGrants),
+          ))
+        )
           return EXIT.ok
       }
-      const result = (await client
-        .admin(`users.${action}`, {
-          name,
-          ...(hasGrants && { read, write }),
-          ...kind,
-        })
-        .catch((error) => {
-          // A node of 0.5.0 quotes the field that it does not know.
-          if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
-            throw error
-          throw new CommandError(
-            'unsupported',
-            '--admin needs a node of 0.6.0 or later, but this one is older',
-            'Upgrade it first',
-          )
-        })) as { users?: UserInfo[]; token?: string }
+      const result = await callAdmin(client, `users.${action}`, args).catch((error) => {
+        // A node of 0.5.0 quotes the field that it does not know.
+        if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
+          throw error
+        throw new CommandError(
+          'unsupported',
+          '--admin needs a node of 0.6.0 or later, but this one is older',
+          'Upgrade it first',
+        )
+      })
       if (wasAdmin) view.remark(AFTER_ADMIN)
-      if (result.users !== undefined) return report(invocation, result, tableOf(result.users))
       if (action === 'remove')
         return report(invocation, result, [`The user ${name} is removed. Its keys stay.`])
-      if (result.token !== undefined) {
+      if ('token' in result) {
         if (view.isTerminal && !view.json) view.remark(`This token of ${name} is shown only once:`)
         report(invocation, result, [result.token])
         // The stderr of a script may end in a log, which must not get the token.
@@ -93,9 +103,7 @@ async function perform(action: string, invocation: Invocation): Promise<number> 
         return EXIT.ok
       }
       if (action !== 'show') markDone(invocation, `the user ${name} is changed`)
-      const info = (
-        action === 'show' ? result : await client.admin('users.show', { name })
-      ) as UserInfo
+      const info = 'grants' in result ? result : await callAdmin(client, 'users.show', { name })
       return report(invocation, info, tableOf([info]))
     },
     OPERATOR,
@@ -111,7 +119,7 @@ async function tokenKindOf(
   const roaming = admin || switchFlag(invocation, 'roaming')
   if (!roaming && !switchFlag(invocation, 'no-roaming')) return {}
   // After this linearizable read, the node knows the present level.
-  await client.admin('users.list', {})
+  await callAdmin(client, 'users.list', {})
   const { featureLevel = 1 } = await client.status()
   if (featureLevel >= ROAMING_LEVEL) return { roaming, ...(admin && { admin }) }
   if (!roaming) return {}
@@ -122,21 +130,10 @@ async function tokenKindOf(
   )
 }
 
-function planOf(action: string, user: UserInfo, revoked: readonly GrantedKeys[]): Plan {
-  const { name, hasToken, hasPassword } = user
-  const table = tableOf([user])
-  if (revoked.length > 0) {
-    const keys = revoked.map((one) => JSON.stringify(one)).join(', ')
-    return { what: [...table, `This takes away the grants on ${keys}.`], isMinor: true }
-  }
-  const ending = action === 'token' ? 'The token' : 'The token, the password'
-  return {
-    what: [
-      ...table,
-      `${ending} and the S3 keys of ${name} end for good, and its programs are cut off.`,
-    ],
-    ...(action === 'token' && { wasUnasked: true, isMinor: !hasToken && !hasPassword }),
-  }
+function planOf(action: string, user: UserInfo, takesOnlyGrants: boolean): Plan {
+  const what = tableOf([user])
+  if (action !== 'token') return { what, isMinor: takesOnlyGrants }
+  return { what, wasUnasked: true, isMinor: !user.hasToken && !user.hasPassword }
 }
 
 function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {

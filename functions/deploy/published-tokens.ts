@@ -5,6 +5,7 @@
 
 import { join, relative } from 'node:path'
 import { UsageError } from '../../base/command-error.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import { contentsOf } from '../build/project/file-contents.ts'
 import { IGNORE_FILE, IgnoreList } from '../build/project/ignore-list.ts'
 import type { Plan } from '../build/project/plan.ts'
@@ -23,7 +24,7 @@ interface Published {
 export async function checkTokens(access: Access, plan: Plan, code: Code): Promise<string[]> {
   const files = [...assetsOf(plan), ...filesOfServer(plan, code)]
   if (files.length === 0) return []
-  const read = (await access.client.admin('token', { role: 'read' })) as { token: string }
+  const read = await callAdmin(access.client, 'token', { role: 'read' })
   const tokens = Object.entries({
     admin: access.adminToken,
     write: access.writeToken,

@@ -3,8 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { persistently } from '../../backup/cluster-calls.ts'
 import { CommandError } from '../../base/command-error.ts'
-import type { HostPorts } from '../../protocol/host-answers.ts'
-import { HOST_PORTS_OPERATION } from '../../protocol/host-ports.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Access } from '../host/access.ts'
 import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord, Stopped } from '../store/record.ts'
@@ -32,7 +31,7 @@ export function setStopped(
 
 export async function untilStopped(access: Access, name: string): Promise<void> {
   const { client } = access
-  const { sharedKey } = (await client.admin(HOST_PORTS_OPERATION)) as HostPorts
+  const { sharedKey } = await callAdmin(client, 'functions.ports', {})
   const registry = new Registry(() => client, sharedKey)
   for (const endMs = performance.now() + STOP_MS_MAX; performance.now() < endMs; await sleep(100)) {
     const isServed = (await hostsOf(access)).some(

@@ -4,10 +4,11 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/node.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import type { EarlierTokens } from '../../protocol/host-answers.ts'
-import { appTokenOf, EARLIER_TOKENS_OPERATION } from '../../protocol/host-ports.ts'
+import { appTokenOf } from '../../protocol/host-ports.ts'
 
 export interface Access {
   readonly client: Client
@@ -59,7 +60,7 @@ async function adminAccessOf(client: Client): Promise<{ token: string; confinesA
 
 /** A node before 0.4.0 knows none. */
 export async function earlierTokensOf({ client }: Pick<Access, 'client'>): Promise<EarlierTokens> {
-  return (await client.admin(EARLIER_TOKENS_OPERATION).catch((error) => {
+  return (await callAdmin(client, 'functions.earlier-tokens', {}).catch((error) => {
     if (error?.code !== 'bad-request') throw error
     return { trusted: [], retired: [] }
   })) as EarlierTokens
@@ -88,5 +89,5 @@ export async function keepLease(
 }
 
 async function tokenOf(client: Client, role: 'admin' | 'write'): Promise<TokenAnswer> {
-  return (await client.admin('token', { role })) as TokenAnswer
+  return await callAdmin(client, 'token', { role })
 }

@@ -6,12 +6,12 @@
 
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, ReadOptions, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import type { HostPorts } from '../../protocol/host-answers.ts'
 import {
   type Entrance,
-  HOST_REPORT_OPERATION,
   type HostReport,
   logPathOf,
   REPORTED_FUNCTIONS_MAX,
@@ -118,9 +118,9 @@ export class FunctionHost {
   }): Promise<string> {
     const { client } = await this.#connect()
     const { name: node, nodeId } = await client.status()
-    const { folder } = (await client
-      .admin(HOST_REPORT_OPERATION, { problem: null })
-      .catch(() => ({}))) as Pick<HostPorts, 'folder'>
+    const { folder } = (await callAdmin(client, 'functions.report', { problem: null }).catch(
+      () => ({}),
+    )) as Pick<HostPorts, 'folder'>
     this.#folder = usableFolder(folder, join(this.#parts.spareFolder, nodeId.slice(0, 16)))
     const serves = (name: string): boolean => {
       const one = this.#functions.get(name)

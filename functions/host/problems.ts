@@ -1,6 +1,8 @@
 /** The host's report to its node, for the alarm `function-down`, the metrics and the domains. */
+
 import { setTimeout as pause } from 'node:timers/promises'
-import { HOST_REPORT_OPERATION, type HostReport } from '../../protocol/host-ports.ts'
+import { callAdmin } from '../../client/admin/call.ts'
+import type { HostReport } from '../../protocol/host-ports.ts'
 import { isPaused } from '../store/record.ts'
 import type { Access } from './access.ts'
 import type { DeployedFunction } from './deployed-function.ts'
@@ -47,6 +49,6 @@ export async function reportToNode(
     const [report, before] = [find(), sent]
     sent = JSON.stringify(report)
     if (round++ % REPEAT_ROUNDS === 0 || sent !== before)
-      await client.admin(HOST_REPORT_OPERATION, report).catch(() => {})
+      await callAdmin(client, 'functions.report', report).catch(() => {})
   }
 }

@@ -2,7 +2,9 @@
  * The user and the bucket of a function on workerd, or of any function under strict access. They
  * outlast the function, so a later deploy under the same name finds its data.
  */
+
 import { hash } from 'node:crypto'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { FUNCTION_USER_PREFIX } from '../../protocol/host-ports.ts'
@@ -60,7 +62,7 @@ export async function prepareAccount(
   const read =
     needsAssets && !granted.has(JSON.stringify(blobsPrefix(name))) ? [blobsPrefix(name)] : []
   if (read.length + write.length > 0)
-    await client.admin(known ? 'users.grant' : 'users.add', { name: user, read, write })
+    await callAdmin(client, known ? 'users.grant' : 'users.add', { name: user, read, write })
   if (!isStateful(bindings.workerd)) return
   const { head: buckets } = await askFiles(client, 'buckets', {})
   if (buckets.some((one) => one.name === bucket)) return
@@ -71,5 +73,5 @@ export async function usersOf(
   client: Pick<Client, 'admin'>,
   args?: { readonly stale: true },
 ): Promise<readonly UserInfo[]> {
-  return ((await client.admin('users.list', args)) as { readonly users: readonly UserInfo[] }).users
+  return (await callAdmin(client, 'users.list', args ?? {})).users
 }

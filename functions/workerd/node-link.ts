@@ -2,17 +2,14 @@
  * The host's connections to the node beside it, for functions on workerd
  * (node/functions/loopback-ports.ts).
  */
+
 import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
+import { callAdmin } from '../../client/admin/call.ts'
 import { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import type { HostPorts } from '../../protocol/host-answers.ts'
-import {
-  type BucketKeys,
-  HOST_PORTS_OPERATION,
-  loopbackKeysOf,
-  TUNNEL_HEAD_BYTES,
-} from '../../protocol/host-ports.ts'
+import { type BucketKeys, loopbackKeysOf, TUNNEL_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import { userOf } from './account.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -31,7 +28,7 @@ export class NodeLink {
    * rotated.
    */
   async ports(): Promise<HostPorts> {
-    this.#ports = (await this.admin().admin(HOST_PORTS_OPERATION)) as HostPorts
+    this.#ports = await callAdmin(this.admin(), 'functions.ports', {})
     return this.#ports
   }
 

@@ -5,14 +5,8 @@
 import { isObject, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { isMemberSettings } from '../../objects/catalog/records.ts'
 import type { NodeOptions } from '../../options/config.ts'
-import {
-  DRILL_NOTE,
-  FORMER_LAYOUT_NOTE,
-  NOTE_SET_OPERATION,
-  noteValue,
-} from '../../protocol/notes.ts'
+import { DRILL_NOTE, FORMER_LAYOUT_NOTE, noteValue } from '../../protocol/notes.ts'
 import type { MemberSettings } from '../../protocol/objects.ts'
-import { BACKUP_SCHEDULE_OPERATION } from '../../protocol/points.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
 import type { Feature } from '../features.ts'
@@ -51,9 +45,9 @@ export class NodeRestored implements Feature {
 
   guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {
     if (!this.status().isDrill || !isObject(args)) return run()
-    const isNote = name === NOTE_SET_OPERATION && args.text !== ''
+    const isNote = name === 'notes.set' && args.text !== ''
     const reason =
-      (name === BACKUP_SCHEDULE_OPERATION && args.schedule !== null && 'makes no backups') ||
+      (name === 'backup.schedule' && args.schedule !== null && 'makes no backups') ||
       (isNote && args.name === WEBHOOK_NOTE && 'sends no alerts') ||
       (isNote && noteValue(`${args.text}`, isOrdered) && 'orders no certificates')
     return reason ? refused('bad-request', `this cluster is a drill, which ${reason}`) : run()

@@ -27,7 +27,7 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
     heading: 'raft-p2p/testing',
     what: 'A simulated cluster in virtual time, to test a state machine.',
   },
-  'client/admin/node.ts': {
+  'node/admin.ts': {
     heading: 'raft-p2p/admin',
     what: 'Apps, undo and backups, for Node, Bun and Deno.',
   },

@@ -67,6 +67,17 @@ imports('no row allows what nobody imports any more', () => {
   assert.equal(stale, [])
 })
 
+imports('the command line and the dashboard make only typed admin calls', () => {
+  const frontEnds = files.filter((path) => /^(cli|web)\/.*\.tsx?$/.test(path))
+  assert.ok(frontEnds.includes('web/dashboard/members.tsx'))
+  const raw = frontEnds.filter(
+    (path) =>
+      /\.admin\(|\['admin'\]|FILES_OPERATION/.test(read(path)) ||
+      importsOf(path, read(path)).some(({ target }) => target === 'client/file-requests.ts'),
+  )
+  assert.equal(raw, [])
+})
+
 imports('storage touches node:fs only through node-disk.ts', () => {
   const users = code
     .filter(

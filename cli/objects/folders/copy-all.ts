@@ -102,7 +102,7 @@ export async function copyAll(
 }
 
 function isServing(client: Client): Promise<boolean> {
-  return ask(client, 'buckets', {}).then(
+  return ask(client, 'buckets.list', {}).then(
     () => true,
     () => false,
   )

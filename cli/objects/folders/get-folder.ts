@@ -31,7 +31,7 @@ export function getFolder(copy: FolderCopy, objects: readonly FileInfo[]): Promi
       )
     if (old && (await hasSameContent(client, file, bucket, object))) return 'present'
     const path = { bucket, key: object.key }
-    const download = { path, info: await ask(client, 'open', path), stallMs }
+    const download = { path, info: await ask(client, 'files.open', path), stallMs }
     const isSwept = swept.has(dirname(file))
     swept.add(dirname(file))
     await withOutput(

@@ -40,7 +40,10 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
       }
       const isSame = old && (await hasSameContent(client, file, bucket, old))
       // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
-      if (isSame && (isAllReadable || !(await ask(client, 'where', { bucket, key })).isUnreadable))
+      if (
+        isSame &&
+        (isAllReadable || !(await ask(client, 'files.where', { bucket, key })).isUnreadable)
+      )
         return 'present'
       const source = await openSource(invocation.io, file)
       await send(client, { ...upload, source }, advance).finally(source.close)

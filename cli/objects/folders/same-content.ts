@@ -14,7 +14,7 @@ export async function hasSameContent(
   if (statSync(file).size !== size) return false
   if (!etag.includes('-')) return (await md5Of(file, 0, size)).toString('hex') === etag
   // A multipart ETag is the MD5 of the parts' MD5s. If the node names no parts, nothing matches.
-  const { partSizes = [] } = await ask(client, 'where', { bucket, key })
+  const { partSizes = [] } = await ask(client, 'files.where', { bucket, key })
   const hash = createHash('md5')
   let start = 0
   for (const length of partSizes) {

@@ -10,8 +10,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { changeNote, readNote } from '../../../cli/connect/notes.ts'
 import { commandsOf, nameOf } from '../../../cli/declaration.ts'
-import { ask } from '../../../cli/objects/requests.ts'
 import { TABLE } from '../../../cli/table.ts'
+import { callAdmin } from '../../../client/admin/call.ts'
 import { getConfig } from '../../../client/admin/members.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { accessOf } from '../../../functions/host/access.ts'
@@ -61,9 +61,9 @@ async function state(): Promise<unknown[]> {
     db.admin('token', { role: 'admin' }),
     db.status().then(({ zones }) => zones),
     getConfig(db),
-    ask(db, 'credentials', { user: 'ada' }),
-    ask(db, 'buckets', {}),
-    ask(db, 'points', {}).then((all) => all.map(({ id }) => id)),
+    callAdmin(db, 'buckets.credentials', { user: 'ada' }),
+    callAdmin(db, 'buckets.list', {}),
+    callAdmin(db, 'points.list', {}).then((all) => all.map(({ id }) => id)),
     ...[WEBHOOK_NOTE, `${DOMAIN_NOTE}a.test`].map((name) => readNote(db, name)),
     loadContexts(env),
   ])

@@ -10,7 +10,6 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Registry } from '../../../../functions/workerd/cluster/registry.ts'
 import type { HostPorts } from '../../../../protocol/host-answers.ts'
-import { HOST_PORTS_OPERATION } from '../../../../protocol/host-ports.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
@@ -73,7 +72,7 @@ class App {
 
   sleeps(): Promise<void> {
     return asAdmin(n1.node, async (admin) => {
-      const { sharedKey } = (await admin.admin(HOST_PORTS_OPERATION)) as HostPorts
+      const { sharedKey } = (await admin.admin('functions.ports')) as HostPorts
       const registry = new Registry(() => admin, sharedKey)
       await this.until('its sleep', async () =>
         (await registry.list()).instances.every(({ name }) => name !== this.name),

@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HostPorts } from '../../../../protocol/host-answers.ts'
-import { HOST_PORTS_OPERATION, TUNNEL_HEAD_BYTES } from '../../../../protocol/host-ports.ts'
+import { TUNNEL_HEAD_BYTES } from '../../../../protocol/host-ports.ts'
 import { cleanUp, eventually, get, put, QUICK_ELECTIONS } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
@@ -238,7 +238,7 @@ test('a service worker of an old date has its bindings as globals', async () => 
 
 test("the node's loopback ports serve only a caller with their secret", async () => {
   const { clients, tunnels, secret } = (await asAdmin(app.node, (admin) =>
-    admin.admin(HOST_PORTS_OPERATION),
+    admin.admin('functions.ports'),
   )) as HostPorts
   const { memberId } = await app.node.status()
   const isAnswered = (port: number, text: string) =>

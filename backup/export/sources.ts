@@ -4,8 +4,8 @@ import { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { earlierTokensOf } from '../../functions/host/access.ts'
-import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { EarlierTokens } from '../../protocol/host-answers.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import {
   holdPoint,
   persistently,

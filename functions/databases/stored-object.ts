@@ -12,13 +12,13 @@ import { DamagedDownloadError, Download } from '../../client/files/download.ts'
 import { askToRead, type FilePath } from '../../client/files/requests.ts'
 import type { UploadSource } from '../../client/files/sources.ts'
 import { upload } from '../../client/files/upload.ts'
-import { BATCH_MAX } from '../../protocol/object-names.ts'
 import {
   type DatabaseFile,
   databaseFileOf,
   snapshotHeadOf,
   snapshotKeyOf,
 } from '../../objects/databases/format.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { findFile, listFiles } from '../workerd/files.ts'
 import { type LaneFile, Replay, sessionIn } from './replay.ts'
 

@@ -13,7 +13,7 @@ import type { FileContent, FileStat, GetFileOptions } from './types.ts'
  * A program may never read or cancel a stream. After this time such a stream gives up its
  * connection, and a later read resumes on another one.
  */
-const UNREAD_MS = 60_000
+export const UNREAD_MS = 60_000
 
 interface Wanted extends GetFileOptions {
   readonly path: FilePath

@@ -108,7 +108,8 @@ export class Files {
               { bucket, key, size, mediaType, keepsExisting, etag },
               options,
             ),
-          onProgress: (bytes, total) => options.onProgress?.({ bytes, total }),
+          onProgress: (bytes, size) =>
+            options.onProgress?.({ bytes, total: size ?? likelySize(body, bytes) }),
         }),
       )
     } catch (error) {
@@ -250,6 +251,12 @@ function statOf({ key, size, etag, modifiedMs, mediaType }: FileInfo): FileStat 
 function mediaTypeOf(body: FileBody): string {
   const { type } = body as Partial<Blob>
   return typeof type === 'string' && isMediaType(type) ? type : ''
+}
+
+/** Returns the size that a Blob reports, until its data proves that wrong (sources.ts). */
+function likelySize(body: FileBody, sentBytes: number): number | null {
+  const { size = -1 } = body as Partial<Blob>
+  return size >= sentBytes ? size : null
 }
 
 function readingOf({ consistency }: FileReading): { readonly consistency?: 'stale' } {

@@ -27,16 +27,21 @@ export interface UploadSource {
 /** `size` is what the caller has announced. Throws TypeError for anything but a FileBody. */
 export function sourceOf(body: FileBody, size: number | null = null): UploadSource {
   const given = Object(body)
-  if (typeof given.arrayBuffer === 'function' && typeof given.slice === 'function')
-    return {
-      isRepeatable: true,
-      read: async () => ({ size: size ?? given.size, chunks: slicesOf(given) }),
-    }
+  if (typeof given.stream === 'function' && typeof given.size === 'number') {
+    // `openAsBlob` of Node reports the size of a file modulo 4 GiB, and `slice` ends there too. So
+    // a Blob is read as a stream, and only the size of a File is announced to the node.
+    const known = size ?? (typeof given.name === 'string' ? given.size : null)
+    return { isRepeatable: true, read: () => sourceOf(given.stream(), known).read() }
+  }
   // Safari cannot iterate over a ReadableStream, so it is read through its reader.
   if (typeof given.getReader === 'function') {
     const reader = given.getReader()
-    const chunks = { [Symbol.asyncIterator]: () => ({ next: () => reader.read() }) }
     const cancel = (): void => void reader.cancel().catch(() => {})
+    const iterator: AsyncIterator<unknown> = {
+      next: () => reader.read(),
+      return: async () => ({ done: true, value: cancel() }),
+    }
+    const chunks = { [Symbol.asyncIterator]: () => iterator }
     return { isRepeatable: false, read: async () => ({ size, chunks }), cancel }
   }
   if (Symbol.asyncIterator in given) {
@@ -51,13 +56,6 @@ export function sourceOf(body: FileBody, size: number | null = null): UploadSour
   }
   const bytes = bytesOf(body)
   return { isRepeatable: true, read: async () => ({ size: size ?? bytes.length, chunks: [bytes] }) }
-}
-
-/** It reads at least once, because Bun gives a missing file the size 0, and fails only then. */
-async function* slicesOf(blob: Blob): AsyncGenerator<ArrayBuffer> {
-  if (blob.size <= FILE_PIECE_BYTES) return yield await blob.arrayBuffer()
-  for (let at = 0; at < blob.size; at += FILE_PIECE_BYTES)
-    yield await blob.slice(at, at + FILE_PIECE_BYTES).arrayBuffer()
 }
 
 function bytesOf(chunk: unknown): Uint8Array {

@@ -1,4 +1,5 @@
 /** `db.files` on an embedded node. */
+
 import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { PassThrough } from 'node:stream'
@@ -6,6 +7,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client, FileContent, RaftError } from '../../../client/client.ts'
 import { askFiles } from '../../../client/file-requests.ts'
+import { UNREAD_MS } from '../../../client/files/content.ts'
 import { createNode, type LocalNode } from '../../../node/node.ts'
 import { randomTopic } from '../../../protocol/secure/topic.ts'
 import { TOUR } from '../../support/file-tour.ts'
@@ -47,17 +49,20 @@ test('each form of data is stored with its media type', async () => {
     for (const buffer = Uint8Array.of(97); buffer[0] !== 100; buffer[0] = Number(buffer[0]) + 1)
       yield buffer
   }
+  const long = 'x'.repeat(600_000)
   const { buffer } = new TextEncoder().encode('abcd')
   for (const [body, expected] of [
     ['', ' '],
     [buffer, 'abcd '],
     [new DataView(buffer, 1, 2), 'bc '],
     [new Blob(['a'], { type: 'text/csv' }), 'a text/csv'],
+    // `openAsBlob` of Node reports the size of a file modulo 4 GiB.
+    [Object.defineProperty(new Blob([long]), 'size', { value: 300_000 }), `${long} `],
     [reusing(), 'abc '],
   ] as const) {
     await db.files.put('bucket', 'form', body)
     const file = await open('form')
-    assert.is(`${await file.text()} ${file.mediaType}`, expected)
+    assert.ok(`${await file.text()} ${file.mediaType}` === expected, expected.slice(0, 20))
   }
 })
 
@@ -109,6 +114,19 @@ test('a signal or close ends a silent upload and an unread download', async () =
     assert.ok(silent.destroyed)
     assert.is(await db.files.stat('bucket', 'silent'), null)
   }
+})
+
+test('a download that has given up its unused connection resumes, unless the file is new', async () => {
+  await db.files.put('bucket', 'paused', LARGE)
+  const real = setTimeout
+  const soon = (run: () => void, ms: number) => real(run, ms === UNREAD_MS ? 0 : ms)
+  Object.assign(globalThis, { setTimeout: soon })
+  const [same, replaced] = await Promise.all([open('large'), open('paused')]).finally(() =>
+    Object.assign(globalThis, { setTimeout: real }),
+  )
+  await db.files.put('bucket', 'paused', 'new')
+  assert.ok(LARGE.equals(await same.bytes()))
+  assert.is(await outcomeOf(replaced.bytes()), 'compare-failed')
 })
 
 test.run()

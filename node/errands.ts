@@ -2,9 +2,11 @@
  * Runs the errands of protocol/admin/errands.ts with the code of the commands, as a client of this
  * node. Most nodes never get one, so that code is loaded lazily.
  */
+
 import { failureOf } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import type { Client } from '../client/client.ts'
+import { isTransient } from '../client/retry.ts'
 import type { Access } from '../functions/host/access.ts'
 import type { ERRAND_OPERATIONS } from '../protocol/admin/errands.ts'
 import type { Handlers } from '../protocol/admin/row.ts'
@@ -70,7 +72,10 @@ async function rollBack(access: Access, name: string, ifVersion: number | undefi
 /** A command has more codes than the protocol, and a hint beside its message. */
 function refusalOf(error: unknown): Error {
   const { code, message, hint, maybeApplied } = failureOf(error)
-  const text = hint === null ? message : `${message}. ${hint}`
-  const known = ERROR_CODES.find((one) => one === code) ?? 'bad-request'
+  // The page has a list of points where these hints name `--at`.
+  const text = hint === null || code === 'not-found' ? message : `${message}. ${hint}`
+  // The work has been retried already. With a transient code the page's client would send it again
+  // until its timeout, and the user would see no reason for an hour.
+  const known = ERROR_CODES.find((one) => one === code && !isTransient(error)) ?? 'bad-request'
   return Object.assign(new Error(text), errorBody(known, text, maybeApplied))
 }

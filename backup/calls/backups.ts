@@ -1,6 +1,6 @@
 /** Backups and exports for programs. It checks the options, and calls what the commands call. */
+
 import { setMaxListeners } from 'node:events'
-import { UsageError } from '../../base/command-error.ts'
 import {
   checkFields,
   FLAG,
@@ -23,7 +23,7 @@ import type { Repository } from '../repository.ts'
 import type { Settings } from '../schedule.ts'
 import type { Stage } from '../state-copy.ts'
 import { backupAt, listBackups } from './list.ts'
-import { checkedKey, type NamedTarget, openTarget } from './opening.ts'
+import { namedOf, openTarget } from './opening.ts'
 import { findTarget, type Preparing } from './prepare.ts'
 import { plannedPrune } from './prune.ts'
 import { runBackup } from './run.ts'
@@ -204,19 +204,6 @@ export class Backups {
     } finally {
       ended.abort(NOT_NEEDED)
     }
-  }
-}
-
-export function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {
-  return {
-    target: target ?? undefined,
-    env: env ?? {},
-    signal,
-    namesKey: key !== undefined,
-    key() {
-      if (key !== undefined) return key === null ? null : checkedKey(key, '"key"')
-      throw new UsageError('"key" must be the key of the backups, or null for none, but is missing')
-    },
   }
 }
 

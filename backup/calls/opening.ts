@@ -8,6 +8,7 @@ import { Repository, type RepositoryAccess } from '../repository.ts'
 import type { Schedule, StoredSchedule } from '../schedule.ts'
 import { isSameLocation } from '../target.ts'
 import { addressOf, type Environment, kindOf } from '../targets/kinds.ts'
+import type { BackupTarget } from './types.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
 
@@ -73,4 +74,17 @@ export async function mountHint(
   const other = members.find((one) => one.memberId === member && one.memberId !== memberId)
   const { isShared, whenEmpty } = kindOf(location)
   return other && !isShared ? `Run this on ${other.name}, with the disk mounted` : whenEmpty + more
+}
+
+export function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {
+  return {
+    target: target ?? undefined,
+    env: env ?? {},
+    signal,
+    namesKey: key !== undefined,
+    key() {
+      if (key !== undefined) return key === null ? null : checkedKey(key, '"key"')
+      throw new UsageError('"key" must be the key of the backups, or null for none, but is missing')
+    },
+  }
 }

@@ -36,5 +36,5 @@ export function Upkeep({ status }: { status: NodeStatus }) {
 }
 
 function ageText(ageMs: number | null = null): string {
-  return ageMs === null ? 'none' : `${durationText(ageMs)} ago`
+  return ageMs === null ? 'none' : `${durationText(ageMs)} old`
 }

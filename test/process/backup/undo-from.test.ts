@@ -162,7 +162,8 @@ test('the default of an app that would only remove its keys is refused', async (
   await eventually('a point', async () => (await app.node.status()).points?.count)
   await app.raft('config', 'set', 'restore-points=off')
   await app.raft('put', 'apps/ledger/new', 'value')
-  assert.match((await app.attempt(['undo', 'app', 'ledger'])).stderr, 'brings nothing back')
+  const { stdout, stderr } = await app.attempt(['undo', 'app', 'ledger'])
+  assert.match(stderr, 'brings nothing back', stdout + stderr)
   assert.match(await app.raft('get', 'apps/ledger/new'), 'value')
 })
 

@@ -2,7 +2,7 @@
 // long
 /** `db.files` on each runtime, in a browser, with an older node, through faults, and with 2 GB. */
 import { randomBytes } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { test } from 'uvu'
@@ -85,6 +85,23 @@ withRelease('a node of 0.5.0 does all but ifMatch, which it must not ignore', as
   } finally {
     db.close()
   }
+})
+
+withRelease("the guide's program undoes a delete, also on a node of 0.5.0", async () => {
+  const guide = readFileSync(join(ROOT, 'docs/operating/undo.md'), 'utf8')
+  const program = /```js\n(.*?)```/s.exec(guide)?.[1] ?? ''
+  const data = temporaryDirectory()
+  await new NodeProcess({ cli: releaseCli('0.5.0'), data, args: ['--expect', '1'] }).ready()
+  const env = { RAFT_P2P_DATA: data }
+  await raft(['bucket', 'create', 'photos'], { env })
+  await raft(['files', 'put', TOUR, 'photos/2024/a'], { env })
+  await raft(['points', 'take'], { env })
+  await raft(['files', 'rm', 'photos/2024/a'], { env })
+  const command = [process.execPath, '--input-type=module', '-e', program]
+  const running = new Running({ command, env, cwd: ROOT })
+  assert.is((await running.ended()).code, 0, running.tail())
+  assert.match(running.stdout, '+ photos/2024/a')
+  assert.is((await raft(['files', 'get', 'photos/2024/a', '-'], { env })).code, 0)
 })
 
 test('a stream outlasts a change of leader, and a download the loss of its node', async () => {

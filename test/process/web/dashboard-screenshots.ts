@@ -33,10 +33,13 @@ async function load(client: Client, signal: AbortSignal): Promise<void> {
 Object.assign(process.env, { RAFT_P2P_DHT: 'off' })
 const ended = new AbortController()
 try {
-  const { nodes, run } = await startNamed(
-    ['--no-lan', '--election', '3s'],
-    ['--functions', '127.0.0.1:0'],
-  )
+  const { nodes, run } = await startNamed([
+    '--no-lan',
+    '--election',
+    '3s',
+    '--functions',
+    '127.0.0.1:0',
+  ])
   const urls = await Promise.all(nodes.map((node) => node.url()))
   const { signal } = ended
   const client = await connect(urls, { token: await run('token'), signal })

@@ -1,10 +1,14 @@
 /** The library's calls for undo. The commands' tests cover what an undo restores. */
+
 import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type UndoOptions, undoApp, undoFiles, undoKeys } from '../../../backup/undo/calls.ts'
 import type { Client } from '../../../client/client.ts'
+import { Apps } from '../../../functions/deploy/apps.ts'
 import { BackupLab } from '../../support/backup-lab.ts'
+import { cleanUp, raft } from '../../support/process/harness.ts'
 
 const PHOTO = randomBytes(700_000)
 let lab: BackupLab
@@ -25,7 +29,7 @@ test.before(async () => {
   await db.put('config/a', 'old')
   await lab.raft('points take')
 })
-test.after(() => lab.node.stop())
+test.after(() => lab.node.stop().then(cleanUp))
 
 test('the preview is that of the command, and the confirmed undo does nothing else', async () => {
   await db.files.delete('photos', 'a')
@@ -63,8 +67,31 @@ test('a signal or a wrong option leaves the keys', async () => {
     assert.is(await outcomeOf(undoKeys(db, 'config/', wrong as UndoOptions)), 'TypeError')
   assert.is(await outcomeOf(undoApp(db, 'shop', { at: 1 })), 'not-found')
   assert.is(await db.get('config/a'), 'new')
-  await undoKeys(db, 'config/')
+  await undoKeys(db, 'config/', { at: 1 })
   assert.is(await db.get('config/a'), 'old')
+})
+
+test('an app goes back unless it was deployed since the preview, and an abort is finished', async () => {
+  const deploy = (word: string): Promise<unknown> => {
+    writeFileSync(`${lab.folder}.js`, `export default { fetch: () => new Response('${word}') }`)
+    return raft(['deploy', 'blog', `${lab.folder}.js`, '--data', lab.data])
+  }
+  await deploy('one')
+  for (const key of ['0', 'a']) await db.put(`apps/blog/${key}`, 'old')
+  const { id: at } = JSON.parse(await lab.raft('points take --json'))
+  await db.put('apps/blog/a', 'new')
+  const { planId: ifPlan } = await undoApp(db, 'blog', { at, dryRun: true })
+  await deploy('two')
+  assert.is(await outcomeOf(undoApp(db, 'blog', { at, ifPlan })), 'compare-failed')
+  const stop = new AbortController()
+  const onProgress: UndoOptions['onProgress'] = ({ stage }) => stage === 'restoring' && stop.abort()
+  assert.is(
+    await outcomeOf(undoApp(db, 'blog', { at, signal: stop.signal, onProgress })),
+    'aborted?',
+  )
+  await undoApp(db, 'blog', { at })
+  assert.is(await db.get('apps/blog/a'), 'old')
+  assert.is((await new Apps(db).list())[0]?.isStopped, false)
 })
 
 test.run()

@@ -97,6 +97,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'backup/targets/kinds.ts#findKind': 'compares a location with patterns',
   'backup/targets/kinds.ts#isShared': 'compares a location with patterns',
   'backup/calls/list.ts': 'a name that has matched a pattern',
+  'base/files/system-error.ts#isSystemError': 'looks at an error',
   'backup/export/sources.ts': 'a number that only goes into a message',
   'functions/workerd/data-paths.ts#isIdOf': 'compares two signatures',
   'backup/run.ts': 'a name that has matched a pattern',

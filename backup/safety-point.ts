@@ -1,7 +1,7 @@
 /** The restore points that are taken before a step that destroys data. */
 
 import { CommandError, failureOf } from '../base/command-error.ts'
-import { advice, onCluster, type Text } from '../base/pure/advice.ts'
+import { advice, messageIn, onCluster, type Text } from '../base/pure/advice.ts'
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
 import type { PointInfo } from '../protocol/points.ts'
@@ -30,8 +30,8 @@ export async function takePoint(
   const givesUp = (error: Error, failingMs: number): boolean =>
     failureOf(error).code === 'overloaded' && failingMs > REFUSED_MS_MAX
   return persistently(attempt, { givesUp }).catch((error) => {
-    const { code, message } = failureOf(error)
-    throw new NoPointError(code, `no restore point could be taken: ${message}`, hint)
+    const { code } = failureOf(error)
+    throw new NoPointError(code, advice`no restore point could be taken: ${messageIn(error)}`, hint)
   })
 }
 

@@ -1,7 +1,7 @@
 /** `raft-p2p functions logs <name>`: what a function prints, from all machines that run it. */
 
 import type { LogLine } from '../../base/files/log-file.ts'
-import { advice, onMachine } from '../../base/pure/advice.ts'
+import { advice, onMachine, textIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Access } from '../../functions/host/access.ts'
@@ -61,7 +61,10 @@ export async function printOwnLogs(
     callAdmin(client, 'functions.log', wantedOf(invocation, name)) as Promise<LogLine[]>,
   ]).catch(() => Promise.reject(failure))
   if (lines.length === 0) throw failure
-  warn(invocation.io, `these are only the lines on the disk of ${node}: ${failure.message}`)
+  warn(
+    invocation.io,
+    advice`these are only the lines on the disk of ${node}: ${textIn(failure, 'message')}`,
+  )
   const all = lines.map((line) => ({ node, ...line }))
   return report(invocation, all, all.map(shown))
 }

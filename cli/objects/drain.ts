@@ -1,7 +1,7 @@
 /** Plans a change of the layout, and follows a drain, for `layout` and `leave`. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { advice, locally, onCluster } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster, textIn } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { listed, sizeText } from '../../diagnosis/finding.ts'
@@ -89,7 +89,10 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
       failureOf,
     )
     if (refusal !== null)
-      return warn(invocation.io, `${warning} It cannot be drained: ${refusal.message}`)
+      return warn(
+        invocation.io,
+        advice`${warning} It cannot be drained: ${textIn(refusal, 'message')}`,
+      )
     if (!isAsked(invocation))
       return warn(
         invocation.io,

@@ -1,4 +1,5 @@
 /** `--stale` of `files get` and `files ls`. It holds for each read on the command's connections. */
+import { messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import type { Staleness } from '../../protocol/objects.ts'
@@ -39,9 +40,9 @@ export function suggestingStale(run: Run): Run {
     try {
       return await run(invocation)
     } catch (error) {
-      const { code, message } = failureOf(error)
+      const { code } = failureOf(error)
       if (code !== 'no-leader' || switchFlag(invocation, 'stale')) throw error
-      throw new CommandError(code, message, 'To read what this member has, add --stale')
+      throw new CommandError(code, messageIn(error), 'To read what this member has, add --stale')
     }
   }
 }

@@ -3,7 +3,7 @@
 import { persistently } from '../../backup/cluster-calls.ts'
 import { takePoint } from '../../backup/safety-point.ts'
 import { ifKnown } from '../../backup/undo/requests.ts'
-import { advice, onCluster } from '../../base/pure/advice.ts'
+import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
@@ -84,8 +84,8 @@ export const remove: Run = (invocation) =>
       return EXIT.ok
     for (const [done, blob] of [...points.map((one) => one.blob), ...holds].entries())
       await persistently(() => callAdmin(client, 'points.remove', { blob })).catch((error) => {
-        const { code, message } = failureOf(error)
-        const text = `the removal of ${count} has stopped after ${done}: ${message}`
+        const { code } = failureOf(error)
+        const text = advice`the removal of ${count} has stopped after ${done}: ${messageIn(error)}`
         const failure = new CommandError(
           code,
           text,

@@ -21,7 +21,7 @@ import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isServer, isStateful } from '../store/workerd-bindings.ts'
 import { LEASE_ENDED, type WorkerdEngine } from '../workerd/engine.ts'
-import { DiskFull } from '../workerd/folder/folders.ts'
+import { DiskFull, WorkingFilesError } from '../workerd/folder/folders.ts'
 import { Routes } from '../workerd/placement/routes.ts'
 import { WorkerdProcess } from '../workerd/process.ts'
 import { type Access, tokenOfFunction } from './access.ts'
@@ -106,10 +106,18 @@ const RESTORE_WAIT_MS = 30_000
 const POLL_MS = 50
 const REASON_CHARS_MAX = 2000
 
+/** After the comma, a system error names its call and its path, which the status leaves out. */
+function machineFaultOf(error: Error): string | null {
+  const [line = ''] = error.message.slice(0, REASON_CHARS_MAX).split('\n')
+  return error instanceof WorkingFilesError ? line : (/^E[A-Z]+: [^,]*/.exec(line)?.[0] ?? null)
+}
+
 export class DeployedFunction {
   /** The newest deployment, whether it starts or not. */
   deployment: Deployment
   failed: FunctionStatus['failed'] = null
+  /** The cause of `failed` if it lies in this machine, and not in the function's own code. */
+  machineFault: string | null = null
   /** The process that takes new work. While it is null, `wake` starts one. */
   running: Running | null = null
   readonly meter = new RequestMeter((line) =>
@@ -391,6 +399,7 @@ export class DeployedFunction {
         this.#parts.log(name, line)
       }
       if (version !== this.#newest) return null
+      this.machineFault = machineFaultOf(error as Error)
       this.failed = { version: number, reason: message.slice(0, REASON_CHARS_MAX) }
       this.#parts.changed()
       return null

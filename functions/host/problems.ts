@@ -23,15 +23,14 @@ export function problemOf(
   unsigned: ReadonlySet<string>,
 ): string | null {
   const reasons = new Map([...unsigned].map((name) => [name, UNSIGNED]))
-  for (const [name, { version, failed, record }] of functions) {
+  for (const [name, { version, failed, machineFault, record }] of functions) {
     if (isPaused(record.stopped))
       reasons.set(
         name,
         `a vacuum or an import has stopped it. If that was interrupted, run \`raft-p2p functions start ${name}\``,
       )
     if (version !== null || failed === null) continue
-    const [ofFiles] = /^(it.{0,20} working files .*|E[A-Z]+: [^,\n]*)/.exec(failed.reason) ?? []
-    reasons.set(name, ofFiles ?? `version ${failed.version} does not start`)
+    reasons.set(name, machineFault ?? `version ${failed.version} does not start`)
   }
   const sentences = [...reasons].map(([name, why]) => `The function ${name} does not run: ${why}.`)
   for (const [name, { failing }] of functions)

@@ -155,6 +155,8 @@ export class Copies {
         const bytes = await this.#read(member, file, range, { isImpatient, isSpreading })
         if (bytes.length === range.end - range.start) return bytes
       } catch (error) {
+        // Between members a refusal is only a text, so these two serve as codes and must not
+        // change.
         if (
           isImpatient &&
           [SLOW_DISK, SENT_ALREADY].some((one) => (error as Error).message.includes(one))

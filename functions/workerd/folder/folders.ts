@@ -23,7 +23,9 @@ const SWEEP_MS = 10_000
 const PAUSE_FACTOR = 20
 
 /** The message names a path, so it is not for visitors. */
-export class DiskFull extends Error {
+export class WorkingFilesError extends Error {}
+
+export class DiskFull extends WorkingFilesError {
   constructor(parent: string) {
     super(`its working files need room in ${parent}, but that disk is full`)
   }
@@ -103,7 +105,10 @@ export class Folders {
     void output.fileError.then((error) => {
       if (error.startsWith('No such file')) child.fail(`a working file in ${path} has vanished`)
       else if (error.startsWith('No space')) stayDown(new DiskFull(dirname(path)))
-      else stayDown(new Error(`it cannot use its working files in ${dirname(path)}: ${error}`))
+      else
+        stayDown(
+          new WorkingFilesError(`it cannot use its working files in ${dirname(path)}: ${error}`),
+        )
     })
   }
 }

@@ -10,7 +10,12 @@ export function rangeOf(
   size: number,
 ): Range | null {
   if (method !== 'GET' || size === 0 || (headers['if-range'] ?? etag) !== etag) return null
-  const [, first = '', last = ''] = /^bytes= *(\d*)-(\d*)$/i.exec(headers.range ?? '') ?? []
+  return rangeIn((headers.range ?? '').replace(/= +/, '='), size)
+}
+
+/** Returns null unless the header names one range. Its start may lie beyond the end of the file. */
+export function rangeIn(header: string, size: number): Range | null {
+  const [, first = '', last = ''] = /^bytes=(\d*)-(\d*)$/i.exec(header) ?? []
   if (first === '') return last === '' ? null : [Math.max(0, size - Number(last)), size]
   if (last === '') return [Number(first), size]
   return Number(first) > Number(last) ? null : [Number(first), Math.min(size, Number(last) + 1)]

@@ -7,9 +7,11 @@
  * sockets decides. Elsewhere the holder's process id decides, and a holder whose id is unknown
  * counts as dead. In any other doubt it counts as alive.
  */
+
 import { uptime } from 'node:os'
 import { basename, dirname, parse } from 'node:path'
 import { decodeJsonObject } from '../base/json.ts'
+import { processExists } from '../base/process-exists.ts'
 import type { HostDisk } from './disk.ts'
 
 /**
@@ -100,15 +102,6 @@ export function holderWrote(
   // container's, and the clock may have been set back.
   const modifiedMs = (file: string): number => disk.inode(file)?.modifiedMs ?? Number.NaN
   return processExists(endpoint.pid) || modifiedMs(endpointBeside(path)) >= modifiedMs(path)
-}
-
-/** Whether a process with this id exists, whichever user owns it. */
-export function processExists(pid: number): boolean {
-  try {
-    return process.kill(pid, 0)
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
-  }
 }
 
 /**

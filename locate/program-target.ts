@@ -6,10 +6,10 @@
 
 import { CommandError, failureOf } from '../base/command-error.ts'
 import { loadNativeCode } from '../base/native-code.ts'
+import { processExists } from '../base/process-exists.ts'
 import type { ConnectOptions, Destination } from '../client/connect-to.ts'
 import { clientUrl } from '../client/connection/addresses.ts'
 import type { LocalPass } from '../client/connection/local-web-socket.ts'
-import { processExists } from '../directory/lock-holder.ts'
 import { runsInOtherContainer } from '../directory/pid-namespace.ts'
 import { namesHere } from '../discovery/hint-rules.ts'
 import { loadConfigFile } from '../options/given-options.ts'

@@ -4,10 +4,12 @@
  * anything but a regular file. The log and the snapshots of a node have crash protocols of their
  * own (docs/internals/wal.md).
  */
+
 import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, isAbsolute, join } from 'node:path'
+import { processExists } from '../process-exists.ts'
 import { heirOf, isShared, setOwner } from './owner.ts'
 import { writeAll } from './write-all.ts'
 
@@ -191,7 +193,7 @@ function removeAbandoned(directory: string): void {
     if (host === undefined) continue
     const path = join(directory, name)
     attempt(() => {
-      const isDead = host === hostTag() && !isAlive(Number(pid))
+      const isDead = host === hostTag() && !processExists(Number(pid))
       if (isDead || Date.now() - fs.lstatSync(path).mtimeMs > IDLE_MS_MAX) fs.unlinkSync(path)
     })
   }
@@ -201,14 +203,6 @@ function removeAbandoned(directory: string): void {
 function hostTag(): string {
   const namespace = attempt(() => fs.readlinkSync('/proc/self/ns/pid'))
   return createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    return process.kill(pid, 0)
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
-  }
 }
 
 function syncDirectory(path: string): void {

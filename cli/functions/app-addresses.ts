@@ -1,13 +1,12 @@
 /** The addresses of an app that work on the machine of the command. */
 import { advice, type Text } from '../../base/pure/advice.ts'
+import { staysOnMachine } from '../../base/pure/loopback.ts'
 import type { Client } from '../../client/client.ts'
 import { domainUrl } from '../../diagnosis/domains.ts'
 import { isAway, type Target } from '../../locate/find-cluster.ts'
 import { ROAMING_LEVEL } from '../../protocol/users.ts'
 import type { Io } from '../command.ts'
 import { proxyFor } from '../proxy/running-proxy.ts'
-
-const OF_OWN_MACHINE = /^http:\/\/(([\w-]+\.)?localhost|127(\.\d+){3}|\[::1\]):/
 
 /**
  * `urls` are those that the hosts report. On a laptop in another network they lead nowhere, and a
@@ -21,7 +20,7 @@ export async function addressLines(
   const status = isAway(target) && urls.length > 0 ? await client.status() : null
   if (!status || !(status.featureLevel >= ROAMING_LEVEL)) return urls.map((url) => `  ${url}`)
   const { port, command } = await proxyFor(io, target, 'apps')
-  const near = urls.filter((url) => !OF_OWN_MACHINE.test(url))
+  const near = urls.filter((url) => URL.canParse(url) && !staysOnMachine(new URL(url).hostname))
   return [
     ...(status.domains ?? [])
       .filter(({ kind, to, name }) => kind === 'app' && to === app && !name.includes('*'))

@@ -9,6 +9,7 @@ import { loadNativeCode } from '../../base/native-code.ts'
 import { advice, locally, plainFields } from '../../base/pure/advice.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { logReading, type SettledTopic, settleTopic } from '../../directory/settle-topic.ts'
+import { isLoopback } from '../../discovery/addresses.ts'
 import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { topicFrom } from '../../locate/named-topic.ts'
@@ -166,7 +167,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   tuneV8()
   if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
   const ending = new Ending(log)
-  if (parsed.isPhrase && options.lan && !/^(127\.|localhost$|::1$)/.test(options.listen.host)) {
+  if (parsed.isPhrase && options.lan && !isLoopback(options.listen.host)) {
     const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
     log(
       'warn',

@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { isLoopbackHost } from '../../base/pure/loopback.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { INPUT_BYTES_MAX, readTextFile, readTextStream } from '../../base/text/read.ts'
 import { callAdmin } from '../../client/admin/call.ts'
@@ -223,5 +224,5 @@ function endpointRemarks(endpoint: string, endpoints: readonly string[]): string
 }
 
 function isLoopback(url: string): boolean {
-  return /^(127(\.\d+){3}|\[::1\]|localhost)$/.test(new URL(url).hostname)
+  return isLoopbackHost(new URL(url).hostname)
 }

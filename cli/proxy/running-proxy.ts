@@ -6,6 +6,7 @@
 import { hash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { processExists } from '../../base/process-exists.ts'
 import { onCluster, type Text } from '../../base/pure/advice.ts'
 import { integer, objectOf, optional } from '../../base/pure/shapes.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../../directory/directory.ts'
@@ -49,8 +50,8 @@ export async function proxyFor(
   return { port, command: onCluster(`proxy${flag}`) }
 }
 
-/** Rejects if there is no record, or if its proxy was killed. */
+/** Rejects if there is no record. A proxy that was killed has left its record behind. */
 async function recordedPort(io: Io, target: Target, service: ProxyService): Promise<number | null> {
   const record: unknown = JSON.parse(readFileSync(await pathOf(io, target), 'utf8'))
-  return isRecord(record) && process.kill(record.pid, 0) ? (record[service] ?? null) : null
+  return isRecord(record) && processExists(record.pid) ? (record[service] ?? null) : null
 }

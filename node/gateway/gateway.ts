@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { WebSocketServer } from 'ws'
 import { advice, onMachine, plain } from '../../base/pure/advice.ts'
+import { isLoopbackHost } from '../../base/pure/loopback.ts'
 import { originOf } from '../../base/pure/shares.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
@@ -34,7 +35,6 @@ import {
   type AccessOptions,
   type Caller,
   createAccess,
-  isLoopbackHost,
   subprotocolsOf,
   whyExpired,
 } from './access/access.ts'

@@ -1,6 +1,6 @@
 /** The changes of keys, as the history keeps them and watches get them. Pure. */
 import { ByteReader, ByteWriter, unknownCode } from '../bytes.ts'
-import { ITEM_HEADER_BYTES, itemFrom, type KvItem, writeItem } from './items.ts'
+import { itemFrom, type KvItem, writeItem } from './items.ts'
 import { only } from './results.ts'
 
 const EVENT_TYPES = ['put', 'delete'] as const
@@ -42,25 +42,4 @@ export function eventTypeFrom(reader: ByteReader): KvEvent['type'] {
   const type = EVENT_TYPES[reader.u8()]
   if (type === undefined) throw unknownCode('event of a watch')
   return type
-}
-
-/**
- * Reads only the revision and key of an encoded event, to match it against watches. `alone` is the
- * event without the previous item. The bytes are views.
- */
-export function glanceAtKvEvent(event: Uint8Array): {
-  readonly revision: number
-  readonly key: Uint8Array
-  readonly alone: Uint8Array
-} {
-  const reader = new ByteReader(event)
-  reader.u8()
-  const revision = reader.u64()
-  reader.raw(3 * 8)
-  const mediaBytes = reader.u8()
-  const keyBytes = reader.u32()
-  const valueBytes = reader.u32()
-  const key = reader.raw(keyBytes)
-  const bytes = 1 + ITEM_HEADER_BYTES + keyBytes + mediaBytes + valueBytes
-  return { revision, key, alone: event.subarray(0, bytes) }
 }

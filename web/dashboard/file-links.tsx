@@ -1,5 +1,7 @@
 /** Links that expire: one to pass on, and one by which the browser downloads a file. */
+
 import { useEffect, useState } from 'preact/hooks'
+import { staysOnMachine } from '../../base/pure/loopback.ts'
 import { addressOf } from './credentials.ts'
 import { Command, Dialog, Problem } from './elements.tsx'
 import { problemOf } from './hooks.ts'
@@ -93,7 +95,7 @@ export function LinkDialog(props: { cluster: LiveCluster; file: Path; onClose: (
 }
 
 function isLoopback(address: string): boolean {
-  return /^(127\.[\d.]+|\[::1\]|(.+\.)?localhost)$/.test(new URL(address).hostname)
+  return staysOnMachine(new URL(address).hostname)
 }
 
 function reachOf(address: string): string {

@@ -9,6 +9,7 @@
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { advice, onMachine } from '../../../base/pure/advice.ts'
+import { isLoopbackHost } from '../../../base/pure/loopback.ts'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
@@ -262,11 +263,6 @@ export function isOfProxy(name: string): boolean {
 export function isLoopbackAddress(address: string | undefined): boolean {
   if (address === '127.0.0.1') return true
   return address !== undefined && /^(::ffff:)?127\.\d+\.\d+\.\d+$|^::1$/i.test(address)
-}
-
-/** True for a name or literal that can only mean this machine. */
-export function isLoopbackHost(hostname: string): boolean {
-  return /^(localhost|\[::1\]|::1|127\.\d+\.\d+\.\d+)$/.test(hostname)
 }
 
 const FOREIGN_PAGE = 'a web page of another origin may not call this node without a token'

@@ -2,7 +2,9 @@
  * Inspects other processes on this machine through /proc, so it works only on Linux. When in doubt,
  * a process counts as alive.
  */
+
 import { readdir, readFile, readlink } from 'node:fs/promises'
+import { processExists } from '../../../base/process-exists.ts'
 
 /** Identifies a process. The kernel may reuse a pid, but not with the same start time. */
 export interface ProcessIdentity {
@@ -50,13 +52,9 @@ export const SYSTEM_PROCESSES: Processes = {
   },
 
   async isGone({ pid, start }) {
-    try {
-      // Signal 0 comes first: the kernel may hide the status of other users' processes, but not
-      // that they exist.
-      process.kill(pid, 0)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
-    }
+    // Signal 0 comes first: the kernel may hide the status of other users' processes, but not
+    // that they exist.
+    if (!processExists(pid)) return true
     const status = await readStatus(pid)
     return status !== null && (status.start !== start || status.hasEnded)
   },

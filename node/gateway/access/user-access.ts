@@ -7,6 +7,7 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { BlockList, isIP, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import { isLoopbackHost } from '../../../base/pure/loopback.ts'
 import type { NetworkUser } from '../../../options/network-users.ts'
 import { APP_TOKEN_PREFIX, appTokenOf, FUNCTION_USER_PREFIX } from '../../../protocol/host-ports.ts'
 import {
@@ -26,7 +27,6 @@ import {
   type Asking,
   type Caller,
   hostnameOf,
-  isLoopbackHost,
   isOfProxy,
   knowsToken,
   tokenNeeded,

@@ -1,4 +1,5 @@
 /** The operations that read one object. */
+import { rangeIn } from '../../../base/byte-range.ts'
 import type { StoredObject } from '../../catalog/catalog.ts'
 import { matchesEtag } from '../../catalog/conditions.ts'
 import { type Checksum, PARTS_MAX } from '../../catalog/records.ts'
@@ -155,8 +156,8 @@ function rangeOfHeader(
   { headers }: S3Call,
   { size, etag, modifiedMs }: StoredObject,
 ): ByteRange | undefined {
-  const [, first = '', last = ''] = /^bytes=(\d*)-(\d*)$/i.exec(headers.get('range') ?? '') ?? []
-  if (last === '' ? first === '' : Number(first) > Number(last)) return undefined
+  const range = rangeIn(headers.get('range') ?? '', size)
+  if (range === null) return undefined
   const validator = headers.get('if-range')
   if (
     validator !== undefined &&
@@ -164,7 +165,7 @@ function rangeOfHeader(
     validator !== new Date(modifiedMs).toUTCString()
   )
     return undefined
-  const start = first === '' ? Math.max(0, size - Number(last)) : Number(first)
+  const [start, end] = range
   if (start >= size) {
     const error = invalid(
       'the range',
@@ -175,5 +176,5 @@ function rangeOfHeader(
     error.headers['content-range'] = `bytes */${size}`
     throw error
   }
-  return { start, end: first === '' || last === '' ? size : Math.min(size, Number(last) + 1) }
+  return { start, end }
 }

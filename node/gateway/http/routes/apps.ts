@@ -2,10 +2,11 @@
 
 import type { Socket } from 'node:net'
 import { hostname } from 'node:os'
+import { isLoopbackHost, staysOnMachine } from '../../../../base/pure/loopback.ts'
 import { callerPrefixOf } from '../../../../protocol/access-setting.ts'
 import { rangeOf } from '../../../../protocol/protocol.ts'
 import type { Service } from '../../../service.ts'
-import { hostnameOf, isLoopbackHost, urlOf } from '../../access/access.ts'
+import { hostnameOf, urlOf } from '../../access/access.ts'
 import { json, list, type Operation, object, TEXT } from '../openapi/openapi-parts.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
@@ -46,8 +47,7 @@ export function sendApps(parts: AppParts, exchange: Exchange): void {
 function usableUrl(text: string, isOwn: boolean, asked: string): string | null {
   const url = urlOf(text)
   if (url?.protocol !== 'http:') return null
-  if (isLoopbackHost(url.hostname) || url.hostname.endsWith('.localhost'))
-    return isOwn && isLoopbackHost(asked) ? text : null
+  if (staysOnMachine(url.hostname)) return isOwn && isLoopbackHost(asked) ? text : null
   // A host on all interfaces gives its machine's name, which the caller may be unable to resolve.
   if (isOwn && url.hostname === hostname().toLowerCase()) url.hostname = asked
   return url.href

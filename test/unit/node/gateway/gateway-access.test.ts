@@ -1,7 +1,9 @@
 /** Who may call: tokens, loopback, and web pages that must not drive a local node. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isLoopbackAddress, isLoopbackHost } from '../../../../node/gateway/access/access.ts'
+import { isLoopbackHost } from '../../../../base/pure/loopback.ts'
+import { isLoopbackAddress } from '../../../../node/gateway/access/access.ts'
 import { closeLabs, http, openLab, TestClient, TOKENS, Wire } from '../../../support/gateway-lab.ts'
 
 const access = suite('who may call')

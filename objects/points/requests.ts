@@ -1,9 +1,10 @@
 /** Answers an administrator's requests about restore points, for `undo` and `backup`. */
+
 import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
 import type { PointRequests } from '../../protocol/admin/table.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
-import type { Revival } from '../../protocol/points.ts'
+import type { PointInfo, Revival } from '../../protocol/points.ts'
 import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
 import { versionCondition } from '../catalog/conditions.ts'
@@ -54,7 +55,7 @@ export class PointSession {
     const { host } = this.#store
     switch (request.type) {
       case 'points':
-        return host.read(storedPoints)
+        return (await host.read(storedPoints)).map(infoOf)
       case 'holds':
         return host.read((catalog) =>
           catalog.points().flatMap((one) => (one.stored ? [] : one.blob)),
@@ -68,7 +69,7 @@ export class PointSession {
         return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })
       }
       case 'takePoint':
-        return takePoint(this.#store, request.reason)
+        return infoOf(await takePoint(this.#store, request.reason))
       case 'removePoint':
         return void (await propose(host, { type: 'removePoint', point: request.blob }))
       case 'holdPoint': {
@@ -209,6 +210,11 @@ export class PointSession {
       },
     )
   }
+}
+
+/** Leaves out what only the nodes need of a stored point. */
+function infoOf({ id, atMs, reason, objects, blob, size }: PointInfo): PointInfo {
+  return { id, atMs, reason, objects, blob, size }
 }
 
 function objectIn(row: Uint8Array | null, key: string): StoredObject {

@@ -91,6 +91,27 @@ step('the cluster', async () => {
   await post('/v1/users/list', 200)
   for (const action of ['show', 'revoke', 'token', 'remove'])
     await post(`/v1/users/${action}`, 200, { body: { name: 'u' } })
+  const bucket = 'photos'
+  for (const [path, body] of Object.entries({
+    'buckets/create': { bucket },
+    'buckets/public-prefix': { bucket, key: 'a/', isPublic: true },
+    'buckets/cors': { bucket, origins: ['https://a.test'] },
+    'buckets/set': { bucket, quotaBytes: 1000, zonesMin: null },
+    'buckets/list': { listsGrants: true },
+    'buckets/public': { bucket, isPublic: true },
+    'buckets/remove': { bucket, dryRun },
+    'files/resume-collection': {},
+    'layout/set': { members: ['1'], settings: { zone: 'home', capacity: 'disk' } },
+    'layout/disks': {},
+    'layout/accept-disk': { member: '1' },
+    'points/take': {},
+    'points/list': {},
+    'points/remove': { blob: 'a'.repeat(24) },
+    'points/acknowledge': {},
+    'snapshot/purge': { dryRun },
+    'snapshot/purge-pending': {},
+  }))
+    await post(`/v1/${path}`, 200, { body })
   await post('/v1/leader/transfer', 200)
   await post('/v1/watch/ticket', 200, { body: { validMs: 5000 } })
   await post('/v1/files/link', 404, { body: { bucket: 'absent', key: 'a' } })

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { CommandError, failureOf } from '../../base/command-error.ts'
-import { advice, joined, plain, type Text } from '../../base/pure/advice.ts'
+import { advice, joined, messageIn, plain, type Text } from '../../base/pure/advice.ts'
 import { SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
 import { linkedSignal, NOT_NEEDED } from '../../client/signals.ts'
 import { counted } from '../../diagnosis/objects.ts'
@@ -126,9 +126,13 @@ export class Restoration {
     const record = await work
       .catch((error) => {
         if (!hasBegun()) throw error
-        const { code, message } = failureOf(error)
+        const { code } = failureOf(error)
         const hint = code === 'bad-file' && app === null ? afterWayBack(OTHER_BACKUP) : remedy()
-        const failure = new CommandError(code, `the restore is not finished: ${message}`, hint)
+        const failure = new CommandError(
+          code,
+          advice`the restore is not finished: ${messageIn(error)}`,
+          hint,
+        )
         throw Object.assign(failure, { maybeApplied: true })
       })
       .finally(() => {
@@ -142,7 +146,7 @@ export class Restoration {
         if (reason) frontEnd.warn(`${wanted.to} does not run on ${node}: ${reason}`)
       await this.#checkPointBefore()
     } catch (error) {
-      frontEnd.warn(`all is written, but the checks afterwards failed: ${failureOf(error).message}`)
+      frontEnd.warn(advice`all is written, but the checks afterwards failed: ${messageIn(error)}`)
     }
     return { ...this.#written, ...this.plan.versions.json, pointBefore: this.#pointBefore }
   }

@@ -2,6 +2,7 @@
  * `npm run screenshots`: takes docs/dashboard/*.png from three real nodes under a light load.
  * Needs Chromium, and pngquant to make the files small.
  */
+
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,7 +11,8 @@ import type { Page } from 'playwright-core'
 import { type Client, connect } from '../../../client/node.ts'
 import { closeBrowser, openPage } from '../../support/browser.ts'
 import { shows, startNamed } from '../../support/dashboard.ts'
-import { cleanUp, leaderOf, ROOT, temporaryDirectory } from '../../support/process/harness.ts'
+import { MockS3 } from '../../support/mock-s3.ts'
+import { cleanUp, leaderOf, ROOT } from '../../support/process/harness.ts'
 
 /** Fills the charts. */
 const LOAD_MS = 30_000
@@ -30,7 +32,13 @@ async function load(client: Client, signal: AbortSignal): Promise<void> {
   }
 }
 
-Object.assign(process.env, { RAFT_P2P_DHT: 'off' })
+Object.assign(process.env, {
+  RAFT_P2P_DHT: 'off',
+  AWS_ACCESS_KEY_ID: 'dummy',
+  AWS_SECRET_ACCESS_KEY: 'dummy',
+  AWS_EC2_METADATA_DISABLED: 'true',
+})
+const target = await MockS3.start()
 const ended = new AbortController()
 try {
   const { nodes, run } = await startNamed([
@@ -47,8 +55,7 @@ try {
   for (let at = 0; at < 24; at++) await client.files.put('photos', `${at}.jpg`, new Uint8Array(2e6))
   await run('deploy', 'hello', join(ROOT, 'examples/hello.js'))
   await run('points', 'take')
-  const target = [join(temporaryDirectory(), 'backups'), '--no-encryption']
-  for (const action of ['init', 'run']) await run('backup', action, ...target)
+  await run('backup', 'schedule', target.url, '--no-encryption')
   void load(client, signal)
   const { page } = await openPage(await run('dashboard'), {
     viewport: { width: 1280, height: 780 },

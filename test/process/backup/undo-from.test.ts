@@ -159,7 +159,7 @@ test('the default of an app that would only remove its keys is refused', async (
   const [app] = (await startApps([{}])) as [AppNode]
   await app.raft('deploy', ledgerProject())
   await app.raft('config', 'set', 'restore-points=1s:1m')
-  await eventually('a point', async () => (await app.node.status()).points?.count)
+  await eventually('a point', async () => Boolean((await app.node.status()).points?.count))
   await app.raft('config', 'set', 'restore-points=off')
   await app.raft('put', 'apps/ledger/new', 'value')
   const { stdout, stderr } = await app.attempt(['undo', 'app', 'ledger'])

@@ -1,10 +1,9 @@
 /** Answers an administrator's requests about restore points, for `undo` and `backup`. */
-
 import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
 import type { PointRequests } from '../../protocol/admin/table.ts'
 import { ByteReader, orNull } from '../../protocol/bytes.ts'
-import type { PointInfo, Revival } from '../../protocol/points.ts'
+import type { Revival } from '../../protocol/points.ts'
 import { isAvailable } from '../catalog/blobs.ts'
 import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
 import { versionCondition } from '../catalog/conditions.ts'
@@ -55,7 +54,7 @@ export class PointSession {
     const { host } = this.#store
     switch (request.type) {
       case 'points':
-        return (await host.read(storedPoints)).map(infoOf)
+        return host.read(storedPoints)
       case 'holds':
         return host.read((catalog) =>
           catalog.points().flatMap((one) => (one.stored ? [] : one.blob)),
@@ -69,7 +68,7 @@ export class PointSession {
         return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })
       }
       case 'takePoint':
-        return infoOf(await takePoint(this.#store, request.reason))
+        return takePoint(this.#store, request.reason)
       case 'removePoint':
         return void (await propose(host, { type: 'removePoint', point: request.blob }))
       case 'holdPoint': {
@@ -210,11 +209,6 @@ export class PointSession {
       },
     )
   }
-}
-
-/** Leaves out what only the nodes need of a stored point. */
-function infoOf({ id, atMs, reason, objects, blob, size }: PointInfo): PointInfo {
-  return { id, atMs, reason, objects, blob, size }
 }
 
 function objectIn(row: Uint8Array | null, key: string): StoredObject {

@@ -34,7 +34,7 @@ interface Outcome {
 
 /** These differ from one call to the next. */
 const FLEETING =
-  /^(token|createdMs|atMs|configIndex|id|blob|size|snapshotBytes|roomBytes|capacityBytes)$/
+  /^(token|createdMs|atMs|configIndex|id|blob|size|snapshotBytes|fingerprint|roomBytes|capacityBytes)$/
 const steady = (value: unknown) =>
   JSON.stringify(value, (key, one) => (FLEETING.test(key) ? typeof one : one), 1)
 

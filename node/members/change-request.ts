@@ -21,7 +21,7 @@ import {
   text,
 } from '../../base/pure/shapes.ts'
 import { NOTE_CHARS_MAX } from '../../protocol/notes.ts'
-import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
+import { type ErrorBody, errorBody, errorBodyIn } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import { settingsOf } from '../raft/configuration.ts'
 
@@ -176,7 +176,9 @@ export function decodeChangeAnswer(bytes: Uint8Array): ChangeAnswer {
   const value = bytes.length > BYTES_MAX ? undefined : decodeAsciiJson(bytes)
   const { ok, report, error: reason } = isObject(value) ? value : {}
   if (ok === true && isReport(report)) return { ok, report: isReport.pick(report) }
-  if (ok === false && isError(reason)) return { ok, error: isError.pick(reason) }
+  // `errorBodyIn` keeps the commands that the leader advises, but knows no later code.
+  if (ok === false && isError(reason))
+    return { ok, error: errorBodyIn(reason) ?? isError.pick(reason) }
   const error = errorBody(
     'internal',
     advice`the answer of the leader cannot be read; \`${onCluster('members')}\` shows whether the change was made`,

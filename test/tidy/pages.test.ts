@@ -44,7 +44,10 @@ architecture('every class, method and function that it names exists', () => {
     const type = new RegExp(`\\b(class|interface) ${owner}\\b`)
     if (member !== undefined) {
       const method = new RegExp(`^  (async |\\*)?${member}(<.*>)?\\(`, 'm')
-      return sources.some(({ code }) => type.test(code) && method.test(code))
+      // An admin operation is a key of its table.
+      return sources.some(
+        ({ code, text }) => (type.test(code) && method.test(code)) || text.includes(`'${name}': {`),
+      )
     }
     const made = new RegExp(`\\bfunction ${name}[(<]`)
     // A frame, an operation or an HTTP method is a word in quotes.

@@ -46,7 +46,10 @@ const settings = fc
 export const ADMIN_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Record<string, unknown>>({
     name: 'arguments of a privileged verb',
-    covers: ['node/gateway/http/routes/admin.ts#parseBody'],
+    covers: [
+      'node/gateway/http/routes/admin.ts#parseBody',
+      'protocol/admin/arguments.ts#parseArguments',
+    ],
     kind: 'bytes',
     inner: 'json',
     values: replaceArguments,

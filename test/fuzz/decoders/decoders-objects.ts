@@ -139,9 +139,10 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
       'objects/catalog/changes.ts#isChange',
       'objects/catalog/conditions.ts#isCondition',
       'protocol/objects.ts#isBucketName',
+      ...['isId', 'isObjectKey', 'isChunkName'].map((name) => `protocol/object-names.ts#${name}`),
       ...[
-        ...['isId', 'isObjectKey', 'isPairs', 'isAttributes', 'isContent', 'isUploadSummary'],
-        ...['isBucketSettings', 'isExtent', 'isChunkName'],
+        ...['isPairs', 'isAttributes', 'isContent', 'isUploadSummary'],
+        ...['isBucketSettings', 'isExtent'],
         ...['isBucketLimits', 'isMemberSettings', 'isMemberRecord', 'isPointSummary'],
       ].map((name) => `objects/catalog/records.ts#${name}`),
     ],

@@ -69,7 +69,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/certificate.ts#readPair': "OpenSSL reads the operator's files",
   'protocol/domains.ts#isDomain': 'a shape of base/pure/shapes.ts',
   'protocol/host-ports.ts#isWork': 'a shape of base/pure/shapes.ts',
-  'protocol/host-ports.ts#isLogQuery': 'a shape of base/pure/shapes.ts',
+  'protocol/admin/table.ts#isOperationName': 'looks a name up in a table',
   'protocol/host-ports.ts#isHostReport': 'a shape of base/pure/shapes.ts',
   'protocol/webhook.ts#isWebhook': 'a shape of base/pure/shapes.ts',
   'protocol/webhook.ts': 'a URL that isWebhook has checked',

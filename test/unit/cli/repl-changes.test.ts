@@ -55,7 +55,10 @@ shell('each line asks for its operation', async () => {
   ] as const) {
     lab.service.admins.length = 0
     const { err } = await batch(lab, `${line}\n`)
-    assert.equal(lab.service.admins, [{ name, args }], `${line}: ${err}`)
+    // A removal first asks what it would lose.
+    const isPlanned = /^members\.(remove|replace)$/.test(name) && !('dryRun' in args)
+    const plans = isPlanned ? [{ name, args: { ...args, dryRun: true } }] : []
+    assert.equal(lab.service.admins, [...plans, { name, args }], `${line}: ${err}`)
   }
   lab.close()
 })
@@ -130,7 +133,8 @@ shell('what was done is said, in a sentence or as JSON', async () => {
     plain.out,
     'n4 (member 4) becomes a voter\nNow 3 voters, 1 stand-by (configuration 17)\n',
   )
-  assert.equal(JSON.parse((await batch(lab, 'MEMBERS PROMOTE 4\n', { json: true })).out), RESULT)
+  const json = await batch(lab, 'MEMBERS PROMOTE 4\n', { json: true })
+  assert.equal(JSON.parse(json.out), { ...RESULT, losses: [] })
   lab.service.onAdmin = () => ({ configIndex: 3, settings: { maxVoters: 5, admit: 'auto' } })
   for (const line of ['config\n', 'config get\n'])
     assert.is((await batch(lab, line)).out, 'maxVoters = 5\nadmit = auto\n')

@@ -17,6 +17,7 @@ const recordOf = (expiresMs: number) =>
 /** Lists two records, and fails to open the first with this code. */
 function recordsWith(code: string): NodeRecords {
   const pieces = [Buffer.from(recordOf(7))]
+  const info = { size: recordOf(7).length, etag: hash('md5', recordOf(7)) }
   const admin = async (_: string, message: Uint8Array) => {
     const { type, key } = decodeMessage(message).head as Record<string, string>
     if (key === 'gone') throw Object.assign(new Error(code), { code })
@@ -24,6 +25,7 @@ function recordsWith(code: string): NodeRecords {
       { key: 'gone', etag: '1' },
       { key: 'kept', etag: '2' },
     ]
+    if (type === 'open') return encodeMessage(info)
     return encodeMessage({ files, next: null }, type === 'read' ? pieces.pop() : undefined)
   }
   return new NodeRecords(() => ({ admin }) as unknown as Client, 'fn-a')

@@ -60,6 +60,7 @@ class Bench {
       },
       memberOf: (peer: string) => members.find((one) => peerOf(one.memberId) === peer) ?? null,
       quorumLost: null,
+      failStalled: () => {},
     } as unknown as Replica
     const wallClock = (): Date => new Date(this.nowMs)
     const note = (event: string, fields: object = {}): void => {

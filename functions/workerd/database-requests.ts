@@ -6,10 +6,10 @@
  */
 
 import { hash, randomUUID } from 'node:crypto'
-import { CommandError } from '../../base/command-error.ts'
+import { CommandError, failureOf } from '../../base/command-error.ts'
 import { encodeJson } from '../../base/json.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
-import type { Client, WatchEvent } from '../../client/client.ts'
+import { type Client, TIMEOUT_MS_DEFAULT, type WatchEvent } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { type Access, grantLease, keepLease } from '../host/access.ts'
@@ -82,10 +82,12 @@ export async function askDatabase(
   const lease = await grantLease(client)
   const progress = { key: `${key}/progress`, lease }
   const bytes = encodeJson({ ...guarded(request), progress })
+  // On a thin line a command's --timeout must also extend the transfers.
+  const stallMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT)
   const end = linkedSignal(signal)
   keepLease(client, lease, end.signal).catch(() => end.abort())
   try {
-    await putFile(client, path, bytes)
+    await putFile(client, path, bytes, stallMs)
     const asked: Step = { type: 'asked', ...target, lease, digest: hash('sha256', bytes) }
     const { revision } = await client.put(key, encrypt(asked, key, adminToken), { lease })
     if (advance)
@@ -102,11 +104,18 @@ export async function askDatabase(
       adminToken,
       target,
     ).finally(() => clearTimeout(withdraw))
-    return await getFile(client, path)
+    return await getFile(client, path, stallMs).catch(failAfterRun)
   } finally {
     end.abort()
     await Promise.allSettled([client.revokeLease(lease), remove(client, path)])
   }
+}
+
+/** A download changes nothing, so its own error would invite a repetition of the SQL. */
+function failAfterRun(error: unknown): never {
+  const { code, message } = failureOf(error)
+  const text = `the database has run the request, but its answer cannot be read: ${message}`
+  throw Object.assign(new CommandError(code, text), { maybeApplied: true })
 }
 
 function guarded(request: DatabaseRequest): DatabaseRequest {

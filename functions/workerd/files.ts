@@ -14,14 +14,20 @@ import type { FileInfo } from '../../protocol/objects.ts'
 export type Path = Readonly<Record<'bucket' | 'key', string>>
 
 /** A host decides anew what to write after a failure, so a transfer is not repeated for it. */
-const LIMITS = { attemptsMax: 1, stallMs: TIMEOUT_MS_DEFAULT }
+const LIMITS = { attemptsMax: 1 }
 
 const lastTransfers = new WeakMap<Client, Promise<unknown>>()
 
-export function getFile(client: Client, path: Path): Promise<Buffer> {
+export function getFile(client: Client, path: Path, stallMs = TIMEOUT_MS_DEFAULT): Promise<Buffer> {
   return inTurn(client, async () => {
     const open = async (start: number) => (await askFiles(client, 'open', { ...path, start })).head
-    const download = new Download(client, { ...LIMITS, path, info: await open(0), reopen: open })
+    const download = new Download(client, {
+      ...LIMITS,
+      stallMs,
+      path,
+      info: await open(0),
+      reopen: open,
+    })
     const pieces: Uint8Array[] = []
     await download.writeTo((piece) => pieces.push(piece))
     return Buffer.concat(pieces)
@@ -36,11 +42,16 @@ export function findFile(client: Client, path: Path): Promise<Buffer | null> {
   })
 }
 
-export function putFile(client: Client, path: Path, bytes: Uint8Array): Promise<void> {
+export function putFile(
+  client: Client,
+  path: Path,
+  bytes: Uint8Array,
+  stallMs = TIMEOUT_MS_DEFAULT,
+): Promise<void> {
   return inTurn(client, async () => {
     const begin = (size: number | null) =>
       askFiles(client, 'create', { ...path, size, mediaType: '' })
-    await upload(client, { ...LIMITS, source: sourceOf(bytes), begin })
+    await upload(client, { ...LIMITS, stallMs, source: sourceOf(bytes), begin })
   })
 }
 

@@ -109,6 +109,9 @@ export function statusOf(thrown: unknown, failed: (error: unknown) => void): Sta
     return new Status('internal', 'the request failed inside the node; its log says why')
   }
   if (isDenial(thrown.body)) return PERMISSION_DENIED
+  // While the followers' disks are full, a write stays in the leader's log, and is committed once
+  // they have room. gRPC has no `maybeApplied`, and a client takes NO_SPACE for a refusal.
+  if (thrown.body.code === 'disk-full' && thrown.body.maybeApplied) return TIMED_OUT
   const { etcd } = thrown.details
   const meaning =
     etcd === undefined ? MEANINGS[thrown.body.code] : (CODES_OF_REASONS[etcd] ?? 'invalidArgument')

@@ -116,4 +116,17 @@ test('HashKV takes more data than one response holds, in slices and at one revis
   assert.is.not((await hashKv()).hash, hash)
 })
 
+test('a write that waits in the log for full disks is a timeout, and no refusal', async () => {
+  const lab = await openEtcd()
+  const write = () => lab.post('kv/put', { key: 'YQ==', value: 'YQ==' })
+  assert.is((await write()).status, 200)
+  for (const [maybeApplied, text] of [
+    [false, 'database space exceeded'],
+    [true, 'request timed out'],
+  ] as const) {
+    lab.service.failure = { code: 'disk-full', message: 'full', retriable: true, maybeApplied }
+    assert.match((await write()).text, text)
+  }
+})
+
 test.run()

@@ -24,6 +24,9 @@ export interface UploadSource {
   cancel?(): void
 }
 
+/** The streams of Node and the generators that an upload has taken. */
+const taken = new WeakSet<object>()
+
 /** `size` is what the caller has announced. Throws TypeError for anything but a FileBody. */
 export function sourceOf(body: FileBody, size: number | null = null): UploadSource {
   const given = Object(body)
@@ -45,6 +48,11 @@ export function sourceOf(body: FileBody, size: number | null = null): UploadSour
     return { isRepeatable: false, read: async () => ({ size, chunks }), cancel }
   }
   if (Symbol.asyncIterator in given) {
+    // A program may repeat a failed upload with the same stream. That would end at once, without an
+    // error, and so replace the file with an empty one.
+    if (taken.has(given) || given.readableEnded)
+      throw new TypeError('the stream of a file must be unread, but was used before')
+    if ('pipe' in given || 'next' in given) taken.add(given)
     // A stream of Node may fail while the upload waits for a connection, as that of a missing file
     // does. Without a listener that would end the process. Reading it throws the same error.
     given.on?.('error', () => {})

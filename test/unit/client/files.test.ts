@@ -1,5 +1,6 @@
 /** The parts of the file client, against a scripted node. */
 import { hash } from 'node:crypto'
+import { Readable } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FileConnection } from '../../../client/file-requests.ts'
@@ -50,6 +51,23 @@ test('an upload starts over, but not with a stream or after a lost commit', asyn
     const { maybeApplied } = await upload(node, given).catch((error) => error)
     assert.equal([attempts, maybeApplied], expected)
   }
+})
+
+test('a stream that was read is refused, because its rest would replace the file', async () => {
+  async function* generated(): AsyncGenerator<string> {
+    yield 'x'
+  }
+  const begin = async (): Promise<void> => {}
+  const losing = scripted(() => null)
+  for (const body of [Readable.from(['x']), generated(), new Blob(['x']).stream()]) {
+    await upload(losing, { source: sourceOf(body), begin }).catch(() => {})
+    assert.throws(
+      () => sourceOf(body),
+      (error: Error) => error instanceof TypeError,
+    )
+  }
+  const repeatable = { [Symbol.asyncIterator]: generated }
+  for (const _ of [1, 2]) assert.not.throws(() => sourceOf(repeatable))
 })
 
 test('a download resumes, and never ends well with wrong bytes', async () => {

@@ -1,6 +1,7 @@
 /** Backups and exports for programs. It checks the options, and calls what the commands call. */
 
 import { setMaxListeners } from 'node:events'
+import { failureOf } from '../../base/command-error.ts'
 import {
   checkFields,
   FLAG,
@@ -23,7 +24,7 @@ import type { Repository } from '../repository.ts'
 import type { Settings } from '../schedule.ts'
 import type { Stage } from '../state-copy.ts'
 import { backupAt, listBackups } from './list.ts'
-import { namedOf, openTarget } from './opening.ts'
+import { namedOf, openTarget, PLACE } from './opening.ts'
 import { findTarget, type Preparing } from './prepare.ts'
 import { plannedPrune } from './prune.ts'
 import { runBackup } from './run.ts'
@@ -56,7 +57,6 @@ const RATE: Kind = {
   wanted: `an integer of at least ${BYTES_PER_SECOND_MIN}`,
   fits: integer(BYTES_PER_SECOND_MIN),
 }
-const PLACE = { target: STRING, key: STRING, env: OBJECT }
 const TARGET = { ...PLACE, signal: SIGNAL }
 const INIT = { ...TARGET, takeOver: BOOLEAN, new: BOOLEAN, dryRun: BOOLEAN }
 
@@ -200,7 +200,9 @@ export class Backups {
       ended.signal.throwIfAborted()
       return await work(ended.signal)
     } catch (error) {
-      throw ended.signal.aborted ? aborted(ended.signal) : error
+      if (!ended.signal.aborted) throw error
+      // A request that was on its way may still change the schedule.
+      throw Object.assign(aborted(ended.signal), { maybeApplied: failureOf(error).maybeApplied })
     } finally {
       ended.abort(NOT_NEEDED)
     }

@@ -1,6 +1,8 @@
 /** Opens the target that a command or a program names. The schedule has the defaults. */
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
+import { TEXT } from '../../base/options/check.ts'
+import { isObject } from '../../base/pure/shapes.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { currentStatus, persistently } from '../cluster-calls.ts'
@@ -11,6 +13,13 @@ import { addressOf, type Environment, kindOf } from '../targets/kinds.ts'
 import type { BackupTarget } from './types.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
+
+/** The rules for the fields with which a program names a target. They tolerate no other type. */
+export const PLACE = {
+  target: { wanted: TEXT.wanted, fits: TEXT.fits },
+  key: { wanted: TEXT.wanted, fits: TEXT.fits },
+  env: { wanted: 'an object', fits: isObject },
+}
 
 export interface NamedTarget {
   /** Undefined stands for the scheduled target. */

@@ -6,7 +6,7 @@ import { askToRead } from '../../client/files/requests.ts'
 import { aborted } from '../../client/retry.ts'
 import { onAbort } from '../../client/signals.ts'
 import type { UndoResult } from '../../protocol/undo.ts'
-import { namedOf, openTarget } from '../calls/opening.ts'
+import { namedOf, openTarget, PLACE } from '../calls/opening.ts'
 import type { BackupTarget } from '../calls/types.ts'
 import { runUndo } from './undo.ts'
 import { checkWanted, SCHEDULED, type UndoKind, type Wanted } from './wanted.ts'
@@ -47,7 +47,8 @@ const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly'>> = {
   },
   to: TEXT,
   from: { wanted: 'an object such as { target, key }', fits: (value) => typeof value === 'object' },
-  withoutPoint: FLAG,
+  // FLAG would take the text 'false' for true, and the undo would keep no way back.
+  withoutPoint: { wanted: FLAG.wanted, fits: FLAG.fits },
   dryRun: FLAG,
   ifPlan: TEXT,
   signal: SIGNAL,
@@ -118,6 +119,7 @@ function wantedOf(kind: UndoKind, subject: string, options: UndoOptions): Wanted
   if (typeof subject !== 'string')
     throw new TypeError(`${where} takes a string after the client, but got ${typeof subject}`)
   const { at, from } = options
+  checkFields(`"from" of ${where}`, from, PLACE)
   const wanted = {
     kind,
     from: subject,

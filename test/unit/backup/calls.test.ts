@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Backups } from '../../../node/admin.ts'
+import { Backups, type UndoOptions, undoKeys } from '../../../node/admin.ts'
 import { BackupLab, command } from '../../support/backup-lab.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
 import { eventually } from '../../support/wait.ts'
@@ -99,6 +99,34 @@ test('wrong options are refused, and a signal ends the wait for a target', async
   const { url: target } = Object.assign(await MockS3.start(), { fault: () => '503 SlowDown' })
   const waiting = backups.run({ target, key: null, env, signal: AbortSignal.timeout(50) })
   assert.is((await failureOf(waiting)).code, 'aborted')
+})
+
+test('an undo refuses an option that would pick another backup, or skip its point', async () => {
+  const db = await lab.node.client()
+  const from = { target: lab.folder, key: 'a key of two\nlines' }
+  const refusals = {
+    'has no field "id"': { from: { ...from, id: 1 } },
+    'did you mean "target"': { from: { targt: lab.folder } },
+    '"withoutPoint" of the undo of keys takes true or false': { withoutPoint: 'false' },
+  }
+  for (const [text, options] of Object.entries(refusals))
+    assert.match((await failureOf(undoKeys(db, 'a/', options as UndoOptions))).message, text)
+})
+
+test('a change that is aborted on its way may have been applied', async () => {
+  const db = await lab.node.client()
+  const stop = new AbortController()
+  const admin = db.admin.bind(db)
+  db.admin = (...request) => {
+    const answer = admin(...request)
+    setImmediate(() => stop.abort())
+    return answer
+  }
+  await db.status()
+  const { code, maybeApplied } = await failureOf(
+    new Backups(db).unschedule({ signal: stop.signal }),
+  )
+  assert.equal([code, maybeApplied], ['aborted', true])
 })
 
 test.run()

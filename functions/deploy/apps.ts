@@ -51,7 +51,8 @@ const DEPLOY: Rules<DeployOptions> = {
   ...CHANGE,
   name: STRING,
   env: STRING,
-  engine: oneOf('workerd', 'built-in'),
+  // A misspelt engine must not count as the built-in one, on which an app may get all keys.
+  engine: { ...oneOf('workerd', 'built-in'), tolerates: () => false },
   port: { wanted: 'an integer from 1 to 65535', fits: integer(1, 65_535) },
   hosts: STRINGS,
   crons: STRINGS,

@@ -73,6 +73,10 @@ test('an app is deployed, changed, rolled back and removed, and a dry run does n
 test('bad input and an aborted signal store nothing', async () => {
   assert.match(await failure(apps.deploy(shop, { dryrun: true } as never)), /TypeError.*dryrun/)
   assert.match(await failure(apps.deploy(shop, { port: 0 })), /TypeError.*port/)
+  assert.match(
+    await failure(apps.deploy(shop, { engine: 'workers' } as never)),
+    /TypeError.*engine/,
+  )
   assert.match(await failure(apps.deploy(shop, { hosts: ['a:1'] })), '"hosts" takes names')
   assert.match(await failure(apps.deploy(shop, { signal: AbortSignal.abort() })), 'aborted')
   assert.match(await failure(apps.set('shop', 'A', undefined as never)), 'must be a string')

@@ -170,8 +170,11 @@ export class ObjectStore {
     // event-loop turn, so that heartbeats are not delayed.
     return this.#listings.run(async () => {
       await this.host.sleep(0)
+      // A public listing does not show what only a reader of the objects may see.
+      const withAttributes =
+        request.withAttributes === true && covers(caller.rights().read, bucket, prefix)
       const page = await this.#readApplied(bucket, isAllowed, (catalog) =>
-        listObjects(catalog, request),
+        listObjects(catalog, { ...request, withAttributes }),
       )
       if (page.entries.length > SHORT_PAGE_ENTRIES_MAX) await this.host.sleep(0)
       return page
@@ -233,13 +236,15 @@ export class ObjectStore {
     caller: Caller,
     request: PutRequest & { readonly source: Source },
     object: StoredObject,
+    modifiedMs = this.timestamp(),
   ): Promise<Content> {
-    const content = { ...isContent.pick(object), modifiedMs: this.timestamp() }
+    const content = { ...isContent.pick(object), modifiedMs }
     if (object.isInline)
       return this.put(caller, request, {
         size: object.size,
         bytes: [object.inline],
         digest: () => content,
+        modifiedMs,
       })
     await this.change(caller, { type: 'copy', ...request, content, extents: object.extents })
     return content

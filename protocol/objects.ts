@@ -141,6 +141,15 @@ interface Path {
   readonly key: string
 }
 
+/** What an object keeps of its file, as the text of rclone's user metadata. */
+export interface FileMetadata {
+  /** The date in seconds since 1970, such as `1433160000.25`. */
+  readonly mtime?: string
+  /** The type and permissions in octal, such as `100755`. */
+  readonly mode?: string
+}
+export const METADATA_FORMS = { mtime: /^-?\d{1,12}(\.\d{1,20})?$/, mode: /^[0-7]{1,8}$/ }
+
 export interface FileInfo {
   readonly key: string
   readonly size: number
@@ -153,6 +162,8 @@ export interface FileInfo {
   readonly version?: number
   /** It needs `isDetailed`, and a node of 0.6.0. */
   readonly mediaType?: string
+  /** It needs `withMetadata`, and a node of 0.6.0. */
+  readonly metadata?: FileMetadata
 }
 
 /** A complete version of a file or database whose newest one has lost a chunk. */

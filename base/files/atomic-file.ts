@@ -9,6 +9,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, isAbsolute, join } from 'node:path'
+import { promisify } from 'node:util'
 import { processExists } from '../process-exists.ts'
 import { heirOf, isShared, setOwner } from './owner.ts'
 import { writeAll } from './write-all.ts'
@@ -35,7 +36,7 @@ const LINKS_MAX = 40
  * The errors of a directory fsync that an output file tolerates: a write-only directory cannot be
  * opened, and some network file systems cannot sync one.
  */
-const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM']
+const CANNOT_SYNC = ['EACCES', 'EINVAL', 'ENOTSUP', 'EPERM', 'EROFS']
 /** The name of a temporary file (a draft): host tag, process id and a random suffix. */
 const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
 /**
@@ -43,6 +44,8 @@ const DRAFT_NAME = /^\.raft-p2p-([0-9a-f]{8})-(\d{1,9})-[0-9a-f]{12}\.tmp$/
  * or container, whose pid cannot be checked.
  */
 const IDLE_MS_MAX = 60 * 60_000
+
+let ownTag: string | undefined
 
 /** Failures are thrown as errors with a `code`, such as ENOSPC. `discard` never throws. */
 export class AtomicFile {
@@ -71,7 +74,7 @@ export class AtomicFile {
   }
 
   write(bytes: Uint8Array): void {
-    writeAll(this.#open(), bytes)
+    writeAll(this.fd, bytes)
   }
 
   /**
@@ -79,19 +82,32 @@ export class AtomicFile {
    * whose directory cannot be synced.
    */
   commit(): void {
-    fs.fsyncSync(this.#open())
+    fs.fsyncSync(this.fd)
+    this.#rename()
+    try {
+      syncDirectory(dirname(this.#target))
+    } catch (error) {
+      if (!this.#options.isOutput || !cannotSync(error)) throw error
+    }
+  }
+
+  /**
+   * Like `commit`, but for one of many output files. It waits for the disk off the main thread, and
+   * leaves the directory to one `syncOutputFolder` after the last file. The content is durable
+   * before it gets its name, so a power cut until then leaves the old file or the whole new one.
+   */
+  async commitContent(): Promise<void> {
+    await promisify(fs.fsync)(this.fd)
+    this.#rename()
+  }
+
+  #rename(): void {
     this.#close()
     // Check again that the target is a regular file or absent: something else may have taken the
     // name during a long write.
     regularFileAt(this.#target)
     if (this.#options.isExclusive) fs.linkSync(this.#path, this.#target)
     else fs.renameSync(this.#path, this.#target)
-    try {
-      syncDirectory(dirname(this.#target))
-    } catch (error) {
-      const { code = '' } = error as NodeJS.ErrnoException
-      if (!this.#options.isOutput || !CANNOT_SYNC.includes(code)) throw error
-    }
   }
 
   /**
@@ -103,7 +119,8 @@ export class AtomicFile {
     if (fs.existsSync(this.#path)) attempt(() => fs.unlinkSync(this.#path))
   }
 
-  #open(): number {
+  /** The descriptor of the temporary file. */
+  get fd(): number {
     if (this.#fd === null) throw new Error('bug: the draft is closed')
     return this.#fd
   }
@@ -127,6 +144,20 @@ export function writeWhole(
   } finally {
     draft.discard()
   }
+}
+
+/** Makes the names in a directory of output files durable, if it can be synced. */
+export async function syncOutputFolder(path: string): Promise<void> {
+  try {
+    const handle = await fs.promises.open(path, 'r')
+    await handle.sync().finally(() => handle.close())
+  } catch (error) {
+    if (!cannotSync(error)) throw error
+  }
+}
+
+function cannotSync(error: unknown): boolean {
+  return CANNOT_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')
 }
 
 export function isTemporaryName(name: string): boolean {
@@ -194,15 +225,19 @@ function removeAbandoned(directory: string): void {
     const path = join(directory, name)
     attempt(() => {
       const isDead = host === hostTag() && !processExists(Number(pid))
-      if (isDead || Date.now() - fs.lstatSync(path).mtimeMs > IDLE_MS_MAX) fs.unlinkSync(path)
+      // A download gets its old date just before its name, and then only its atime is recent.
+      const { mtimeMs, atimeMs } = fs.lstatSync(path)
+      if (isDead || Date.now() - Math.max(mtimeMs, atimeMs) > IDLE_MS_MAX) fs.unlinkSync(path)
     })
   }
 }
 
 /** Returns a tag that is equal for processes on the same host and in the same PID namespace. */
 function hostTag(): string {
+  if (ownTag !== undefined) return ownTag
   const namespace = attempt(() => fs.readlinkSync('/proc/self/ns/pid'))
-  return createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)
+  ownTag = createHash('sha256').update(`${hostname()} ${namespace}`).digest('hex').slice(0, 8)
+  return ownTag
 }
 
 function syncDirectory(path: string): void {

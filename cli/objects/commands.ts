@@ -7,6 +7,10 @@ const PATH = '<path> is BUCKET/KEY. The key is taken exactly as it is given.'
 const STALL = {
   'timeout D': 'give up after this time (default: 10s, and 60s without progress in a transfer)',
 }
+const EXCLUDE = {
+  'exclude PATTERN': 'in a folder, leave out what matches this pattern of .gitignore; repeatable',
+}
+const DATES = "A file's date and executable bit are copied too."
 const STALE = {
   stale: 'read what the connected member knows, also without a majority; it may be behind',
 }
@@ -102,9 +106,12 @@ export const FILES: CommandGroup = {
         PATH,
         "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin.",
         "A folder's contents go below the path. Unchanged files are skipped, and nothing is deleted.",
+        DATES,
       ],
       flags: {
         'type TYPE': "its media type (default: by the key's extension)",
+        ...EXCLUDE,
+        'skip-links': 'in a folder, pass over symbolic links without failing',
         ...CLIENT,
         ...STALL,
       },
@@ -118,8 +125,9 @@ export const FILES: CommandGroup = {
         "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
         'The contents of BUCKET or BUCKET/FOLDER/ go into the named folder, or into one of that name.',
         'Unchanged files of a folder are skipped, and nothing is deleted.',
+        DATES,
       ],
-      flags: { ...STALE, ...CLIENT, ...STALL },
+      flags: { ...EXCLUDE, ...STALE, ...CLIENT, ...STALL },
       load: async () => (await import('./get.ts')).get,
     },
     {

@@ -6,9 +6,12 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { CommandError, failureOf, type Invocation, type Run, UsageError, warn } from '../command.ts'
-import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
+import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { unwritable } from '../output/unwritable.ts'
+import { dateDownload } from './file-metadata.ts'
+import { folderCopyOf } from './folders/copy-all.ts'
+import { exclusionOf, refuseFolderFlags } from './folders/exclusions.ts'
 import { getFolder } from './folders/get-folder.ts'
 import { asFolder, isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, filesAt, withFiles } from './requests.ts'
@@ -25,7 +28,7 @@ export const get: Run = suggestingStale(async (invocation) => {
   const path = isStdout(named) ? objectOf(source) : pathOf(source)
   const isIntoFolder =
     !isStdout(named) && (named.endsWith('/') || look(named, statSync)?.isDirectory())
-  const stallMs = stallMsOf(invocation)
+  const [stallMs, excludes] = [stallMsOf(invocation), exclusionOf(invocation)]
   return withFiles(invocation, 'read', async (client, _, target) => {
     let absence: unknown
     const noObject = (error: unknown): null => {
@@ -34,7 +37,9 @@ export const get: Run = suggestingStale(async (invocation) => {
       return null
     }
     const mayBeObject = path.key !== '' && !(isFolder(path) && isIntoFolder)
-    const info = mayBeObject && (await ask(client, 'files.open', path).catch(noObject))
+    const info =
+      mayBeObject &&
+      (await ask(client, 'files.open', { ...path, withMetadata: true }).catch(noObject))
     if (info)
       return getObject(
         invocation,
@@ -49,7 +54,10 @@ export const get: Run = suggestingStale(async (invocation) => {
     if (objects.length === 0 && path.key !== '')
       throw absence ?? new CommandError('not-found', `there are no objects at ${pathText(prefix)}`)
     const folder = given ?? nameIn('.', prefix.key.slice(0, -1) || prefix.bucket)
-    return getFolder({ invocation, client, target, prefix, folder }, objects)
+    return getFolder(
+      folderCopyOf({ invocation, client, target, prefix, folder, excludes }),
+      objects,
+    )
   })
 })
 
@@ -60,7 +68,8 @@ async function getObject(
   file: string,
 ): Promise<number> {
   const { path, info } = download
-  const fetched = await withOutput(invocation, file, (write) => {
+  refuseFolderFlags(invocation, `${pathText(path)} is one object`)
+  const fetchInto = (write: Write): ReturnType<typeof receive> => {
     // A bar would be drawn into the data.
     if (isStdout(file) && invocation.io.stdout.isTTY) return receive(client, download, write)
     return withProgress(
@@ -69,7 +78,9 @@ async function getObject(
       (advance) =>
         receive(client, download, (piece) => write(piece).then(() => advance(piece.length))),
     )
-  })
+  }
+  const finish = (fd: number): void => dateDownload(invocation, file, fd, info)
+  const { metadata: _, ...fetched } = await withOutput(invocation, file, fetchInto, { finish })
   if (isFolder(path) && !isStdout(file))
     warn(
       invocation.io,

@@ -6,6 +6,8 @@ import { sizeText } from '../../diagnosis/finding.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
+import { folderCopyOf } from './folders/copy-all.ts'
+import { exclusionOf, refuseFolderFlags } from './folders/exclusions.ts'
 import { putFolder } from './folders/put-folder.ts'
 import { asFolder, isFolder, pathOf, pathText } from './paths.ts'
 import { withFiles } from './requests.ts'
@@ -18,11 +20,18 @@ export const put: Run = async (invocation) => {
   if (file !== '-' && (await stat(file).catch(() => null))?.isDirectory()) {
     if (textFlag(invocation, 'type') !== null)
       throw new UsageError(`--type is for one file, but ${file} is a folder`)
+    const copy = {
+      invocation,
+      prefix: asFolder(given),
+      folder: file,
+      excludes: exclusionOf(invocation),
+    }
     return withFiles(invocation, 'write', (client, _, target) =>
-      putFolder({ invocation, client, target, prefix: asFolder(given), folder: file }),
+      putFolder(folderCopyOf({ ...copy, client, target })),
     )
   }
   const source = await openSource(invocation.io, file)
+  refuseFolderFlags(invocation, `${source.name} is one file`)
   if (isFolder(given) && !source.isRepeatable) {
     throw new UsageError(
       `${source.name} has no file name, so the path must be BUCKET/KEY, but ${pathText(given)} is a folder`,

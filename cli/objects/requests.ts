@@ -36,9 +36,10 @@ export function ask<Name extends 'buckets.list' | 'files.list' | 'files.where' |
   return withStaleReads(client, (reading) => callAdmin(client, name, { ...args, ...reading }))
 }
 
-export async function filesAt(client: Client, prefix: ObjectPath): Promise<FileInfo[]> {
-  const all: FileInfo[] = []
-  for await (const { files } of pagesOf(client, prefix, '')) all.push(...files)
+export async function filesAt(client: Client, { bucket, key }: ObjectPath): Promise<FileInfo[]> {
+  const [all, query] = [[] as FileInfo[], { bucket, prefix: key, withMetadata: true }]
+  for await (const { files } of listPages((page) => ask(client, 'files.list', page), query))
+    all.push(...files)
   return all
 }
 

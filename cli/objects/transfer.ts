@@ -14,9 +14,11 @@ import type { Write } from '../output/output-file.ts'
 import type { Advance } from '../output/progress.ts'
 import type { ObjectPath } from './paths.ts'
 import { ask } from './requests.ts'
+import type { Source } from './upload-source.ts'
 
 export type OpenedFile = Pick<DownloadPlan, 'path' | 'info' | 'stallMs'>
-type NewFile = ObjectPath & Omit<Upload, 'begin'> & { readonly mediaType: string }
+type NewFile = ObjectPath &
+  Omit<Upload, 'begin'> & { readonly mediaType: string; readonly source: Pick<Source, 'metadata'> }
 
 export function stallMsOf(invocation: Invocation): number {
   return durationOf(invocation, 'timeout') ?? STALL_MS_DEFAULT
@@ -24,10 +26,11 @@ export function stallMsOf(invocation: Invocation): number {
 
 export function send(client: Client, file: NewFile, advance: Advance): Promise<FileInfo> {
   const { bucket, key, mediaType } = file
+  const { metadata } = file.source
   let shownBytes = 0
   return upload(client, {
     ...file,
-    begin: (size) => callAdmin(client, 'files.create', { bucket, key, size, mediaType }),
+    begin: (size) => callAdmin(client, 'files.create', { bucket, key, size, mediaType, metadata }),
     onProgress(bytes) {
       advance(bytes - shownBytes)
       shownBytes = bytes

@@ -1,16 +1,22 @@
 /** The input of `files put`: a regular file, which can be read again, or a stream. */
 
+import { fstatSync, type Stats } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { sourceOf, type UploadSource } from '../../client/files/sources.ts'
-import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
+import { FILE_PIECE_BYTES, type FileMetadata } from '../../protocol/objects.ts'
 import { CommandError, type Io } from '../command.ts'
 import { inputStream, unreadable } from '../data/input-stream.ts'
+import { metadataOf } from './file-metadata.ts'
+
+const READ_BYTES_MIN = 4000
 
 export interface Source extends UploadSource {
   readonly name: string
   /** The size of a regular file when it was opened. */
   readonly size: number | null
+  /** A stream has none. */
+  readonly metadata?: FileMetadata
   readonly close?: () => Promise<void>
 }
 
@@ -19,30 +25,39 @@ export async function openSource(io: Io, file: string): Promise<Source> {
   const stream = inputStream(io, file)
   if (stream !== null) return { name: stream.name, size: null, ...sourceOf(stream.chunks) }
   const handle = await open(file).catch((error) => Promise.reject(unreadable(file, error)))
-  const { size } = await handle.stat()
+  const opened = fstatSync(handle.fd, { bigint: true })
   const read: Source['read'] = async () => {
-    const now = await handle.stat()
+    const now = fstatSync(handle.fd)
     // The files of /proc and /sys report a wrong size, so that of a small file is found by reading.
-    return { size: now.size < FILE_PIECE_BYTES ? null : now.size, chunks: contentOf(file, handle) }
+    return {
+      size: now.size < FILE_PIECE_BYTES ? null : now.size,
+      chunks: contentOf(file, handle, now),
+    }
   }
-  return { name: file, isRepeatable: true, size, read, close: () => handle.close() }
+  const [size, metadata] = [Number(opened.size), metadataOf(opened)]
+  return { name: file, isRepeatable: true, size, metadata, read, close: () => handle.close() }
 }
 
 /**
  * Throws at the end if the file was written to meanwhile, because the pieces may then be of two
  * versions.
  */
-async function* contentOf(name: string, handle: FileHandle): AsyncGenerator<Uint8Array> {
-  const before = await handle.stat()
+async function* contentOf(
+  name: string,
+  handle: FileHandle,
+  before: Stats,
+): AsyncGenerator<Uint8Array> {
   for (let at = 0; ; ) {
+    // A small file should not cost the memory of a piece. One of /proc may exceed its size.
+    const length = Math.min(FILE_PIECE_BYTES, Math.max(READ_BYTES_MIN, before.size - at))
     const { buffer, bytesRead } = await handle
-      .read(Buffer.allocUnsafe(FILE_PIECE_BYTES), 0, FILE_PIECE_BYTES, at)
+      .read(Buffer.allocUnsafe(length), 0, length, at)
       .catch((error) => Promise.reject(unreadable(name, error)))
     if (bytesRead === 0) break
     at += bytesRead
     yield buffer.subarray(0, bytesRead)
   }
-  const after = await handle.stat()
+  const after = fstatSync(handle.fd)
   if (after.size === before.size && after.mtimeMs === before.mtimeMs) return
   throw new CommandError(
     'io',

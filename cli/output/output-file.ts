@@ -12,6 +12,13 @@ import { unwritable } from './unwritable.ts'
 /** Writes bytes, with backpressure. */
 export type Write = (bytes: Uint8Array) => Promise<void>
 
+export interface OutputOptions extends Pick<AtomicFileOptions, 'isSwept'> {
+  /** It gets the complete draft, before that is flushed and named. It is not called for stdout. */
+  readonly finish?: (fd: number) => void
+  /** The caller calls `syncOutputFolder` after its last file. */
+  readonly isOneOfMany?: boolean
+}
+
 export function isStdout(file: string): boolean {
   return ['-', '/dev/stdout', '/dev/fd/1'].includes(file)
 }
@@ -24,7 +31,7 @@ export async function withOutput<T>(
   { io }: Invocation,
   file: string,
   work: (write: Write) => Promise<T>,
-  options: Pick<AtomicFileOptions, 'isSwept'> = {},
+  { finish, isOneOfMany, ...options }: OutputOptions = {},
 ): Promise<T> {
   if (isStdout(file)) {
     // After a write error the promise never resolves, because cli.ts ends the process.
@@ -45,7 +52,9 @@ export async function withOutput<T>(
     const opened = orUnwritable(() => new AtomicFile(file, { ...options, isOutput: true }))
     draft = opened
     const result = await work(async (bytes) => orUnwritable(() => opened.write(bytes)))
-    orUnwritable(() => opened.commit())
+    orUnwritable(() => finish?.(opened.fd))
+    if (!isOneOfMany) orUnwritable(() => opened.commit())
+    else await opened.commitContent().catch((error) => Promise.reject(unwritable(file, error)))
     return result
   } finally {
     discard()

@@ -4,8 +4,9 @@
  */
 
 import { ID_DIGITS } from '../../protocol/object-names.ts'
+import { decodeMessage } from '../../protocol/objects.ts'
 import { type Catalog, headOf } from './catalog.ts'
-import { KEYS, type ObjectSummary, type UploadSummary } from './records.ts'
+import { type Attributes, KEYS, type ObjectSummary, type UploadSummary } from './records.ts'
 import type { ScanStart } from './table.ts'
 
 export const PAGE_ENTRIES_MAX = 1000
@@ -18,11 +19,16 @@ export interface ListRequest {
   /** The page has only keys and common prefixes above this one. */
   readonly after: string
   readonly limit: number
+  readonly withAttributes?: boolean
 }
 
 export interface Page<Summary> {
   /** `id` is that of an upload, and '' for an object. */
-  readonly entries: (Summary & { readonly key: string; readonly id: string })[]
+  readonly entries: (Summary & {
+    readonly key: string
+    readonly id: string
+    readonly attributes?: Attributes
+  })[]
   readonly prefixes: string[]
   /** The last entry or common prefix if more follow, and otherwise null. */
   readonly next: { readonly key: string; readonly id: string } | null
@@ -51,7 +57,7 @@ export function listUploads(
 /** A row's key consists of `base`, the object's key, and a suffix of `suffixChars`. */
 function list<Summary extends object>(
   { table }: Catalog,
-  { prefix, delimiter, after, limit }: ListRequest,
+  { prefix, delimiter, after, limit, withAttributes }: ListRequest,
   layout: { readonly base: string; readonly suffixChars: number; readonly start: ScanStart },
 ): Page<Summary> {
   const { base, suffixChars } = layout
@@ -78,7 +84,9 @@ function list<Summary extends object>(
     const common = commonPrefixOf(key)
     if (common === null) {
       last = { key, id: row.value.key.slice(end + 1) }
-      page.entries.push(Object.assign(headOf<Summary>(row.value.value), last))
+      const { head, body } = decodeMessage(row.value.value)
+      const attributes = withAttributes && { attributes: headOf<Attributes>(body) }
+      page.entries.push(Object.assign(head as Summary, last, attributes))
     } else {
       last = { key: common, id: '' }
       page.prefixes.push(common)

@@ -30,6 +30,7 @@ import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage } from './copies-report.ts'
 import { acceptDisk, limitBucket, planLayout, requireLevel, setLayout } from './layout-requests.ts'
+import { metadataOf, setMetadata, withMetadata } from './metadata.ts'
 import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
@@ -158,12 +159,14 @@ export class FileSession {
         const { entries, prefixes, next } = await store.list(caller, {
           ...request,
           limit: PAGE_ENTRIES_MAX,
+          withAttributes: request.withMetadata === true,
         })
         const files = await store.host.read((catalog) => {
           const [{ bucket }, settings] = [request, catalog.bucket(request.bucket)]
           return entries.map((one) => ({
             ...infoOf(one.key, one),
             ...(request.listsVersions && { version: one.version }),
+            ...(one.attributes && { metadata: metadataOf(one.attributes) }),
             ...(isPublicObject(catalog, { bucket, key: one.key }, settings) && { isPublic: true }),
           }))
         })
@@ -196,9 +199,8 @@ export class FileSession {
           ...(keepsExisting && { noneMatch: ['*'] }),
           ...(etag !== undefined && { match: [etag] }),
         }
-        const attributes = {
-          headers: mediaType === '' ? [] : [['content-type', mediaType] as const],
-        }
+        const headers = mediaType === '' ? [] : [['content-type', mediaType] as const]
+        const attributes = { headers: withMetadata(headers, request.metadata) }
         this.#begin(
           new PiecewiseUpload(request, (payload) =>
             store.put(caller, { bucket, key, attributes, condition }, payload),
@@ -215,11 +217,14 @@ export class FileSession {
         this.#begin(null)
         return infoOf(upload.key, content)
       }
+      case 'setMetadata':
+        return setMetadata(store, caller, request)
       case 'open': {
         const open = await store.open(caller, request)
         this.#begin(new PiecewiseDownload(open, request.start, request.end))
         const details = request.isDetailed && detailsOf(open.object)
-        return { ...infoOf(request.key, open.object), ...details, ...stale() }
+        const metadata = request.withMetadata && { metadata: metadataOf(open.object.attributes) }
+        return { ...infoOf(request.key, open.object), ...details, ...metadata, ...stale() }
       }
       case 'read':
         return this.#current(PiecewiseDownload).read()

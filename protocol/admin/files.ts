@@ -4,13 +4,15 @@
  * connection, ends the last. In a page, `next` is the `after` of the next one.
  */
 import { hex } from '../../base/pure/shapes.ts'
-import type {
-  CheckedPage,
-  EarlierVersion,
-  FileCopies,
-  FileInfo,
-  FilePage,
-  MaybeStale,
+import {
+  type CheckedPage,
+  type EarlierVersion,
+  type FileCopies,
+  type FileInfo,
+  type FileMetadata,
+  type FilePage,
+  type MaybeStale,
+  METADATA_FORMS,
 } from '../objects.ts'
 import { isMediaType } from '../protocol.ts'
 import {
@@ -32,6 +34,14 @@ import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 const READ = { role: 'read', effect: 'read', command: null } as const
 const WRITE = { role: 'write', effect: 'write', command: null } as const
 const LOOKUP = { ...PATH, isDetailed: optional(FLAG), ...READING }
+const ETAG = textThat('an ETag', ({ length }) => length <= 1024)
+const METADATA = object<FileMetadata>(
+  {
+    mtime: optional(textThat('seconds', (text) => METADATA_FORMS.mtime.test(text))),
+    mode: optional(textThat('an octal number', (text) => METADATA_FORMS.mode.test(text))),
+  },
+  'an object with the strings "mtime" in seconds and "mode" in octal',
+)
 
 /** objects/native/file-session.ts runs them. */
 export const FILE_OPERATIONS = {
@@ -45,6 +55,7 @@ export const FILE_OPERATIONS = {
       delimiter: KEY_PART,
       after: KEY_PART,
       listsVersions: optional(FLAG),
+      withMetadata: optional(FLAG),
       ...READING,
     },
     result: unchecked<FilePage>(),
@@ -74,6 +85,7 @@ export const FILE_OPERATIONS = {
   },
   // With `keepsExisting` the upload fails if the key exists. Nodes before 0.5.0 ignore that. With
   // `etag` it fails unless the object has that ETag. From 0.6.0 on, the answer confirms both.
+  // Earlier nodes ignore `metadata`.
   'files.create': {
     ...WRITE,
     effect: 'read',
@@ -84,7 +96,8 @@ export const FILE_OPERATIONS = {
       size: orNull(BYTES),
       mediaType: textThat('a media type such as text/plain', isMediaType),
       keepsExisting: optional(FLAG),
-      etag: optional(textThat('an ETag', ({ length }) => length <= 1024)),
+      etag: optional(ETAG),
+      metadata: optional(METADATA),
     },
     result: orNull(object({ keepsExisting: optional(TRUE), etag: optional(TEXT) })),
   },
@@ -104,11 +117,19 @@ export const FILE_OPERATIONS = {
     args: { md5: textThat('an MD5 in hex', hex(32)) },
     result: unchecked<FileInfo>(),
   },
+  // Nodes before 0.6.0 lack it. They list no `metadata`, which tells a client so.
+  'files.set-metadata': {
+    ...WRITE,
+    summary: 'change the date and mode of an object that has this ETag',
+    filesType: 'setMetadata',
+    args: { ...PATH, etag: ETAG, metadata: METADATA },
+    result: NOTHING,
+  },
   'files.open': {
     ...READ,
     summary: 'begin a download from `start` to before `end`, which nodes before 0.6.0 ignore',
     filesType: 'open',
-    args: { ...LOOKUP, start: optional(BYTES), end: optional(BYTES) },
+    args: { ...LOOKUP, start: optional(BYTES), end: optional(BYTES), withMetadata: optional(FLAG) },
     result: unchecked<FileInfo & MaybeStale>(),
   },
   'files.read': {

@@ -13,8 +13,12 @@ import { type Advance, withProgress } from '../../output/progress.ts'
 import { type ObjectPath, pathText } from '../paths.ts'
 import { ask } from '../requests.ts'
 import { obeyingStale } from '../stale.ts'
+import { CacheFile } from './cache-file.ts'
+import type { Exclusion } from './exclusions.ts'
+import { KnownHashes } from './known-hashes.ts'
 
-export type Outcome = 'added' | 'replaced' | 'present' | 'folder'
+/** An `updated` file had the right content, and has got only its date or mode. */
+export type Outcome = 'added' | 'replaced' | 'updated' | 'present' | 'folder'
 
 export interface Job {
   /** It names the source in a failure. */
@@ -23,6 +27,9 @@ export interface Job {
   readonly run: (client: Client, advance: Advance) => Promise<Outcome>
 }
 
+type Counts = Readonly<Record<Outcome | 'skippedLinks' | 'size', number>>
+type Failed = Readonly<Record<'path' | 'problem', string>>
+
 export interface FolderCopy {
   readonly invocation: Invocation
   readonly client: Client
@@ -30,6 +37,17 @@ export interface FolderCopy {
   /** Its key is empty or ends with a slash. */
   readonly prefix: ObjectPath
   readonly folder: string
+  readonly excludes: Exclusion
+  readonly hashes: KnownHashes
+}
+
+export interface Work {
+  readonly jobs: readonly Job[]
+  /** These two count the files that need no job. */
+  readonly present: number
+  readonly skippedLinks?: number
+  /** It runs after the last job, and before any hash is saved or any success reported. */
+  readonly finish?: () => Promise<void>
 }
 
 /** A connection carries one transfer at a time. */
@@ -39,15 +57,29 @@ const JOBS_PER_CONNECTION = 4
 /** A few large files fill any line. More of them would only take memory, and time out. */
 const LARGE = { bytesMin: 2 ** 20, atOnce: 3 }
 
+/** Loads the hashes that earlier copies between this folder and this prefix have left. */
+export function folderCopyOf(given: Omit<FolderCopy, 'hashes'>): FolderCopy {
+  const file = new CacheFile(given.invocation.io.env, given.folder, pathText(given.prefix))
+  return { ...given, hashes: new KnownHashes(file) }
+}
+
 /** A file that fails does not stop the others. Returns the exit code. */
 export async function copyAll(
   copy: FolderCopy,
   role: 'read' | 'write',
-  jobs: readonly Job[],
+  { jobs, present: known, skippedLinks = 0, finish }: Work,
 ): Promise<number> {
-  const { invocation, prefix, folder } = copy
-  const counts = { added: 0, replaced: 0, present: 0, folder: 0, size: 0 }
-  const failed: { path: string; problem: string }[] = []
+  const { invocation } = copy
+  const counts = {
+    added: 0,
+    replaced: 0,
+    updated: 0,
+    present: known,
+    skippedLinks,
+    folder: 0,
+    size: 0,
+  }
+  const failed: Failed[] = []
   const [queue, large] = [jobs.values(), new Semaphore(LARGE.atOnce)]
   let code: number = EXIT.ok
   const work = async (client: Client, advance: Advance): Promise<void> => {
@@ -61,7 +93,7 @@ export async function copyAll(
       try {
         const outcome = await (size < LARGE.bytesMin ? begin() : large.run(begin))
         counts[outcome]++
-        if (outcome !== 'present') counts.size += size
+        if (outcome === 'added' || outcome === 'replaced') counts.size += size
       } catch (error) {
         const { message, exitCode, maybeApplied } = failureOf(error)
         const doubt = maybeApplied ? '; it may have been stored, so repeat the command' : ''
@@ -81,24 +113,48 @@ export async function copyAll(
   )
   for (const { path } of queue)
     failed.push({ path, problem: 'the cluster became unavailable before its turn' })
+  await finish?.()
+  copy.hashes.save(failed.length === 0)
+  reportCopy(copy, role, counts, failed)
+  return code
+}
+
+function reportCopy(
+  { invocation, prefix, folder }: FolderCopy,
+  role: 'read' | 'write',
+  counts: Counts,
+  failed: Failed[],
+): void {
   failed.sort((a, b) => (a.path < b.path ? -1 : 1))
   for (const { path, problem } of failed) warn(invocation.io, `${path}: ${problem}`)
-  const { added, replaced, present, size } = counts
-  const files = added + replaced
+  const { added, replaced, updated, skippedLinks, size } = counts
+  const [files, present] = [added + replaced, counts.present + updated]
   const verdict = failed.length === 0 ? 'OK' : `Left out ${counted(failed.length, 'file')} in`
   const figures = [
     `${counted(files, 'file')} copied, ${sizeText(size)}`,
     ...(replaced > 0 ? [`${replaced} replaced`] : []),
     ...(present > 0 ? [`${present} already there`] : []),
+    ...(updated > 0 ? [`${updated} of them got a new date or mode`] : []),
+    ...(skippedLinks > 0 ? [`${counted(skippedLinks, 'link')} skipped`] : []),
   ]
   report(
     invocation,
-    { bucket: prefix.bucket, prefix: prefix.key, folder, files, size, replaced, present, failed },
+    {
+      bucket: prefix.bucket,
+      prefix: prefix.key,
+      folder,
+      files,
+      size,
+      replaced,
+      present,
+      updated,
+      skippedLinks,
+      failed,
+    },
     [
       `${verdict} ${role === 'read' ? escapeControls(folder) : pathText(prefix)}  (${figures.join('; ')})`,
     ],
   )
-  return code
 }
 
 function isServing(client: Client): Promise<boolean> {

@@ -1,111 +1,138 @@
 /** `files get` of a folder. It must never write outside it, or let two keys share one file. */
-import { lstatSync, mkdirSync, realpathSync } from 'node:fs'
+import { type BigIntStats, constants, fstatSync, lstatSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { Client } from '../../../client/client.ts'
 import type { FileInfo } from '../../../protocol/objects.ts'
 import { CommandError } from '../../command.ts'
 import { withOutput } from '../../output/output-file.ts'
 import type { Advance } from '../../output/progress.ts'
-import { unwritable } from '../../output/unwritable.ts'
+import { applyMetadata, dateDownload, fileNeedsUpdate, warnOfMetadata } from '../file-metadata.ts'
 import { ask } from '../requests.ts'
 import { receive, stallMsOf } from '../transfer.ts'
 import { copyAll, type FolderCopy, type Job, type Outcome } from './copy-all.ts'
-import { placeOf } from './place.ts'
+import { Destination } from './destination.ts'
+import { type LocalFile, localFileOf } from './known-hashes.ts'
 import { hasSameContent } from './same-content.ts'
+import { matchNames, spellingsOnDisk } from './spellings.ts'
+import { Twins } from './twins.ts'
 
-export function getFolder(copy: FolderCopy, objects: readonly FileInfo[]): Promise<number> {
-  const { invocation, prefix } = copy
-  const [{ bucket }, stallMs, root] = [prefix, stallMsOf(invocation), madeFolder(copy.folder)]
-  const [parents, swept, twins] = [parentsOf(objects), new Set<string>(), new Twins()]
-  const fetchInto = async (
-    file: string,
-    object: FileInfo,
-    client: Client,
-    advance: Advance,
-  ): Promise<Outcome> => {
-    const old = lstatSync(file, { throwIfNoEntry: false })
-    if (old && !old.isFile())
+export function getFolder(copy: FolderCopy, listed: readonly FileInfo[]): Promise<number> {
+  const { prefix, hashes } = copy
+  const nameOf = ({ key }: FileInfo): string => key.slice(prefix.key.length)
+  const objects = listed.filter((one) => !copy.excludes(nameOf(one)))
+  const [names, destination] = [objects.map(nameOf), new Destination(copy.folder)]
+  const localName = matchNames(names, spellingsOnDisk(destination.root))
+  const [parents, twins, fetcher] = [parentsOf(names), new Twins(names), new Fetcher(copy)]
+  const isKnown = (object: FileInfo): boolean => {
+    const name = nameOf(object)
+    if (twins.has(name) || parents.has(name)) return false
+    const found = destination.look(localName(name))
+    if (!found?.isFile()) return false
+    return hashes.vouchesFor(localFileOf(found), object.etag) && !fileNeedsUpdate(found, object)
+  }
+  const jobOf = (object: FileInfo): Job => ({
+    path: `${prefix.bucket}/${object.key}`,
+    size: object.size,
+    run: async (client, advance) => {
+      const name = nameOf(object)
+      if (parents.has(name) && name !== '' && !name.endsWith('/'))
+        throw new CommandError(
+          'unwritable',
+          'other keys need its name for a folder, so get it alone',
+        )
+      const path = destination.placeOf(localName(name), object.size === 0)
+      if (path === null) return 'folder'
+      return twins.run(name, path, () => fetcher.fetch(path, object, client, advance))
+    },
+  })
+  // A marker of a folder that exists needs no job, and is not counted.
+  const wanted = objects.filter((one) => {
+    const name = nameOf(one)
+    if (one.size > 0 || !name.endsWith('/')) return true
+    return !destination.look(localName(name).slice(0, -1))?.isDirectory()
+  })
+  const jobs = wanted.filter((one) => !isKnown(one)).map(jobOf)
+  const present = wanted.length - jobs.length
+  return copyAll(copy, 'read', { jobs, present, finish: () => destination.flush() })
+}
+
+function parentsOf(names: readonly string[]): Set<string> {
+  const parents = new Set<string>()
+  for (const name of names)
+    for (let at = name.indexOf('/'); at !== -1; at = name.indexOf('/', at + 1))
+      parents.add(name.slice(0, at))
+  return parents
+}
+
+/** Makes single files equal to their objects. Each is flushed, but its folder is not. */
+class Fetcher {
+  readonly #copy: FolderCopy
+  readonly #stallMs: number
+  readonly #swept = new Set<string>()
+
+  constructor(copy: FolderCopy) {
+    this.#copy = copy
+    this.#stallMs = stallMsOf(copy.invocation)
+  }
+
+  async fetch(path: string, object: FileInfo, client: Client, advance: Advance): Promise<Outcome> {
+    const found = lstatSync(path, { bigint: true, throwIfNoEntry: false })
+    if (found && !found.isFile())
       throw new CommandError(
         'unwritable',
-        `${file} must be a regular file, but is a link, a folder or a special file`,
+        `${path} must be a regular file, but is a link, a folder or a special file`,
       )
-    if (old && (await hasSameContent(client, file, bucket, object))) return 'present'
-    const path = { bucket, key: object.key }
-    const download = { path, info: await ask(client, 'files.open', path), stallMs }
-    const isSwept = swept.has(dirname(file))
-    swept.add(dirname(file))
+    const old = found && { ...localFileOf(found), path }
+    if (old && (await hasSameContent(this.#copy, client, old, object))) {
+      if (!fileNeedsUpdate(old, object)) return 'present'
+      try {
+        await this.#update(old, object)
+        return 'updated'
+      } catch (error) {
+        warnOfMetadata(this.#copy.invocation, path, error)
+        return 'present'
+      }
+    }
+    await this.#download(path, object.key, client, advance)
+    return old ? 'replaced' : 'added'
+  }
+
+  async #download(file: string, key: string, client: Client, advance: Advance): Promise<void> {
+    const { invocation, prefix, hashes } = this.#copy
+    const path = { bucket: prefix.bucket, key }
+    const info = await ask(client, 'files.open', { ...path, withMetadata: true })
+    const download = { path, info, stallMs: this.#stallMs }
+    const isSwept = this.#swept.has(dirname(file))
+    this.#swept.add(dirname(file))
+    let written: BigIntStats | undefined
+    const finish = (fd: number): void => {
+      dateDownload(invocation, file, fd, info)
+      written = fstatSync(fd, { bigint: true })
+    }
     await withOutput(
       invocation,
       file,
       (write) =>
         receive(client, download, (piece) => write(piece).then(() => advance(piece.length))),
-      { isSwept },
+      { isSwept, isOneOfMany: true, finish },
     )
-    return old ? 'replaced' : 'added'
+    if (written) hashes.noteWritten(file, written, info.etag)
   }
-  const jobOf = (object: FileInfo): Job => ({
-    path: `${bucket}/${object.key}`,
-    size: object.size,
-    run: async (client, advance) => {
-      if (parents.has(object.key) && !object.key.endsWith('/'))
-        throw new CommandError(
-          'unwritable',
-          'other keys need its name for a folder, so get it alone',
-        )
-      const file = placeOf(root, object.key.slice(prefix.key.length), object.size === 0)
-      return file === null
-        ? 'folder'
-        : twins.run(file, () => fetchInto(file, object, client, advance))
-    },
-  })
-  return copyAll(copy, 'read', objects.map(jobOf))
-}
 
-function madeFolder(folder: string): string {
-  try {
-    mkdirSync(folder, { recursive: true })
-    return realpathSync.native(folder)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw unwritable(folder, error)
-    throw new CommandError('unwritable', `${folder} must be a folder, but is a file`)
-  }
-}
-
-function parentsOf(objects: readonly FileInfo[]): Set<string> {
-  const parents = new Set<string>()
-  for (const { key } of objects)
-    for (const { index } of key.matchAll(/\//g)) parents.add(key.slice(0, index))
-  return parents
-}
-
-/**
- * Some file systems take names that differ only in case, in Unicode form or in final dots for one
- * name. Such files are written in turn, so that the inode shows whether this one does.
- */
-class Twins {
-  readonly #earlier = new Map<string, Promise<readonly string[]>>()
-
-  run(file: string, write: () => Promise<Outcome>): Promise<Outcome> {
-    const folded = file
-      .toLowerCase()
-      .toUpperCase()
-      .normalize()
-      .replace(/[. ]+(?=\/|$)/g, '')
-    const earlier = this.#earlier.get(folded) ?? Promise.resolve([])
-    const inodeOf = (path: string): bigint | undefined =>
-      lstatSync(path, { bigint: true, throwIfNoEntry: false })?.ino
-    const written = earlier.then((files) => {
-      const twin = files.find((one) => inodeOf(one) === inodeOf(file))
-      if (twin === undefined) return write()
-      throw new CommandError('unwritable', `on this disk it would replace ${twin}, so get it alone`)
-    })
-    this.#earlier.set(
-      folded,
-      written.then(
-        async () => [...(await earlier), file],
-        () => earlier,
-      ),
-    )
-    return written
+  /**
+   * The old date would hide a write that came after the comparison, so such a file is left as it
+   * is. The stamp changes here, and so the next run reads the file once more.
+   */
+  async #update(old: LocalFile & { readonly path: string }, object: FileInfo): Promise<void> {
+    const handle = await open(old.path, constants.O_RDONLY | constants.O_NOFOLLOW)
+    try {
+      if (localFileOf(fstatSync(handle.fd, { bigint: true })).stamp !== old.stamp)
+        throw new Error('it changed while it was compared')
+      applyMetadata(handle.fd, object, object.metadata?.mtime === undefined)
+      await handle.sync()
+    } finally {
+      await handle.close()
+    }
   }
 }

@@ -5,9 +5,14 @@ import { CommandError } from '../../command.ts'
 
 /**
  * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
- * Throws if the key or a symbolic link could lead elsewhere.
+ * Throws if the key or a symbolic link could lead elsewhere. `passed` gets each of those folders.
  */
-export function placeOf(folder: string, key: string, isEmpty: boolean): string | null {
+export function placeOf(
+  folder: string,
+  key: string,
+  isEmpty: boolean,
+  passed?: Set<string>,
+): string | null {
   const names = key.split('/')
   const isMarker = isEmpty && names.at(-1) === ''
   if (names.slice(0, isMarker ? -1 : undefined).some((one) => ['', '.', '..'].includes(one)))
@@ -19,6 +24,7 @@ export function placeOf(folder: string, key: string, isEmpty: boolean): string |
     if (found === undefined) mkdirSync(place)
     else if (!found.isDirectory())
       throw new CommandError('unwritable', `${place} must be a folder, but is a file or a link`)
+    passed?.add(place)
   }
   return isMarker ? null : join(place, `${names.at(-1)}`)
 }

@@ -1,73 +1,74 @@
-/** `files put` of a folder. It follows no symbolic link inside it, so it reads nothing outside. */
+/** `files put` of a folder. It reads nothing outside it. */
 
-import { isUtf8 } from 'node:buffer'
-import { lstatSync, readdirSync } from 'node:fs'
 import { extname } from 'node:path'
 import { lookup } from 'mime-types'
+import { callAdmin } from '../../../client/admin/call.ts'
+import type { Client } from '../../../client/client.ts'
 import { sourceOf } from '../../../client/files/sources.ts'
-import { CommandError } from '../../command.ts'
-import { unreadable } from '../../data/input-stream.ts'
-import { ask, filesAt } from '../requests.ts'
+import { CommandError, switchFlag } from '../../command.ts'
+import type { Advance } from '../../output/progress.ts'
+import { metadataOf, objectNeedsUpdate } from '../file-metadata.ts'
+import { ask } from '../requests.ts'
 import { send, stallMsOf } from '../transfer.ts'
 import { openSource } from '../upload-source.ts'
-import { copyAll, type FolderCopy, type Job } from './copy-all.ts'
+import { copyAll, type FolderCopy, type Job, type Outcome } from './copy-all.ts'
+import { counterpartsOf } from './counterparts.ts'
 import { hasSameContent } from './same-content.ts'
-
-interface Entry {
-  /** The path within the folder. That of an empty folder ends with a slash. */
-  readonly name: string
-  readonly size?: number
-  readonly problem?: string
-}
+import { matchNames, spellingsAmong } from './spellings.ts'
+import { type Entry, entriesOf } from './walk.ts'
 
 export async function putFolder(copy: FolderCopy): Promise<number> {
-  const { invocation, prefix, folder } = copy
+  const { invocation, prefix, folder, hashes } = copy
   const [{ bucket }, root, stallMs] = [prefix, folder.replace(/\/*$/, '/'), stallMsOf(invocation)]
-  const stored = new Map((await filesAt(copy.client, prefix)).map((one) => [one.key, one]))
+  const entries = entriesOf(root, copy.excludes)
+  const names = entries.map(({ name }) => name)
+  const query = { bucket, prefix: prefix.key, delimiter: '', withMetadata: true }
+  const stored = await counterpartsOf(prefix.key, names, (after) =>
+    ask(copy.client, 'files.list', { ...query, after }),
+  )
+  const storedName = matchNames(names, spellingsAmong(stored.keys()))
   // A user with narrow grants is not told this count.
   const isAllReadable = (await copy.client.status()).objects?.unreadableChunks === 0
-  const jobOf = ({ name, size = 0, problem }: Entry): Job => ({
-    path: root + name,
-    size,
-    run: async (client, advance) => {
-      if (problem !== undefined) throw new CommandError('io', problem)
-      const [file, key] = [root + name, prefix.key + name]
-      const old = stored.get(key)
-      const upload = { bucket, key, stallMs, mediaType: lookup(extname(key)) || '' }
-      if (name.endsWith('/')) {
-        if (!old) await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
-        return 'folder'
-      }
-      const isSame = old && (await hasSameContent(client, file, bucket, old))
-      // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
-      if (
-        isSame &&
-        (isAllReadable || !(await ask(client, 'files.where', { bucket, key })).isUnreadable)
-      )
-        return 'present'
-      const source = await openSource(invocation.io, file)
-      await send(client, { ...upload, source }, advance).finally(source.close)
-      return old ? 'replaced' : 'added'
-    },
-  })
-  return copyAll(copy, 'write', Array.from(entriesAt(root, ''), jobOf))
-}
-
-function* entriesAt(root: string, name: string): Generator<Entry> {
-  try {
-    const found = lstatSync(root + name)
-    if (found.isFile()) return yield { name, size: found.size }
-    if (!found.isDirectory()) {
-      const kind = found.isSymbolicLink() ? 'a symbolic link' : 'a pipe, socket or device'
-      return yield { name, problem: `it must be a file or a folder, but is ${kind}` }
+  const store = async (entry: Entry, client: Client, advance: Advance): Promise<Outcome> => {
+    if (entry.problem !== undefined) throw new CommandError('io', entry.problem)
+    const [{ file }, path, name] = [entry, root + entry.name, storedName(entry.name)]
+    const [key, old] = [prefix.key + name, stored.get(name)]
+    const upload = { bucket, key, stallMs, mediaType: lookup(extname(key)) || '' }
+    if (!file) {
+      if (!old) await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
+      return 'folder'
     }
-    const [inner, children] = [name && `${name}/`, readdirSync(root + name, 'buffer')]
-    if (children.length === 0 && inner !== '') yield { name: inner }
-    for (const bytes of children.map((one) => Buffer.from(one))) {
-      if (isUtf8(bytes)) yield* entriesAt(root, `${inner}${bytes}`)
-      else yield { name: `${inner}${bytes}`, problem: 'its name must be UTF-8, but is not' }
+    // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
+    if (
+      old &&
+      (await hasSameContent(copy, client, { ...file, path }, old)) &&
+      (isAllReadable || !(await ask(client, 'files.where', { bucket, key })).isUnreadable)
+    ) {
+      if (!objectNeedsUpdate(old, file)) return 'present'
+      const change = { bucket, key, etag: old.etag, metadata: metadataOf(file) }
+      await callAdmin(client, 'files.set-metadata', change, { timeoutMs: stallMs })
+      return 'updated'
     }
-  } catch (error) {
-    yield { name, problem: unreadable('it', error).message }
+    await hashes.learn(path, async () => {
+      const source = await openSource(invocation.io, path)
+      return (await send(client, { ...upload, source }, advance).finally(source.close)).etag
+    })
+    return old ? 'replaced' : 'added'
   }
+  const isKnown = ({ name, file }: Entry): boolean => {
+    const old = stored.get(storedName(name))
+    if (!old || !file || !isAllReadable) return false
+    return hashes.vouchesFor(file, old.etag) && !objectNeedsUpdate(old, file)
+  }
+  const skipsLinks = switchFlag(invocation, 'skip-links')
+  const work = { jobs: [] as Job[], present: 0, skippedLinks: 0 }
+  for (const entry of entries) {
+    if (entry.isLink && skipsLinks) work.skippedLinks++
+    else if (isKnown(entry)) work.present++
+    else {
+      const run: Job['run'] = (client, advance) => store(entry, client, advance)
+      work.jobs.push({ path: root + entry.name, size: entry.file?.size ?? 0, run })
+    }
+  }
+  return copyAll(copy, 'write', work)
 }

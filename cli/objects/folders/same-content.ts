@@ -1,33 +1,58 @@
 /** Compares a local file with an object, without fetching the object. */
 import { createHash } from 'node:crypto'
-import { createReadStream, statSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import type { Client } from '../../../client/client.ts'
-import type { FileInfo } from '../../../protocol/objects.ts'
+import { FILE_PIECE_BYTES, type FileInfo } from '../../../protocol/objects.ts'
 import { ask } from '../requests.ts'
+import type { FolderCopy } from './copy-all.ts'
+import type { LocalFile } from './known-hashes.ts'
 
 export async function hasSameContent(
+  { hashes, prefix: { bucket } }: FolderCopy,
   client: Client,
-  file: string,
-  bucket: string,
+  file: LocalFile & { readonly path: string },
   { key, size, etag }: FileInfo,
 ): Promise<boolean> {
-  if (statSync(file).size !== size) return false
-  if (!etag.includes('-')) return (await md5Of(file, 0, size)).toString('hex') === etag
+  if (file.size !== size) return false
+  if (hashes.vouchesFor(file, etag)) return true
+  if (!etag.includes('-'))
+    return (await hashes.learn(file.path, () => md5Of(file.path, 0, size, true))) === etag
   // A multipart ETag is the MD5 of the parts' MD5s. If the node names no parts, nothing matches.
   const { partSizes = [] } = await ask(client, 'files.where', { bucket, key })
-  const hash = createHash('md5')
-  let start = 0
-  for (const length of partSizes) {
-    hash.update(await md5Of(file, start, length))
-    start += length
+  const etagOfParts = async (): Promise<string> => {
+    const hash = createHash('md5')
+    let start = 0
+    for (const [at, length] of partSizes.entries()) {
+      hash.update(await md5Of(file.path, start, length, at === partSizes.length - 1), 'hex')
+      start += length
+    }
+    return `${hash.digest('hex')}-${partSizes.length}`
   }
-  return `${hash.digest('hex')}-${partSizes.length}` === etag
+  return (await hashes.learn(file.path, etagOfParts)) === etag
 }
 
-async function md5Of(file: string, start: number, length: number): Promise<Buffer> {
-  const hash = createHash('md5')
-  if (length > 0)
-    for await (const bytes of createReadStream(file, { start, end: start + length - 1 }))
-      hash.update(bytes)
-  return hash.digest()
+/**
+ * The file may have grown since its size was compared. So the last part takes one more byte if
+ * there is one, and the hash of the file's beginning never passes for that of the whole.
+ */
+async function md5Of(
+  path: string,
+  start: number,
+  length: number,
+  isLast: boolean,
+): Promise<string> {
+  const end = start + length + Number(isLast)
+  const buffer = Buffer.allocUnsafe(Math.min(FILE_PIECE_BYTES, end - start))
+  const [hash, handle] = [createHash('md5'), await open(path)]
+  try {
+    for (let at = start; at < end; ) {
+      const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, end - at), at)
+      if (bytesRead === 0) break
+      hash.update(buffer.subarray(0, bytesRead))
+      at += bytesRead
+    }
+    return hash.digest('hex')
+  } finally {
+    await handle.close()
+  }
 }

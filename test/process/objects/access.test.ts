@@ -134,6 +134,7 @@ access('every native request needs a grant or a role', async () => {
     isPublic: true,
     size: 0,
     mediaType: '',
+    ...{ etag: '*', metadata: {} },
     md5: hash('md5', ''),
     user: 'tester',
     ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },

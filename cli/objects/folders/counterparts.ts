@@ -1,0 +1,61 @@
+/**
+ * Lists the objects that local names may correspond to, and skips the pages between them. So a
+ * small folder costs little in a large bucket, and no folder costs more than a whole listing.
+ */
+import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
+import { isObjectKey } from '../../../protocol/object-names.ts'
+import type { FileInfo, FilePage } from '../../../protocol/objects.ts'
+import { NON_ASCII } from './spellings.ts'
+
+/** In packed UTF-8, which sorts as a listing does, this is above every byte of a key. */
+const ABOVE_ALL = '\xff'
+
+/** Returns the objects by their names below the prefix. It may return others too. */
+export async function counterpartsOf(
+  prefix: string,
+  names: readonly string[],
+  pageAfter: (key: string) => Promise<FilePage>,
+): Promise<Map<string, FileInfo>> {
+  const found = new Map<string, FileInfo>()
+  const read = async (after: string): Promise<string> => {
+    const { files, next } = await pageAfter(after)
+    for (const one of files) found.set(one.key.slice(prefix.length), one)
+    return next === null ? ABOVE_ALL : packUtf8(next)
+  }
+  // The first page is always read, so that a missing bucket or grant fails an empty folder too.
+  let reached = await read('')
+  if (reached === ABOVE_ALL) return found
+  for (const start of startsOf(prefix, names)) {
+    const end = start.endsWith('/') ? start + ABOVE_ALL : start
+    while (reached < end) {
+      const before = packUtf8(keyBefore(unpackUtf8(start)))
+      reached = await read(unpackUtf8(before > reached ? before : reached))
+    }
+  }
+  return found
+}
+
+/**
+ * Returns the keys to look up, and the folders to list whole, packed and in order. The first part
+ * of a name that is not ASCII may be stored composed or decomposed, and so may each part below it.
+ */
+function startsOf(prefix: string, names: readonly string[]): string[] {
+  const starts = new Set<string>()
+  for (const name of names) {
+    const at = name.search(NON_ASCII)
+    const part = at === -1 ? name : name.slice(0, name.indexOf('/', at) + 1 || undefined)
+    starts.add(part)
+    if (at !== -1) starts.add(part.normalize('NFC')).add(part.normalize('NFD'))
+  }
+  const keys = Array.from(starts, (one) => prefix + one).filter(isObjectKey)
+  return keys.map((key) => packUtf8(key)).sort()
+}
+
+/** A page begins *after* a key, so this returns one that is just below the wanted key. */
+function keyBefore(key: string): string {
+  const points = [...key]
+  const last = points.pop()?.codePointAt(0) as number
+  // The code points below U+E000 are surrogates, which no key has.
+  const lower = points.join('') + String.fromCodePoint(last === 0xe000 ? 0xd7ff : last - 1)
+  return isObjectKey(`${lower}\u{10ffff}`) ? `${lower}\u{10ffff}` : lower
+}

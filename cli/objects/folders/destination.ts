@@ -1,0 +1,66 @@
+/** The local folder of `files get`. It knows which of its folders are not flushed yet. */
+import { type BigIntStats, lstatSync, mkdirSync, realpathSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { syncOutputFolder } from '../../../base/files/atomic-file.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
+import { CommandError } from '../../command.ts'
+import { unwritable } from '../../output/unwritable.ts'
+import { placeOf } from './place.ts'
+
+/** Concurrent flushes share one commit of the file system's journal. */
+const FLUSHES_AT_ONCE = 16
+const NO_PATH = /(^|\/)\.{0,2}(\/|$)/
+
+export class Destination {
+  readonly root: string
+  /** The folders whose entries `flush` must make durable. */
+  readonly #unflushed = new Set<string>()
+  /** Whether each name that `look` has passed is a folder, and no link. */
+  readonly #folders = new Map([['', true]])
+
+  /** Makes the folder. Throws CommandError. */
+  constructor(folder: string) {
+    try {
+      const first = mkdirSync(folder, { recursive: true })
+      this.root = realpathSync.native(folder)
+      const top = first === undefined ? this.root : dirname(realpathSync.native(first))
+      for (let at = this.root; at.length > top.length; at = dirname(at))
+        this.#unflushed.add(dirname(at))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw unwritable(folder, error)
+      throw new CommandError('unwritable', `${folder} must be a folder, but is a file`)
+    }
+  }
+
+  /**
+   * Returns what has this name, or undefined if it cannot tell. It checks each folder on the way
+   * only once, so nothing may be written on the strength of it.
+   */
+  look(name: string): BigIntStats | undefined {
+    if (NO_PATH.test(name)) return undefined
+    const parent = name.slice(0, Math.max(0, name.lastIndexOf('/')))
+    if (!this.#folders.has(parent))
+      this.#folders.set(parent, this.look(parent)?.isDirectory() === true)
+    if (!this.#folders.get(parent)) return undefined
+    try {
+      return lstatSync(`${this.root}/${name}`, { bigint: true, throwIfNoEntry: false })
+    } catch {
+      return undefined
+    }
+  }
+
+  /** A folder that exists is noted for `flush` too, because an interrupted run may have filled it. */
+  placeOf(name: string, isEmpty: boolean): string | null {
+    return placeOf(this.root, name, isEmpty, this.#unflushed.add(this.root))
+  }
+
+  /** Makes the names of all placed files and folders durable. Throws CommandError. */
+  async flush(): Promise<void> {
+    const flushes = new Semaphore(FLUSHES_AT_ONCE)
+    const flushOne = (folder: string): Promise<void> =>
+      flushes
+        .run(() => syncOutputFolder(folder))
+        .catch((error) => Promise.reject(unwritable(folder, error)))
+    await Promise.all(Array.from(this.#unflushed, flushOne))
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * Remembers the ETag of each file by its *stamp*: device, inode, size, mtime and ctime. A program
+ * can restore the mtime after a write, but not the ctime. This must never vouch for a file that has
+ * changed; docs/internals/folders.md lists the cases.
+ */
+import { type BigIntStats, lstatSync, statfsSync } from 'node:fs'
+import type { CacheFile } from './cache-file.ts'
+
+/** What a copy keeps of a file's `lstat`. */
+export interface LocalFile extends Pick<BigIntStats, 'mtimeNs' | 'mode'> {
+  readonly size: number
+  readonly stamp: string
+}
+
+/**
+ * The types of `statfs` on Linux whose inodes are stable, and whose ctime follows each write by
+ * this machine's clock. FAT has neither. NFS, SMB and FUSE promise neither.
+ */
+const TRUSTED_TYPES = Object.values({
+  ext4: 0xef53,
+  xfs: 0x58465342,
+  btrfs: 0x9123683e,
+  zfs: 0x2fc12fc1,
+  f2fs: 0xf2f52010,
+  bcachefs: 0xca451a4e,
+  tmpfs: 0x01021994,
+  overlay: 0x794c7630,
+})
+/**
+ * Two writes this close may get the same timestamp. The kernel's clock for files ticks every 10 ms
+ * at worst, and some disks keep only whole seconds.
+ */
+const TICK_MS = { fine: 100, whole: 2100 }
+
+export function localFileOf(found: BigIntStats): LocalFile {
+  const { size, mtimeNs, mode } = found
+  return { size: Number(size), mtimeNs, mode, stamp: stampOf(found) }
+}
+
+export class KnownHashes {
+  readonly #file: Pick<CacheFile, 'load' | 'save'>
+  /** Each line is a stamp and an ETag. */
+  readonly #loaded: ReadonlySet<string>
+  readonly #used = new Set<string>()
+  readonly #trustedDevices = new Map<bigint, boolean>()
+  #hasNews = false
+
+  constructor(file: Pick<CacheFile, 'load' | 'save'>) {
+    this.#file = file
+    this.#loaded = new Set(file.load())
+  }
+
+  vouchesFor({ stamp }: LocalFile, etag: string): boolean {
+    const line = `${stamp} ${etag}`
+    if (!this.#loaded.has(line)) return false
+    this.#used.add(line)
+    return true
+  }
+
+  /**
+   * Runs `read`, which reads the file and returns its ETag. That is remembered only if the file was
+   * at rest before, because a write in the tick of the last one leaves the stamp as it is.
+   */
+  async learn(path: string, read: () => Promise<string>): Promise<string> {
+    const nowMs = Date.now()
+    const before = lookAt(path)
+    const etag = await read()
+    const after = lookAt(path)
+    if (!before || !after || stampOf(before) !== stampOf(after)) return etag
+    const tickMs = hasWholeSeconds(before) ? TICK_MS.whole : TICK_MS.fine
+    if (nowMs - Number(before.ctimeMs) > tickMs) this.#add(path, before, etag)
+    return etag
+  }
+
+  /**
+   * Remembers a file that this run has just flushed and renamed. `own` is its `fstat` as a draft.
+   * Its ctime is fresh, so it is the mtime that must show a further
+   * write: that is certain only if it is no time of this moment.
+   */
+  noteWritten(path: string, own: BigIntStats, etag: string): void {
+    const now = lookAt(path)
+    if (now?.ino !== own.ino || now.size !== own.size || now.mtimeNs !== own.mtimeNs) return
+    const isApart = Math.abs(Number(now.ctimeMs - now.mtimeMs)) > TICK_MS.fine
+    if (isApart && !hasWholeSeconds(now)) this.#add(path, now, etag)
+  }
+
+  /** After a complete run, the lines that it has not used belong to files that are gone. */
+  save(isComplete: boolean): void {
+    if (!this.#hasNews) return
+    this.#file.save([...(isComplete ? this.#used : new Set([...this.#loaded, ...this.#used]))])
+  }
+
+  #add(path: string, found: BigIntStats, etag: string): void {
+    const isTrusted = this.#trustedDevices.get(found.dev) ?? isOnTrustedDisk(path)
+    this.#trustedDevices.set(found.dev, isTrusted)
+    if (!isTrusted || !found.isFile() || !found.ino || !found.ctimeNs) return
+    this.#used.add(`${stampOf(found)} ${etag}`)
+    this.#hasNews = true
+  }
+}
+
+function stampOf({ dev, ino, size, mtimeNs, ctimeNs }: BigIntStats): string {
+  return `${dev} ${ino} ${size} ${mtimeNs} ${ctimeNs}`
+}
+
+function hasWholeSeconds({ ctimeNs }: BigIntStats): boolean {
+  return Number(ctimeNs) > 0 && ctimeNs % 1_000_000_000n === 0n
+}
+
+function lookAt(path: string): BigIntStats | undefined {
+  try {
+    return lstatSync(path, { bigint: true })
+  } catch {
+    return undefined
+  }
+}
+
+function isOnTrustedDisk(path: string): boolean {
+  try {
+    const { type } = statfsSync(path)
+    // macOS numbers its types as it loads them. That of the system's disk is APFS.
+    if (process.platform === 'darwin') return type === statfsSync('/').type
+    return process.platform === 'linux' && TRUSTED_TYPES.includes(type >>> 0)
+  } catch {
+    return false
+  }
+}

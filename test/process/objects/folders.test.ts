@@ -14,18 +14,14 @@ import { loseCopy, readIfPresent } from '../../support/process/chunk-damage.ts'
 import {
   cleanUp,
   eventually,
-  type NodeOptions,
   type NodeProcess,
-  Running,
-  raft,
-  runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { chunkFilesOf, sdkClient, startS3Cluster } from '../../support/process/s3-cluster.ts'
+import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { areInstalled } from '../etcd/programs.ts'
-import { outputOf, rcloneAt, startProgram } from './s3-programs.ts'
+import { startSite } from './folder-site.ts'
 
 const cwd = temporaryDirectory()
 const at = (name: string): string => join(cwd, name)
@@ -35,40 +31,9 @@ const numbered = (count: number) =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [`${n % 7}/${n}`, `${n}`]))
 const pathsOf = ({ failed }: { failed: { path: string }[] }) => failed.map(({ path }) => path)
 
-async function startSite(given: NodeOptions = {}) {
-  const {
-    nodes,
-    options,
-    credentials,
-    endpoints: [endpoint = ''],
-  } = await startS3Cluster(1, given)
-  const { env } = options
-  const run = async (line: string, code = 0, runtime: 'node' | 'bun' | 'deno' = 'node') => {
-    const end = await raft([...line.split(' '), '--json'], {
-      env,
-      cwd,
-      runtime,
-      deadlineMs: 120_000,
-    })
-    assert.is(end.code, code, `${line}\n${end.stdout}${end.stderr}`)
-    return { ...JSON.parse(end.stdout), stderr: end.stderr }
-  }
-  const counts = async (line: string) => {
-    const { files, replaced, present, stderr } = await run(line)
-    assert.is(stderr, '')
-    return [files, replaced, present]
-  }
-  const start = (line: string) =>
-    new Running({ command: [...runtimeCommand('node'), ...line.split(' ')], env, cwd })
-  const rclone = (line: string) =>
-    outputOf(startProgram([...rcloneAt(endpoint), ...line.split(' ')], endpoint, credentials, cwd))
-  await run('bucket create box')
-  return { node: nodes[0], run, counts, start, rclone, sdk: sdkClient(endpoint, credentials) }
-}
-
 let site: Awaited<ReturnType<typeof startSite>>
 test.before(async () => {
-  site = await startSite()
+  site = await startSite(cwd)
 })
 test.after(cleanUp)
 
@@ -242,7 +207,7 @@ const withRelease = haveRelease('0.4.0') ? test : test.skip
 withRelease(
   'a node of 0.4.0 with few connections serves, and at its loss the rest is named',
   async () => {
-    const old = await startSite({
+    const old = await startSite(cwd, {
       cli: releaseCli('0.4.0'),
       topic: `old-${randomBytes(9).toString('hex')}`,
       args: ['--max-clients', '4'],

@@ -9,7 +9,6 @@ import { createHash, randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, isAbsolute, join } from 'node:path'
-import { promisify } from 'node:util'
 import { processExists } from '../process-exists.ts'
 import { heirOf, isShared, setOwner } from './owner.ts'
 import { writeAll } from './write-all.ts'
@@ -97,7 +96,9 @@ export class AtomicFile {
    * before it gets its name, so a power cut until then leaves the old file or the whole new one.
    */
   async commitContent(): Promise<void> {
-    await promisify(fs.fsync)(this.fd)
+    await new Promise<void>((resolve, reject) =>
+      fs.fsync(this.fd, (error) => (error ? reject(error) : resolve())),
+    )
     this.#rename()
   }
 

@@ -26,9 +26,9 @@ export function withMetadata(headers: readonly Pair[], metadata: FileMetadata = 
 }
 
 /**
- * Copies the object onto itself, which moves no chunk. Its other headers, its tags and its ACL stay.
- * So does its upload time, because lifecycle rules count from that. The copy is refused if the
- * object has another ETag or changes meanwhile, so it never brings back replaced content.
+ * Copies the object onto itself, which moves no chunk. Its other headers, its tags and its ACL
+ * stay. So does its upload time, because lifecycle rules count from that. The copy is refused if
+ * the object has another ETag or changes meanwhile, so it never brings back replaced content.
  */
 export async function setMetadata(
   store: ObjectStore,

@@ -114,7 +114,7 @@ export async function copyAll(
   for (const { path } of queue)
     failed.push({ path, problem: 'the cluster became unavailable before its turn' })
   await finish?.()
-  copy.hashes.save(failed.length === 0)
+  copy.hashes.save()
   reportCopy(copy, role, counts, failed)
   return code
 }

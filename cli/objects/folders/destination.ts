@@ -49,7 +49,9 @@ export class Destination {
     }
   }
 
-  /** A folder that exists is noted for `flush` too, because an interrupted run may have filled it. */
+  /**
+   * A folder that exists is noted for `flush` too, because an interrupted run may have filled it.
+   */
   placeOf(name: string, isEmpty: boolean): string | null {
     return placeOf(this.root, name, isEmpty, this.#unflushed.add(this.root))
   }

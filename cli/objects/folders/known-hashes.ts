@@ -84,10 +84,9 @@ export class KnownHashes {
     if (isApart && !hasWholeSeconds(now)) this.#add(path, now, etag)
   }
 
-  /** After a complete run, the lines that it has not used belong to files that are gone. */
-  save(isComplete: boolean): void {
-    if (!this.#hasNews) return
-    this.#file.save([...(isComplete ? this.#used : new Set([...this.#loaded, ...this.#used]))])
+  /** The lines that this run has not used are dropped, so the cache never outgrows its folder. */
+  save(): void {
+    if (this.#hasNews) this.#file.save([...this.#used])
   }
 
   #add(path: string, found: BigIntStats, etag: string): void {

@@ -83,6 +83,17 @@ onLinux('a repeated copy reads nothing, but sees a change of the same size and d
   assert.is((await traced(put)).files, 2)
 })
 
+test('Bun and Deno see a change of the same size and date too', async () => {
+  for (const runtime of ['bun', 'deno'] as const)
+    for (const a of ['old', 'new']) {
+      writeFiles(at(`same-${runtime}`), { a })
+      setDate(`same-${runtime}/a`, JUNE_2015)
+      await untilAtRest()
+      const { files } = await site.run(`files put same-${runtime} box/${runtime}`, 0, runtime)
+      assert.is(files, 1, runtime)
+    }
+})
+
 onLinux('a copy of the home folder keeps its cache elsewhere', async () => {
   const env = { HOME: writeFiles(at('home'), { a: 'a' }), XDG_CACHE_HOME: '' }
   await untilAtRest()

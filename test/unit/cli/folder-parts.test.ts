@@ -33,7 +33,7 @@ async function isRemembered(teach: (hashes: KnownHashes, path: string) => unknow
   fs.writeFileSync(path, 'old')
   const hashes = new KnownHashes(cache)
   await teach(hashes, path)
-  hashes.save(true)
+  hashes.save()
   const file = localFileOf(fs.lstatSync(path, { bigint: true }))
   return new KnownHashes(cache).vouchesFor(file, 'etag')
 }

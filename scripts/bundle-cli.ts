@@ -40,9 +40,7 @@ const requirePackages: Plugin = {
   setup({ onResolve, onLoad }) {
     const namespace = 'package'
     onResolve({ filter: /^[^.]/ }, ({ kind, path }) =>
-      kind === 'dynamic-import' &&
-      (path in dependencies || path === 'esbuild') &&
-      !ES_MODULES.includes(path)
+      kind === 'dynamic-import' && path in dependencies && !ES_MODULES.includes(path)
         ? { path, namespace }
         : null,
     )
@@ -50,22 +48,6 @@ const requirePackages: Plugin = {
       contents: `module.exports = require('${path}')`,
       resolveDir: ROOT,
     }))
-  },
-}
-
-/**
- * The package esbuild has an install script, for which pnpm fails the whole install. So its
- * JavaScript API is shipped in dist/, where it must be a file lib/main.js, and only its binaries
- * are dependencies.
- */
-const ESBUILD_COPY = '../cjs/esbuild'
-const shippedEsbuild: Plugin = {
-  name: 'shipped esbuild',
-  setup({ onResolve }) {
-    // `import()` stays for `requirePackages`: Deno would take the file for an ES module.
-    onResolve({ filter: /^esbuild$/ }, ({ kind }) =>
-      kind === 'require-call' ? { path: `${ESBUILD_COPY}/lib/main.js`, external: true } : null,
-    )
   },
 }
 
@@ -96,7 +78,7 @@ function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
     // The package has the sources.
     sourcesContent: false,
     logOverride: { 'empty-import-meta': 'error' },
-    plugins: [ownPlace, shippedEsbuild, requirePackages, ...plugins],
+    plugins: [ownPlace, requirePackages, ...plugins],
   })
 }
 
@@ -108,8 +90,9 @@ function writeProgram(name: string, lines: readonly string[]): void {
 
 await Promise.all([bundle('cli.cjs', []), bundle('cli-short.cjs', [onlyShortCommands])])
 
+// functions/build/project/esbuild.ts loads this copy, which works only as a file lib/main.js.
 for (const file of ['lib/main.js', 'LICENSE.md']) {
-  cpSync(join(ROOT, 'node_modules/esbuild', file), join(OUT, ESBUILD_COPY, file), {
+  cpSync(join(ROOT, 'node_modules/esbuild', file), join(ROOT, 'dist/cjs/esbuild', file), {
     dereference: true,
   })
 }

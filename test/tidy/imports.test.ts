@@ -118,7 +118,6 @@ imports('every package that the product imports is a dependency', () => {
   const dependencies: Record<string, unknown> = {
     ...declared.dependencies,
     ...declared.peerDependencies,
-    esbuild,
     // workerd itself supplies these modules to functions/workerd/inside/.
     'cloudflare-internal:sockets': true,
     'cloudflare:node': true,
@@ -137,6 +136,8 @@ imports('every package that the product imports is a dependency', () => {
     importsOf(path, read(path))
       .filter(({ specifier, target }) => !/^(\.|node:)/.test(specifier) && !dependencies[target])
       .filter(({ target }) => !isBundled(path, target))
+      // An install has no package esbuild, so its code must come from `loadEsbuild`.
+      .filter(({ target, typeOnly }) => !(target === 'esbuild' && typeOnly))
       .map(({ target }) => `${path} -> ${target}`),
   )
   assert.equal(undeclared, [])

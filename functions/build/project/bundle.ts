@@ -3,6 +3,7 @@ import { builtinModules, isBuiltin } from 'node:module'
 import type { Plugin } from 'esbuild'
 import type { Source } from '../../store/source.ts'
 import { checkSize, compile, type Job, needsTranspiling } from './compile.ts'
+import { loadEsbuild } from './esbuild.ts'
 import { ruleModules } from './module-rules.ts'
 
 export interface Bundle extends Source {
@@ -22,7 +23,7 @@ export async function bundle(job: Job): Promise<Bundle> {
     plugins: [builtins(options.esbuild.alias ?? {}), ruleModules(options, null, touch)],
   })
   checkSize(main, Buffer.byteLength(code))
-  const esbuild = await import('esbuild')
+  const esbuild = loadEsbuild()
   const [only, ...others] = Object.values(inputs)
   const isPlain =
     others.length === 0 &&

@@ -10,6 +10,7 @@ import { ARCHIVE_ROOT } from '../../../base/archive-root.ts'
 import { CommandError, UsageError } from '../../../base/command-error.ts'
 import { decodeSource } from '../../../base/text/decode.ts'
 import { INPUT_BYTES_MAX, isMissing, readFileBytes } from '../../../base/text/read.ts'
+import { loadEsbuild } from './esbuild.ts'
 import type { Rules } from './module-rules.ts'
 import { UTF16_SOURCES } from './project-text.ts'
 import type { Touch } from './wrangler-file.ts'
@@ -67,7 +68,7 @@ const LOADERS: Readonly<Record<string, Loader>> = {
 export async function compile(job: Job, forEngine: BuildOptions): Promise<Compiled> {
   const { main, mode, touch } = job
   const { root, esbuild: own } = job.options
-  const esbuild = await import('esbuild')
+  const esbuild = loadEsbuild()
   for (const path of ['tsconfig.json', own.tsconfig ?? '', 'node_modules']) {
     if (path !== '') touch(resolve(root, path))
   }

@@ -5,6 +5,7 @@ import { basename, dirname, extname, join, resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { contentType } from 'mime-types'
 import type { Job } from '../project/compile.ts'
+import { loadEsbuild } from '../project/esbuild.ts'
 import { sourceText } from '../project/project-text.ts'
 import { isFile } from './manifests.ts'
 
@@ -51,7 +52,7 @@ async function addParts(
     parts.set(url, bytes)
     return [url]
   }
-  const { build } = await import('esbuild')
+  const { build } = loadEsbuild()
   const { outputFiles, metafile } = await build({
     absWorkingDir: options.root,
     entryPoints: [file],

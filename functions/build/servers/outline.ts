@@ -1,6 +1,7 @@
 /** Reads a program's own code, without its packages and without running it. */
 import { dirname, resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
+import { loadEsbuild } from '../project/esbuild.ts'
 import { sourceText, UTF16_SOURCES } from '../project/project-text.ts'
 import type { Touch } from '../project/wrangler-file.ts'
 import { importMapIn } from './deno-imports.ts'
@@ -16,7 +17,7 @@ export interface Outline {
 export async function outlineOf(main: string, root: string, touch: Touch): Promise<Outline> {
   touch(main)
   try {
-    const { build } = await import('esbuild')
+    const { build } = loadEsbuild()
     const { outputFiles, metafile } = await build({
       absWorkingDir: dirname(main),
       entryPoints: [main],

@@ -1,6 +1,8 @@
 // long
-/** `Apps` of the built package, and the programs of docs/guide/admin.md on each runtime. */
+// packed
+/** `Apps` of the installed package, and the programs of docs/guide/admin.md on each runtime. */
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,6 +20,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { PACKAGE } from '../../support/process/installed.ts'
 import { writeFiles } from '../../support/project-files.ts'
 
 const saying = (word: string) =>
@@ -39,10 +42,10 @@ const test = suite('apps in the library')
 test.before(async () => {
   const node = new NodeProcess({ args: ['--expect', '1', '--functions', '127.0.0.1:0'] })
   db = await connect(await node.ready(), { topic: TOPIC, role: 'admin' })
-  apps = new (await import(join(ROOT, 'dist/node/admin.js'))).Apps(db)
+  apps = new (await import(join(PACKAGE, 'dist/node/admin.js'))).Apps(db)
   await eventually('a host', async () => (await hostsOf(await accessOf(db))).length > 0)
   mkdirSync(join(cwd, 'node_modules'))
-  symlinkSync(ROOT, join(cwd, 'node_modules/raft-p2p'))
+  symlinkSync(PACKAGE, join(cwd, 'node_modules/raft-p2p'))
 })
 test.after(() => {
   db.close()
@@ -82,6 +85,12 @@ test('bad input and an aborted signal store nothing', async () => {
   assert.match(await failure(apps.set('shop', 'A', undefined as never)), 'must be a string')
   assert.match(await failure(apps.remove('shop')), 'there is no function shop')
   assert.equal(await apps.list(), [])
+})
+
+test('the CommonJS build deploys a project too', async () => {
+  const required = createRequire(import.meta.url)(join(PACKAGE, 'dist/cjs/node/admin.js'))
+  assert.match(await visit(await new required.Apps(db).deploy(shop)), /^(one|two),,$/)
+  await apps.remove('shop')
 })
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {

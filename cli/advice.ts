@@ -12,8 +12,21 @@ import type { Aim } from './output/types.ts'
 const SHOWN = ['context', 'connect', 'data', 'topic-file', 'config', 'bootstrap', 'tls-ca']
 /** These get a placeholder, which a shell refuses. They come last, so that it redirects nothing. */
 const SECRET = ['topic', 'token']
+/** With one of these, the caller may have only a token, and no topic. */
+const AWAY = ['context', 'token']
 /** sudo replaces the PATH, on RHEL by one without /usr/local/bin. */
 const SUDO_PATH = '/usr/bin'
+
+/** Returns the words of a command line for another machine, where its cluster flags are wrong. */
+export function wordsElsewhere(argv: readonly string[]): string {
+  const flags = [...SHOWN, ...SECRET].map((name) => `--${name}`)
+  return argv
+    .filter(
+      (word, at) => !flags.includes(word.replace(/=.*/s, '')) && !flags.includes(`${argv[at - 1]}`),
+    )
+    .map(pastable)
+    .join(' ')
+}
 
 /** `invocation` must not have the flags of its saved context yet. */
 export function aimOf(invocation: Pick<Invocation, 'flags'>, env: Io['env']): Aim {
@@ -22,11 +35,13 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, env: Io['env']): Ai
     if (value === null) return []
     return ` --${name} ${SECRET.includes(name) ? `<${name}>` : pastable(value)}`
   })
+  const mayBeAway = AWAY.some((name) => textFlag(invocation, name) !== null)
   return (text) =>
     render(text, ({ words, on }) => {
       // An archive's command needs its path where the shell or sudo would not find it.
       const here = archiveCommand(on === 'sudo' ? { ...env, PATH: SUDO_PATH } : env) ?? 'raft-p2p'
       const program = on === 'machine' ? commandElsewhere(here) : here
-      return `${program} ${words}${on === 'cluster' ? flags.join('') : ''}`
+      const hasFlags = on === 'cluster' || (on === 'member' && !mayBeAway)
+      return `${program} ${words}${hasFlags ? flags.join('') : ''}`
     })
 }

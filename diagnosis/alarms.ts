@@ -1,5 +1,5 @@
 /** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
-import { advice, locally, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
+import { advice, locally, onCluster, onMachine, onMember, type Text } from '../base/pure/advice.ts'
 import { receivedText } from '../protocol/advice.ts'
 import type { Alarm, NodeStatus } from '../protocol/status.ts'
 import {
@@ -87,7 +87,7 @@ function detailOf({ detail, commands }: Alarm): Text {
 }
 
 export const ADD_VOTER: readonly Step[] = [
-  step('Print an invitation', onCluster('invite')),
+  step('On a member, print an invitation', onMember('invite')),
   step('On each new machine, run the line that it prints', JOIN_INVITED),
 ]
 

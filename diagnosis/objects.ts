@@ -3,7 +3,7 @@
  * that the reporting node reaches.
  */
 
-import { advice, onCluster } from '../base/pure/advice.ts'
+import { advice, onCluster, onMember } from '../base/pure/advice.ts'
 import { counted } from '../base/pure/amounts.ts'
 import type { BucketLimits } from '../protocol/objects.ts'
 import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
@@ -294,7 +294,7 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       ? []
       : [
           step(
-            advice`Or give repair another machine, with what \`${onCluster('invite')}\` prints`,
+            advice`Or give repair another machine, with what \`${onMember('invite')}\` prints on a member`,
             JOIN_INVITED,
           ),
         ]),
@@ -396,7 +396,7 @@ function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
           'If another program has filled that disk, first free 1 MB on it, or delete an object above 256 KiB: small objects give their space back only then',
         ),
         step(
-          advice`Or give a share to another machine, with what \`${onCluster('invite')}\` prints`,
+          advice`Or give a share to another machine, with what \`${onMember('invite')}\` prints on a member`,
           JOIN_INVITED,
         ),
       ],

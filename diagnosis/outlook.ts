@@ -1,5 +1,5 @@
 /** What the loss of a machine would cost at the cluster's size, and the next step against that. */
-import { onCluster } from '../base/pure/advice.ts'
+import { onCluster, onMember } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER } from './alarms.ts'
 import {
@@ -95,9 +95,12 @@ function nextStep(status: NodeStatus): Step | null {
       onCluster('backup schedule <target> --key-file backup.key'),
     )
   if (length === 1)
-    return step('Add a second machine, which keeps a copy of everything', onCluster('invite'))
+    return step(
+      'Add a second machine, which keeps a copy of everything. On a member',
+      onMember('invite'),
+    )
   if (length === 2)
-    return step('Add a third machine, so that any one may fail', onCluster('invite'))
+    return step('Add a third machine, so that any one may fail. On a member', onMember('invite'))
   if (status.alerts !== undefined) return null
   return step('Get a message when something fails', onCluster('alerts set <url>'))
 }

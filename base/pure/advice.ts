@@ -11,7 +11,7 @@
  * | the shell                     | STATUS                           |
  */
 
-export const PLACES = ['cluster', 'node', 'machine', 'local', 'sudo'] as const
+export const PLACES = ['cluster', 'member', 'node', 'machine', 'local', 'sudo'] as const
 
 export interface Command {
   /** What follows the program's name, quoted for a shell. */
@@ -72,6 +72,14 @@ export function advice(prose: TemplateStringsArray, ...values: readonly unknown[
 /** A command for the cluster in question. It gets the flags that have chosen that cluster. */
 export function onCluster(words: string): Advice {
   return adviceOf([{ words, on: 'cluster' }])
+}
+
+/**
+ * A command for that cluster which needs its topic, so a laptop may be unable to run it. It gets
+ * the caller's flags unless those have a context or a token.
+ */
+export function onMember(words: string): Advice {
+  return adviceOf([{ words, on: 'member' }])
 }
 
 /** A command for the node that gives the advice. It gets `--data` where the directory is known. */

@@ -3,7 +3,14 @@
  */
 
 import { addHint, CommandError, EXIT, UsageError } from '../../base/command-error.ts'
-import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
+import {
+  advice,
+  locally,
+  onCluster,
+  onMachine,
+  onMember,
+  type Text,
+} from '../../base/pure/advice.ts'
 import { retentionWarning } from '../../base/retention.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
@@ -102,7 +109,7 @@ async function printMemberChange(
   const code = await printChange(result, view)
   if (revoke && !result.dryRun && !view.json)
     view.remark(
-      advice`The secret is revoked. \`${onCluster('token')}\` prints the new tokens, and new machines need: ${onCluster('invite')}`,
+      advice`The secret is revoked. \`${onCluster('token')}\` prints the new tokens, and new machines need an invitation from a member: ${onMember('invite')}`,
     )
   return code
 }

@@ -4,7 +4,7 @@
  */
 
 import { hostname } from 'node:os'
-import { advice, locally, onCluster, onMachine } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster, onMachine, onMember } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin/members.ts'
@@ -207,7 +207,7 @@ export const rotate: Run = async (invocation) => {
     await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
     return report(invocation, { rotated: true, revoke }, [
       advice`The secret of the cluster is renewed. \`${onCluster('token')}\` prints the new tokens,`,
-      advice`and new machines need an invitation: ${onCluster('invite')}`,
+      advice`and new machines need an invitation from a member: ${onMember('invite')}`,
     ])
   })
 }

@@ -4,8 +4,15 @@ import { truncateSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { MachineMemory } from '../../../base/machine-memory.ts'
-import { advice, locally, messageIn, onCluster, onMachine } from '../../../base/pure/advice.ts'
-import { aimOf } from '../../../cli/advice.ts'
+import {
+  advice,
+  locally,
+  messageIn,
+  onCluster,
+  onMachine,
+  onMember,
+} from '../../../base/pure/advice.ts'
+import { aimOf, wordsElsewhere } from '../../../cli/advice.ts'
 import {
   CommandError,
   type Io,
@@ -34,6 +41,13 @@ const DATA = 'my: raft-p2p status, `raft-p2p points`.txt'
 function received(body: object): string {
   return inProd(messageIn(new RaftError(readErrorBody(Buffer.from(JSON.stringify(body))))))
 }
+
+test('a command for a member gets no flags of a laptop', () => {
+  assert.is(inProd(onMember('invite')), 'raft-p2p invite')
+  assert.is(aimOf({ flags: { data: '/d' } }, {})(onMember('invite')), 'raft-p2p invite --data /d')
+  const argv = ['backup', '--context', 'prod', 'get', 'my file', '--token=secret', '--at', '1']
+  assert.is(wordsElsewhere(argv), "backup get 'my file' --at 1")
+})
 
 test('only a command for the cluster gets its flags', () => {
   const text = advice`${onCluster('lock a')} -- true; ${onMachine('n2', 'status')}; ${locally('stop')}`

@@ -27,6 +27,8 @@ export interface Invocation {
   readonly json: boolean
   readonly io: Io
   readonly config?: ConfigFile
+  /** The words after the program's name. */
+  readonly argv?: readonly string[]
 }
 
 export interface Io {

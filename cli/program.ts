@@ -45,7 +45,7 @@ export async function parseCommandLine(
       command.addOption(optionOf(flag, '').hideHelp())
   }
   program.parse([command.name(), ...words], { from: 'user' })
-  return { spec, invocation: await invocationOf({ entry, spec }, command, io) }
+  return { spec, invocation: { ...(await invocationOf({ entry, spec }, command, io)), argv } }
 }
 
 function addCommand(program: Command, spec: CommandSpec): Command {

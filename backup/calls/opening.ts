@@ -2,14 +2,16 @@
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { TEXT } from '../../base/options/check.ts'
+import { advice, onMachine } from '../../base/pure/advice.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
+import { memberOf } from '../../diagnosis/finding.ts'
 import { currentStatus, persistently } from '../cluster-calls.ts'
 import { Repository, type RepositoryAccess } from '../repository.ts'
 import type { Schedule, StoredSchedule } from '../schedule.ts'
-import { isSameLocation } from '../target.ts'
-import { addressOf, type Environment, kindOf } from '../targets/kinds.ts'
+import { CONFIG_FILE, isSameLocation } from '../target.ts'
+import { addressOf, type Environment, isShared, kindOf } from '../targets/kinds.ts'
 import type { BackupTarget } from './types.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
@@ -30,6 +32,8 @@ export interface NamedTarget {
   /** It is called late, because a new target's key may not exist yet. Throws unless `namesKey`. */
   key(): string | null
   readonly signal?: AbortSignal | undefined
+  /** The caller's command, as it would be typed on another machine. A program has none. */
+  readonly words?: string | undefined
 }
 
 /** The same key comes out however an editor has saved it. `what` names it in the error. */
@@ -50,13 +54,14 @@ export function accessOf(named: NamedTarget, schedule: Schedule | null): Reposit
 
 export async function openTarget(client: Client | null, named: NamedTarget): Promise<Repository> {
   const schedule = client && (await storedOf(client, named.signal)).schedule
-  return Repository.open(accessOf(named, schedule), { stop: named.signal }).catch(
-    async (error: CommandError) => {
-      if (!client || !schedule || named.target !== undefined || error.code !== 'not-found')
-        throw error
-      throw new CommandError(error.code, error.message, await mountHint(client, schedule))
-    },
-  )
+  const access = accessOf(named, schedule)
+  return Repository.open(access, { stop: named.signal }).catch(async (error: CommandError) => {
+    const isScheduled = schedule && isSameLocation(access.location, schedule.location)
+    if (!client || !isScheduled || error.code !== 'not-found') throw error
+    const missing = await missingFolder(client, named, schedule)
+    if (missing !== null || named.target !== undefined) throw missing ?? error
+    throw new CommandError(error.code, error.message, kindOf(schedule.location).whenEmpty)
+  })
 }
 
 /** Asks the cluster for its schedule. A node of 0.4.0 tells only where that goes. */
@@ -71,18 +76,25 @@ export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSc
 }
 
 /**
- * Says what to do about a target that had backups, and has none here. `more` is left out if another
- * member has the folder.
+ * Returns the error for a scheduled folder that this machine lacks, or null if the target is no
+ * member's folder. A client may be connected to any node, so it cannot tell whether it runs on that
+ * member's machine, and the error covers both cases. `more` ends the hint.
  */
-export async function mountHint(
+export async function missingFolder(
   client: Client,
-  { location, member }: { readonly location: string; readonly member?: number },
+  { words }: NamedTarget,
+  schedule: Schedule,
   more = '',
-): Promise<string> {
-  const { members, memberId } = await currentStatus(client)
-  const other = members.find((one) => one.memberId === member && one.memberId !== memberId)
-  const { isShared, whenEmpty } = kindOf(location)
-  return other && !isShared ? `Run this on ${other.name}, with the disk mounted` : whenEmpty + more
+): Promise<CommandError | null> {
+  if (isShared(schedule)) return null
+  const name = memberOf(await client.status(), schedule.member)?.name
+  if (name === undefined) return null
+  const there = words ? advice`run: ${onMachine(name, words)}` : 'make the same call.'
+  return new CommandError(
+    'not-found',
+    `the folder ${schedule.location} is on ${name}, but this machine has no ${CONFIG_FILE} at that path`,
+    advice`On ${name}, ${there}\nIf this machine is ${name}, the disk is not mounted, or was emptied${more}`,
+  )
 }
 
 export function namedOf({ target, key, env }: BackupTarget, signal: AbortSignal): NamedTarget {

@@ -10,8 +10,8 @@ import { hasSameBucket, refuseOwnBucket } from '../own-bucket.ts'
 import { Repository, type RepositoryAccess, requireUnused } from '../repository.ts'
 import type { Schedule, UsedTarget } from '../schedule.ts'
 import { CONFIG_FILE, hasConfig, isSameLocation } from '../target.ts'
-import { addressOf, targetAt } from '../targets/kinds.ts'
-import { accessOf, mountHint, type NamedTarget, storedOf } from './opening.ts'
+import { addressOf, kindOf, targetAt } from '../targets/kinds.ts'
+import { accessOf, missingFolder, type NamedTarget, storedOf } from './opening.ts'
 
 export interface Preparing extends NamedTarget {
   readonly isTakeOver: boolean
@@ -70,15 +70,14 @@ export async function findTarget(
     const scheduled = schedule && isHere(schedule) ? schedule : null
     const wasUsed = targets.some(isHere)
     const isMoved = isTakeOver && status.backup?.isInherited
+    const anew = '. Only to begin anew without the earlier backups, add --new'
+    const missing = scheduled && (await missingFolder(client, given, scheduled, anew))
+    if (missing) throw missing
     if (scheduled || isMoved || (wasUsed && action === 'schedule'))
       throw new CommandError(
         'not-found',
         `${location} must have the earlier backups, but has no ${CONFIG_FILE}: it is not mounted, or was emptied`,
-        await mountHint(
-          client,
-          scheduled ?? address,
-          '. Only to begin anew without them, add --new',
-        ),
+        kindOf(location).whenEmpty + anew,
       )
     // A script that empties a folder and prepares it again keeps working.
     if (wasUsed)

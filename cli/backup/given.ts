@@ -7,6 +7,7 @@ import type { Repository, StoredBackup } from '../../backup/repository.ts'
 import type { Stage } from '../../backup/state-copy.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
 import type { Client } from '../../client/client.ts'
+import { wordsElsewhere } from '../advice.ts'
 import { type Invocation, switchFlag, textFlag, UsageError, warn } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
@@ -33,6 +34,7 @@ export function namedTarget(invocation: Invocation, target: string | undefined):
   return {
     target,
     env: invocation.io.env,
+    words: invocation.argv && wordsElsewhere(invocation.argv),
     namesKey: namesKey(invocation),
     key() {
       const file = keyFileOf(invocation)

@@ -165,7 +165,7 @@ test('an unmounted target is not begun anew without --new', async () => {
     'init T',
     `schedule ${link}/backups/ --no-encryption`,
   ])
-    assert.match(await site.run(`backup ${line}`, 3), 'it is not mounted')
+    assert.match(await site.run(`backup ${line}`, 3), 'is not mounted')
   await site.run('backup schedule off')
   await site.run('backup schedule T', 3)
   assert.equal(readdirSync(site.location), [])

@@ -1,6 +1,6 @@
 /** The library's calls for backups. They must agree with the commands. */
 import { randomBytes } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { renameSync, writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Backups, type UndoOptions, undoKeys } from '../../../node/admin.ts'
@@ -127,6 +127,26 @@ test('a change that is aborted on its way may have been applied', async () => {
     new Backups(db).unschedule({ signal: stop.signal }),
   )
   assert.equal([code, maybeApplied], ['aborted', true])
+})
+
+test('a machine without the scheduled folder names its member, and the command to run there', async () => {
+  const [folder, { name }] = [`${lab.folder}-scheduled`, lab.node.status()]
+  await backups.schedule({ target: folder, key: null })
+  await eventually('a backup', () => lab.node.status().backup?.ageMs != null)
+  renameSync(folder, `${folder}.away`)
+  const message = `the folder ${folder} is on ${name}, but this machine has no raft-p2p-backup.json at that path`
+  for (const words of [
+    'backup list',
+    'backup run',
+    `backup run ${folder} --no-encryption`,
+    'backup schedule --rate 5MB',
+    'undo files vault --from backup --dry-run',
+  ])
+    assert.match(await lab.raft(words, 3), `${message}\nOn ${name}, run: raft-p2p ${words}\n`)
+  const failure = await failureOf(backups.list())
+  assert.equal([failure.code, failure.message], ['not-found', message])
+  assert.match(failure.hint, `On ${name}, make the same call.`)
+  await backups.unschedule()
 })
 
 test.run()

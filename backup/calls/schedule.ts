@@ -1,6 +1,7 @@
 /** Sets and ends the schedule of backups. Each setting that a caller omits stays as it is. */
 
 import { CommandError } from '../../base/command-error.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { joinedRetention } from '../../base/retention.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
@@ -8,7 +9,7 @@ import { memberOf } from '../../diagnosis/finding.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { currentStatus, persistently, SLOW } from '../cluster-calls.ts'
 import { planPrune } from '../prune.ts'
-import { Repository } from '../repository.ts'
+import { Repository, type RepositoryAccess } from '../repository.ts'
 import { isSettings, levelProblem, type Settings } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
 import { isSameLocation } from '../target.ts'
@@ -70,7 +71,11 @@ export async function plannedSchedule(
 
   const apply = async (): Promise<string[]> => {
     const schedule = { ...(await found.prepare()), ...settings, member }
-    await persistently(() => callAdmin(client, 'backup.schedule', { schedule }, SLOW), named)
+    await persistently(() => callAdmin(client, 'backup.schedule', { schedule }, SLOW), named).catch(
+      (error: CommandError) => {
+        throw error.code === 'bad-request' ? refusal(error, schedule, earlier) : error
+      },
+    )
     // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
     return storeSettings(repository ?? (await Repository.open(schedule)), settings).then(
       () => [],
@@ -79,6 +84,23 @@ export async function plannedSchedule(
   }
   const runner = isShared(found) ? null : (memberOf(status, member ?? null) ?? status).name
   return { location, settings, runner, isFirst: before === null, losses, apply }
+}
+
+/** The caller has opened the target, but the node cannot. The plan's losses have not happened. */
+function refusal(
+  { code, message }: CommandError,
+  access: RepositoryAccess,
+  earlier: string | undefined,
+): CommandError {
+  const key = access.key === null ? '--no-encryption' : '--key-file <file>'
+  const byHand = onCluster(`backup run <folder> ${key}`)
+  return new CommandError(
+    code,
+    earlier === undefined ? message : `${message}. The schedule to ${earlier} stays`,
+    isShared(access)
+      ? null
+      : advice`Schedule an S3 bucket, or run this on a member with a folder that its node can write to.\nTo back up to a folder of this machine by hand, run: ${byHand}`,
+  )
 }
 
 /** Names the backups that go after the first run, and would have stayed by the earlier settings. */

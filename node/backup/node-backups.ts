@@ -22,8 +22,9 @@ import {
   TARGETS_MAX,
   type UsedTarget,
 } from '../../backup/schedule.ts'
-import { isSameLocation } from '../../backup/target.ts'
+import { CONFIG_FILE, isSameLocation } from '../../backup/target.ts'
 import { isShared } from '../../backup/targets/kinds.ts'
+import type { CommandError } from '../../base/command-error.ts'
 import { type Checked, integer } from '../../base/pure/shapes.ts'
 import { portableRetention } from '../../base/retention.ts'
 import type { Client } from '../../client/client.ts'
@@ -263,9 +264,15 @@ export class NodeBackups implements Feature {
       clusterId: `${runtime.clusterId}`,
     }
     const { adoptTarget } = await import('./scheduled-run.ts')
-    const repository = await adoptTarget(schedule).catch(({ message }: Error) =>
-      refused('bad-request', `on ${runtime.status().name}, ${message}`),
-    )
+    const repository = await adoptTarget(schedule).catch(({ code, message }: CommandError) => {
+      const { name } = runtime.status()
+      return refused(
+        'bad-request',
+        code === 'not-found' && !isShared(schedule)
+          ? `a scheduled folder must be on a member, but ${name} has no ${CONFIG_FILE} in ${schedule.location}`
+          : `on ${name}, ${message}`,
+      )
+    })
     return this.#replace({ ...schedule, repository })
   }
 

@@ -149,4 +149,24 @@ test('a machine without the scheduled folder names its member, and the command t
   await backups.unschedule()
 })
 
+test('a folder that the member lacks is not scheduled, and the old schedule stays', async () => {
+  const [old, target] = [`${lab.folder}-old`, `${lab.folder}-laptop`]
+  await backups.schedule({ target: old, key: null })
+  const db = await lab.node.client()
+  const admin = db.admin.bind(db)
+  db.admin = (...request) => {
+    if (request[0] === 'backup.schedule') renameSync(target, `${target}.away`)
+    return admin(...request)
+  }
+  const { message, hint } = await failureOf(new Backups(db).schedule({ target, key: null }))
+  const { name, backup } = lab.node.status()
+  assert.is(
+    message,
+    `a scheduled folder must be on a member, but ${name} has no raft-p2p-backup.json in ${target}. The schedule to ${old} stays`,
+  )
+  assert.match(hint, 'raft-p2p backup run <folder> --no-encryption')
+  assert.is(backup?.target, old)
+  await backups.unschedule()
+})
+
 test.run()

@@ -76,7 +76,7 @@ export class Backups {
   init(options: InitBackupsOptions): Promise<PreparedTarget> {
     return this.#call('init', options, INIT, async (signal) => {
       const found = await findTarget(this.#client, preparingOf(options, signal), 'init')
-      if (!options.dryRun) await found.prepare()
+      if (!options.dryRun) await changing(signal, () => found.prepare())
       return { target: found.location, losses: found.losses }
     })
   }
@@ -122,7 +122,7 @@ export class Backups {
       const removed = plan.removed.map(({ id }) => id)
       const pruned = options.dryRun
         ? { keep: plan.keep, removed, freedBytes: 0, versionedBytes: 0, warnings: [] }
-        : await plan.apply()
+        : await changing(signal, () => plan.apply())
       return { ...pruned, warnings: [...warningsOf(options), ...pruned.warnings] }
     })
   }
@@ -137,7 +137,10 @@ export class Backups {
       if (given.cron !== undefined)
         await checkCron({ text: given.cron, expression: given.cron }, '"cron"')
       const plan = await plannedSchedule(this.#client, preparingOf(options, signal), given)
-      const warnings = [...warningsOf(options), ...(options.dryRun ? [] : await plan.apply())]
+      const warnings = [
+        ...warningsOf(options),
+        ...(options.dryRun ? [] : await changing(signal, plan.apply)),
+      ]
       const { cron, keep } = plan.settings
       return { target: plan.location, cron, keep, losses: plan.losses, warnings }
     })
@@ -207,6 +210,14 @@ export class Backups {
       ended.abort(NOT_NEEDED)
     }
   }
+}
+
+/** Runs a change of several steps. If it is aborted, some of them may be done. */
+async function changing<T>(signal: AbortSignal, change: () => Promise<T>): Promise<T> {
+  signal.throwIfAborted()
+  return change().catch((error) => {
+    throw signal.aborted ? Object.assign(aborted(signal), { maybeApplied: true }) : error
+  })
 }
 
 function preparingOf(options: InitBackupsOptions, signal: AbortSignal): Preparing {

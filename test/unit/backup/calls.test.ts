@@ -129,6 +129,19 @@ test('a change that is aborted on its way may have been applied', async () => {
   assert.equal([code, maybeApplied], ['aborted', true])
 })
 
+test('a prune that is aborted between its removals may have been applied', async () => {
+  const mock = await MockS3.start()
+  const named = { target: mock.url, key: null, env }
+  await backups.init(named)
+  for (const _ of [1, 2]) await backups.run(named)
+  const stop = new AbortController()
+  mock.fault = (method) => method === 'DELETE' && stop.abort()
+  const { code, maybeApplied } = await failureOf(
+    backups.prune({ ...named, keep: '1d:1d', signal: stop.signal }),
+  )
+  assert.equal([code, maybeApplied], ['aborted', true])
+})
+
 test('a machine without the scheduled folder names its member, and the command to run there', async () => {
   const [folder, { name }] = [`${lab.folder}-scheduled`, lab.node.status()]
   await backups.schedule({ target: folder, key: null })

@@ -34,7 +34,7 @@ import {
 import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
-import { errorOfOutcome, found, invalid, requireDone } from './errors.ts'
+import { errorOfOutcome, found, invalid, ObjectError, requireDone } from './errors.ts'
 import { writeFenced } from './fenced-write.ts'
 import type { ByteRange, Caller, Host } from './host.ts'
 import { PACKED_BYTES_MAX } from './packs/format.ts'
@@ -252,7 +252,12 @@ export class ObjectStore {
 
   /** Makes a change, or throws why it was refused. */
   async change(caller: Caller, change: Change): Promise<void> {
-    for (const outcome of await this.attempt(caller, change)) requireDone(outcome)
+    for (const outcome of await this.attempt(caller, change)) {
+      // The usual message advises to create the bucket.
+      if (change.type === 'deleteBucket' && outcome === 'NoSuchBucket')
+        throw new ObjectError(outcome, 'the bucket does not exist')
+      requireDone(outcome)
+    }
   }
 
   /** Returns the outcomes of a change. A change that is refused as a whole has one. */

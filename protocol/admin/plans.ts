@@ -6,8 +6,10 @@
 import { counted, durationText, sizeText } from '../../base/pure/amounts.ts'
 import { parseRetention } from '../../base/retention.ts'
 import { GAPS, type Gap } from '../access-setting.ts'
+import { RaftError } from '../errors.ts'
 import type { LayoutPlan } from '../objects.ts'
 import { pointLines } from '../point-text.ts'
+import { errorBody } from '../protocol.ts'
 import type { ChangeResult, Loss, NodeStatus } from '../status.ts'
 import { badRequest } from './arguments.ts'
 import type { Plan } from './row.ts'
@@ -62,12 +64,18 @@ const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
   },
   'users.remove': (node, { name }) => PLANS['users.revoke'](node, { name }),
   async 'buckets.remove'(node, { bucket }) {
-    const { files } = await node.send('files.list', {
-      bucket,
-      prefix: '',
-      delimiter: '',
-      after: '',
-    })
+    const { files } = await node
+      .send('files.list', {
+        bucket,
+        prefix: '',
+        delimiter: '',
+        after: '',
+      })
+      .catch((error) => {
+        // The message of a listing advises to create the bucket.
+        if (error?.code !== 'not-found') throw error
+        throw new RaftError(errorBody('not-found', 'the bucket does not exist'))
+      })
     if (files.length > 0)
       throw badRequest(`only an empty bucket can be removed, but ${bucket} has objects`)
     return lost(

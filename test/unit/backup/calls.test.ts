@@ -182,4 +182,9 @@ test('a folder that the member lacks is not scheduled, and the old schedule stay
   await backups.unschedule()
 })
 
+test('the removal of a missing bucket does not advise to create it', async () => {
+  for (const flag of ['', ' --dry-run'])
+    assert.is(await lab.raft(`bucket remove absent${flag}`, 3), 'the bucket does not exist\n')
+})
+
 test.run()

@@ -8,7 +8,13 @@ import { causesIn, diagnose, durationText, type Finding, step } from '../../diag
 import { specOf } from '../../diagnosis/kinds.ts'
 import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { findCluster, localNodes, namesAddresses, wantedTopic } from '../../locate/find-cluster.ts'
+import {
+  findCluster,
+  hasOnlyRoamingToken,
+  localNodes,
+  namesAddresses,
+  wantedTopic,
+} from '../../locate/find-cluster.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { runtimeName } from '../../options/version.ts'
 import {
@@ -119,7 +125,9 @@ async function askNodes(invocation: Invocation, nodes: readonly NodeDirectory[])
   const timeoutMs = timeoutOf(invocation)
   const own = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
   const isElsewhere =
-    namesAddresses(invocation) || (own.length === 0 && wantedTopic(invocation) !== null)
+    namesAddresses(invocation) ||
+    (own.length === 0 && wantedTopic(invocation) !== null) ||
+    (await hasOnlyRoamingToken(invocation))
   if (!isElsewhere) return Promise.all(own.map((node) => askOwnNode(invocation, node)))
   try {
     const how = { role: 'read', timeoutMs, followLeader: false, operator: true } as const

@@ -9,11 +9,13 @@ import * as assert from 'uvu/assert'
 import { roamingTokenOf } from '../../../protocol/secure/roaming-token.ts'
 import { freePort } from '../../support/free-port.ts'
 import {
+  CLI,
   cleanUp,
   eventually,
   http,
   type NodeOptions,
   NodeProcess,
+  Running,
   raft,
   TOPIC,
   temporaryDirectory,
@@ -154,6 +156,12 @@ test('a rotation keeps both kinds of proxy, and a revocation only the roaming on
   await serves(roaming)
   await serves(await startProxy(['--token', token]))
   assert.match((await onLaptop('proxy', '--connect', url, '--topic', TOPIC)).stderr, '--roaming')
+})
+
+test('on a laptop, doctor checks the cluster of a roaming token', async () => {
+  const { token } = await startHome()
+  const { stdout } = await onLaptop('doctor', '--token', token)
+  assert.match(stdout, /founders +cluster \w+ is founded/)
 })
 
 const withRelease = haveRelease('0.4.0') ? test : test.skip

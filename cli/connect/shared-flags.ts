@@ -11,10 +11,10 @@ export async function sharedFlagsOf(client: Client): Promise<readonly string[] |
 }
 
 /**
- * Returns the command that saves a roaming token on another machine, and chooses its cluster.
- * Without `token` it has a placeholder.
+ * Returns a function that makes the command which saves a roaming token on another machine, and
+ * chooses its cluster. Without `token` it has a placeholder.
  */
-export async function contextCommand(client: Client, token: string | null): Promise<Text> {
+export async function contextCommandOf(client: Client): Promise<(token: string | null) => Text> {
   const shared = (await sharedFlagsOf(client)) ?? []
   const flag = (name: string): string | undefined =>
     shared.find((one) => one.startsWith(`--${name}=`))
@@ -25,8 +25,9 @@ export async function contextCommand(client: Client, token: string | null): Prom
   // With a fixed name, the line would replace the context of another cluster, and lose its token.
   const name = `cluster-${(await client.status()).clusterId?.slice(0, 6)}`
   const words = [name, '--use', ...(way ? [way] : [])]
-  return onMachine(
-    'the laptop',
-    `context add ${words.map(pastable).join(' ')} --token ${token === null ? '<token>' : pastable(token)}`,
-  )
+  return (token) =>
+    onMachine(
+      'the laptop',
+      `context add ${words.map(pastable).join(' ')} --token ${token === null ? '<token>' : pastable(token)}`,
+    )
 }

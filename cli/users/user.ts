@@ -23,7 +23,7 @@ import {
   UsageError,
 } from '../command.ts'
 import { mayRun, operationCommand } from '../connect/operation.ts'
-import { contextCommand } from '../connect/shared-flags.ts'
+import { contextCommandOf } from '../connect/shared-flags.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import type { Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
@@ -78,6 +78,12 @@ async function perform(
         )
           return EXIT.ok
       }
+      // The stderr of a script may end in a log, which must not get the token.
+      const isShown = view.isTerminal && invocation.io.stderr.isTTY
+      const mayHint =
+        (action === 'add' || action === 'token') && !view.json && (isShown || kind.admin)
+      // An administrator who renews their own token is refused from then on, so this comes first.
+      const contextCommand = mayHint ? await contextCommandOf(client) : null
       const result = await callAdmin(client, `users.${action}`, args).catch((error) => {
         // A node of 0.5.0 quotes the field that it does not know.
         if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
@@ -94,10 +100,8 @@ async function perform(
       if ('token' in result) {
         if (view.isTerminal && !view.json) view.remark(`This token of ${name} is shown only once:`)
         report(invocation, result, [result.token])
-        // The stderr of a script may end in a log, which must not get the token.
-        const isShown = view.isTerminal && invocation.io.stderr.isTTY
-        if (!view.json && roamingTokenOf(result.token) && (isShown || kind.admin)) {
-          const command = await contextCommand(client, isShown ? result.token : null)
+        if (contextCommand && roamingTokenOf(result.token)) {
+          const command = contextCommand(isShown ? result.token : null)
           view.remark(advice`On the other machine, run:\n  ${escapeControls(command)}`)
         }
         return EXIT.ok

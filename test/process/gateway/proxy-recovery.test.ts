@@ -164,6 +164,19 @@ test('on a laptop, doctor checks the cluster of a roaming token', async () => {
   assert.match(stdout, /founders +cluster \w+ is founded/)
 })
 
+test('on a laptop, an administrator who renews their own token gets it, with its hint', async () => {
+  const { admin, url } = await startHome()
+  const old = await admin('user add boss --admin')
+  // Only a terminal gets the hint.
+  const line = `${process.execPath} ${CLI} user token boss --yes --connect ${url} --token ${old}`
+  const running = new Running({
+    command: ['script', '-qfec', line, '/dev/null'],
+    env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() },
+  })
+  assert.is((await running.ended()).code, 0, running.stdout)
+  assert.match(running.stdout, /raft-p2p context add .* --token user\./)
+})
+
 const withRelease = haveRelease('0.4.0') ? test : test.skip
 withRelease('a node of 0.4.0 is named as too old, and no other failure is', async () => {
   const { node, url } = await startHome({ cli: releaseCli('0.4.0') })

@@ -461,12 +461,14 @@ export class Replica {
     const { count, bytes } = this.#requests
     const read =
       request.type === 'command' ? this.#writes.read(request.command, request.decoded) : null
+    const command = read !== null && 'kind' in read ? read : null
     const pending: Pending = {
       type: 'own',
       requestId,
       position,
       request,
-      command: read !== null && 'kind' in read ? read : null,
+      command,
+      isRenewal: command !== null && this.#writes.isRenewal(command),
       deadline: this.#tick + Math.max(1, Math.ceil(request.timeoutMs / tickMs)),
       isOpen: true,
       dispatched: false,

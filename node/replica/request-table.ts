@@ -67,6 +67,8 @@ export interface Pending {
   readonly request: ServiceRequest
   /** The decoded command of a write, so that it is decoded only once. Null for other requests. */
   readonly command: Command | null
+  /** Whether it renews a lease, which mostly needs no log entry. */
+  readonly isRenewal: boolean
   /** The tick at which the request times out. */
   readonly deadline: number
   /** Whether the request has no answer yet and the client still waits. */

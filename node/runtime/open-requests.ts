@@ -6,11 +6,12 @@
 import { ChurnMap } from '../../base/churn-map.ts'
 import type { Arrival, Meter } from '../metrics/meter.ts'
 import type { Replica } from '../replica/replica.ts'
+import type { Pending } from '../replica/request-table.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 
 /** A batch of requests that arrived together. */
 interface Asked {
-  readonly first: ServiceRequest | undefined
+  readonly waiting: readonly Pending[]
   readonly answer: (position: number, answer: ServiceAnswer) => void
   /** How many of them are still unanswered. */
   left: number
@@ -44,8 +45,8 @@ export class OpenRequests {
   open(replica: Replica, requests: readonly ServiceRequest[], answer: Asked['answer']): () => void {
     const requestId = this.#nextRequestId++
     const arrival = this.#meter?.asked(requests[0]) ?? null
-    this.#answers.set(requestId, { first: requests[0], answer, left: requests.length, arrival })
     const waiting = requests.map((request, at) => replica.request(requestId, request, at))
+    this.#answers.set(requestId, { waiting, answer, left: requests.length, arrival })
     return () => {
       this.#answers.delete(requestId)
       for (const pending of waiting) replica.cancel(pending)
@@ -58,8 +59,10 @@ export class OpenRequests {
       const asked = this.#answers.get(requestId)
       if (asked === undefined) continue
       if (--asked.left === 0) this.#answers.delete(requestId)
-      if (asked.arrival !== null) meter?.answered(asked.arrival, answer)
-      else if (answer.ok) meter?.served(asked.first)
+      const pending = asked.waiting[position]
+      // Apps and locks renew their leases all the time, so an idle cluster would seem to write.
+      if (asked.arrival !== null && !pending?.isRenewal) meter?.answered(asked.arrival, answer)
+      else if (answer.ok) meter?.served(pending?.request)
       asked.answer(position, answer)
     }
   }

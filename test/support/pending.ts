@@ -17,6 +17,7 @@ export function pendingOf(
     dispatched: true,
     hasCopies: false,
     isHeld: false,
+    isRenewal: false,
     notBefore: 0,
     repeats: 0,
     ...progress,

@@ -6,6 +6,8 @@ import { Exposition } from '../../../../node/metrics/exposition.ts'
 import { findTraces } from '../../../../node/metrics/find-traces.ts'
 import { Meter } from '../../../../node/metrics/meter.ts'
 import { errorBody } from '../../../../protocol/protocol.ts'
+import { nodeIn } from '../../../support/backup-lab.ts'
+import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const NOTHING = new Uint8Array(0)
 const WRITE = { type: 'command', command: NOTHING, timeoutMs: 1 } as const
@@ -44,6 +46,21 @@ metrics('a thousand writes of one turn read the clock three times', () => {
   assert.equal([meter.writes, meter.failedWrites], [1000, 1])
   assert.equal([meter.commit.sumMs, meter.apply.sumMs], [5000, 1])
   assert.is.not(meter.asked(WRITE), arrivals[0])
+})
+
+metrics('the renewal of a lease is no write', async () => {
+  const node = await nodeIn(temporaryDirectory())
+  try {
+    const client = await node.client()
+    const writes = () => Number(/^raft_p2p_server_writes_total (\d+)/m.exec(node.metrics())?.[1])
+    const { lease } = await client.grantLease(60_000)
+    const before = writes()
+    for (let count = 0; count < 5; count++) await client.keepLease(lease)
+    await client.put('key', 'value')
+    assert.is(writes() - before, 1)
+  } finally {
+    await node.stop()
+  }
 })
 
 metrics('without a tracer provider nothing is traced', async () => {

@@ -159,6 +159,11 @@ export class Answers {
     }
   }
 
+  /** Without a leader `failStalled` is not called, so the disks may get room unnoticed. */
+  forgetFullVoters(): void {
+    this.#fullVoters = null
+  }
+
   #failAsFull(pending: Pending, maybeApplied: boolean): void {
     this.fail(
       pending,

@@ -395,6 +395,7 @@ export class Replica {
     this.#clock.tick()
     this.#pace.tick()
     this.#autopilot.tick(this.#tick)
+    if (this.#raft.leader === null) this.#answers.forgetFullVoters()
     // A few times a second is exact enough for time-outs of seconds.
     if (this.#tick % 2 === 0) {
       for (const pending of this.#requests.expired(this.#tick)) this.#answers.timeOut(pending)

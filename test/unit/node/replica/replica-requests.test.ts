@@ -311,6 +311,18 @@ limits('requests beyond the limit answer overloaded and were not applied', () =>
   assert.is(valueIn(cluster.answerOf(leader, 20)), 'v')
 })
 
+limits('full disks are not blamed once the leader is gone', () => {
+  const { cluster, leader, follower, other, session } = start({
+    options: { pendingRequestsMax: 1 },
+  })
+  follower.replica.failStalled('the disks of n1 and n3 are full')
+  for (const node of [leader, other]) cluster.crash(node)
+  cluster.tick(100)
+  assert.is(follower.replica.raft.leader, null)
+  for (const id of [2, 3]) follower.replica.request(id, put({ session, sequence: id }, 'k', 'v'))
+  assert.is(errorOf(cluster.answerOf(follower, 3)).code, 'overloaded')
+})
+
 limits('range deletes wait for the keys that others delete, and puts do not', () => {
   const { cluster, leader, follower, session } = start()
   leader.machine.extraWork = (operation) => (operation[0] === DELETE ? 10_000 : 0)

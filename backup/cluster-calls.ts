@@ -57,7 +57,12 @@ function isFullDisk({ kind }: { readonly kind: string }): boolean {
   return kind === 'disk-full'
 }
 
-export function currentStatus(client: Client, retrying: Retrying = {}): Promise<NodeStatus> {
+/** `work` names what needs the cluster, for the errors. */
+export function currentStatus(
+  client: Client,
+  retrying: Retrying = {},
+  work = 'a backup',
+): Promise<NodeStatus> {
   const attempt = async (): Promise<NodeStatus> => {
     const status = await client.status()
     if (status.leaderId === null || status.memberId === null) {
@@ -68,18 +73,18 @@ export function currentStatus(client: Client, retrying: Retrying = {}): Promise<
         ? new DisksFullError(
             errorBody(
               'no-leader',
-              'a backup needs a cluster with a leader, but has none while a disk is full',
+              `${work} needs a cluster with a leader, but has none while a disk is full`,
             ),
           )
         : new CommandError(
             'no-leader',
-            'a backup needs a majority of the voters, but this node knows no leader',
+            `${work} needs a majority of the voters, but this node knows no leader`,
           )
     }
     if (status.featureLevel >= POINTS_LEVEL) return status
     throw new CommandError(
       'unsupported',
-      `a backup needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
+      `${work} needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
       advice`Upgrade all members first. Until then there is: ${onCluster('snapshot save')}`,
     )
   }
@@ -87,10 +92,14 @@ export function currentStatus(client: Client, retrying: Retrying = {}): Promise<
 }
 
 /** A run that has begun outlasts a reboot. Before that, only an election is worth the wait. */
-export async function statusAtStart(client: Client, signal: AbortSignal): Promise<NodeStatus> {
+export async function statusAtStart(
+  client: Client,
+  signal: AbortSignal,
+  work?: string,
+): Promise<NodeStatus> {
   const endMs = performance.now() + FIRST_CONTACT_MS
   const briefly = { signal, givesUp: (): boolean => performance.now() > endMs }
-  const status = await currentStatus(client, briefly)
+  const status = await currentStatus(client, briefly, work)
   // With full disks a node may win elections and still commit nothing, which only a read shows.
   if (status.machine === null) await persistently(() => askFiles(client, 'points', {}), briefly)
   return status

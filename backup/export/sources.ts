@@ -43,7 +43,7 @@ export interface Source {
 }
 
 export async function clusterSource(client: Client, signal: AbortSignal): Promise<Source> {
-  const { clusterId, machine } = await statusAtStart(client, signal)
+  const { clusterId, machine } = await statusAtStart(client, signal, 'an export')
   if (machine !== null) throw customMachine()
   // A hold that cannot be removed expires.
   const release = async (blob: string): Promise<void> =>

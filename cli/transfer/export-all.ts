@@ -7,13 +7,15 @@ import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { openBackup, showWaits, stageOf } from '../backup/given.ts'
-import { EXIT, type Run, report, switchFlag, textFlag, UsageError } from '../command.ts'
+import { EXIT, type Run, report, switchFlag, textFlag, UsageError, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { withFiles } from '../objects/requests.ts'
 import { isStdout } from '../output/output-file.ts'
+import { atAnyEnd } from '../signals.ts'
 import { whenOf } from '../undo/when.ts'
 
 const PROBLEMS_SHOWN_MAX = 20
+const INTERRUPTED = 'the export is not whole. Repeat the command to resume it'
 
 export const exportEverything: Run = async (invocation) => {
   const folder = expandHome(invocation.args[0] ?? '')
@@ -27,7 +29,14 @@ export const exportEverything: Run = async (invocation) => {
     signal,
     stage: stageOf(invocation),
   }
-  const write = (source: Source): Promise<Exported> => exportAll(source, folder, options)
+  const write = (source: Source): Promise<Exported> => {
+    let isRunning = true
+    const forget = atAnyEnd(() => isRunning && warn(invocation.io, INTERRUPTED))
+    return exportAll(source, folder, options).finally(() => {
+      isRunning = false
+      forget()
+    })
+  }
   showWaits(invocation)
   const exported = await (from === null
     ? withFiles(invocation, 'admin', (client) => clusterSource(client, signal).then(write))

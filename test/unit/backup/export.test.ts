@@ -12,6 +12,8 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { withSqlite } from '../../../functions/databases/sqlite-file.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { BackupLab, filesIn, flipBit, outputOf } from '../../support/backup-lab.ts'
+import { MockS3 } from '../../support/mock-s3.ts'
+import { Running, runtimeCommand } from '../../support/process/harness.ts'
 import { mountDisk } from '../../support/process/mount-disk.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
@@ -242,6 +244,33 @@ test('a flag that would be ignored is refused', async () => {
   for (const flags of ['--secrets', '--from T', '--all --at 1', '--all --prefix a'])
     assert.match(await lab.raft(`export ${fresh()} ${flags}`, 2), /needs --|takes no --/)
   assert.match(await lab.raft('export --all', 2), 'needs a folder')
+})
+
+test('a refusal of the cluster names the export, and no backup', async () => {
+  const db = await lab.node.client()
+  const status = await db.status()
+  db.status = async () => ({ ...status, featureLevel: 3 })
+  assert.match(
+    await new Backups(db).export(fresh()).then(String, String),
+    'an export needs feature level',
+  )
+})
+
+test('Ctrl-C says how to resume', async () => {
+  const mock = await MockS3.start()
+  const env = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy' }
+  const named = { target: mock.url, key: null, env }
+  await new Backups(client).init(named)
+  await new Backups(client).run(named)
+  const words = ['export', '--all', fresh(), '--from', mock.url, '--no-encryption']
+  const running = new Running({ command: [...runtimeCommand('node'), ...words], env })
+  mock.fault = (_, key) => {
+    if (!key.includes('chunks/')) return null
+    running.signal('SIGINT')
+    return 'reset'
+  }
+  assert.is((await running.ended()).signal, 'SIGINT')
+  assert.match(running.stderr, 'Repeat the command to resume it')
 })
 
 test.run()

@@ -24,6 +24,12 @@ export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus
   return `${held}; schedule ${schedule}`
 }
 
+/** Returns the age of the newest backup on any target, or null if there is none. */
+export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number | null {
+  const ages = [ageMs ?? [], others.map((one) => one.ageMs)].flat()
+  return ages.length === 0 ? null : Math.min(...ages)
+}
+
 export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): string {
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
   return [

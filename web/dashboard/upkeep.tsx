@@ -1,7 +1,7 @@
 /** The card of the overview that says what is stored, and how it is protected. */
 import { plain } from '../../base/pure/advice.ts'
 import { durationText, sizeText } from '../../base/pure/amounts.ts'
-import { backupText, pointsText } from '../../diagnosis/backups.ts'
+import { backupText, newestBackupAgeMs, pointsText } from '../../diagnosis/backups.ts'
 import { domainText } from '../../diagnosis/domains.ts'
 import { objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
@@ -24,7 +24,7 @@ export function Upkeep({ status }: { status: NodeStatus }) {
       Files: <a href="#buckets">{numberText(objects.objects)}</a>,
       Size: sizeText(objects.bytes),
     }),
-    'Last backup': ageText(backup?.ageMs),
+    'Last backup': ageText(backup && newestBackupAgeMs(backup)),
     ...(points && { 'Last restore point': ageText(points.newestAgeMs) }),
   }
   return (

@@ -56,6 +56,10 @@ test('files and apps come before the charts, and no table is clipped', async () 
   await shows(page, 'Apps', '/fn/shop/')
   const titles = await page.locator('h2').allTextContents()
   assert.equal(titles.slice(1, 5), ['Cluster', 'Files and backups', 'Apps', 'Requests a second'])
+  await page.setViewportSize({ width: 390, height: 800 })
+  const boxOf = (head: string) => page.locator(`td[data-head="${head}"]`).boundingBox()
+  const [open, machines] = [await boxOf('Open'), await boxOf('Machines')]
+  assert.ok(open && machines && machines.y >= open.y + open.height, 'Machines is below the links')
   const clipped = `Array.from(document.querySelectorAll('html, .scroller:has(table)'))
     .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.innerText)`
   for (const view of ['Overview', 'Members', 'Buckets', 'Functions', 'Users']) {

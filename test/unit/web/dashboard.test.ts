@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Histogram } from '../../../base/pure/histogram.ts'
+import { newestBackupAgeMs } from '../../../diagnosis/backups.ts'
 import { Exposition } from '../../../node/metrics/exposition.ts'
 import { toBytes } from '../../../protocol/kv/transaction.ts'
 import type { NodeStatus } from '../../../protocol/status.ts'
@@ -26,6 +27,17 @@ function scrape(startedAt: number, writes: number): string {
 }
 
 const dashboard = suite('dashboard')
+
+dashboard('the last backup is the newest on any target', () => {
+  const others = [{ target: '/usb', ageMs: 104_000 }]
+  const ages = [
+    { ageMs: 180_000, others },
+    { ageMs: 5, others },
+    { ageMs: null, others },
+    { ageMs: null },
+  ]
+  assert.equal(ages.map(newestBackupAgeMs), [104_000, 5, 104_000, null])
+})
 
 dashboard('rates add up over processes, and silence is a gap', () => {
   const rates = new Rates()

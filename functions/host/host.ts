@@ -237,14 +237,21 @@ export class FunctionHost {
       try {
         const access = await this.#connect()
         await this.#signAnew(access)
-        const meanwhile = (why: string) => this.#loadLastKnown(access, why, signal)
+        let reporting: Promise<never> | undefined
+        const report = (): Promise<never> =>
+          (reporting ??= reportToNode(access, () => this.#report(entrance), signal))
+        // The node's domains and proxy reach the functions only once the host has reported.
+        const meanwhile = async (why: string): Promise<void> => {
+          await this.#loadLastKnown(access, why, signal)
+          report().catch(() => {})
+        }
         this.#lease = await leaseOnceServed(access, meanwhile, signal)
         this.#lastFailure = ''
         await Promise.all([
           this.#follow(access, presence, this.#lease, signal),
           keepLease(access.client, this.#lease, signal),
           confirmAlways(access, signal),
-          reportToNode(access, () => this.#report(entrance), signal),
+          report(),
         ])
       } catch (error) {
         const { message } = error as Error

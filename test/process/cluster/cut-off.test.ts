@@ -91,6 +91,10 @@ async function expectAppsWithoutState(): Promise<void> {
   const { status, text } = await n1.send('', 'counter')
   assert.is(status, 503, text)
   assert.match(text, 'no majority: this node reaches 1 of 3 voters')
+  // The node's domains and proxy depend on the same report of its host.
+  await eventually('that status names the sites', async () =>
+    /sites,\s+and\s+apps\s+without\s+state/.test((await n1.attempt(['status'])).stdout),
+  )
 }
 
 step('with a majority, reads of a bucket that allows stale ones are not marked', async () => {

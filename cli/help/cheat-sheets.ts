@@ -194,6 +194,6 @@ raft-p2p backup run backups --key-file backup.key
 
 # Make a data directory from it. The command prints how to start its node.
 raft-p2p backup restore backups --key-file backup.key --data restored
-# => raft-p2p join`,
+# => raft-p2p start`,
   },
 }

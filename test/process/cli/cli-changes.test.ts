@@ -44,7 +44,9 @@ cli('each command asks for its verb and says what was done', async () => {
     lab.service.admins.length = 0
     const { code, stdout, stderr } = await run(lab, args)
     assert.is(code, 0, stderr)
-    assert.equal(lab.service.admins, [{ name, args: expected }])
+    // A removal first asks what it would lose.
+    const plans = /remove|replace/.test(name) ? [{ name, args: { ...expected, dryRun: true } }] : []
+    assert.equal(lab.service.admins, [...plans, { name, args: expected }])
     const said = 'n4 (member 4) becomes a voter\nNow 3 voters, 1 stand-by (configuration 17)\n'
     assert.is(stdout, said)
   }
@@ -52,7 +54,7 @@ cli('each command asks for its verb and says what was done', async () => {
   assert.match(times.stdout, /\nEach node takes election at its next start\.\n$/)
   const dry = ['members', 'promote', '4', '--dry-run', '--if-config', '16', '--json']
   const { stdout } = await run(lab, dry)
-  assert.equal(JSON.parse(stdout), RESULT)
+  assert.equal(JSON.parse(stdout), { ...RESULT, losses: [] })
   const args = { id: '4', dryRun: true, ifConfig: 16 }
   assert.equal(lab.service.admins.at(-1), { name: 'members.promote', args })
 })
@@ -151,7 +153,8 @@ cli('what the leader refuses: its sentence, what to try next, and the exit code'
     ['no answer in time', 'no answer in time. It may have been applied.'],
     ['late: the write may have been applied', 'late: the write may have been applied'],
   ] as const) {
-    lab.service.onAdmin = () => {
+    lab.service.onAdmin = (_, args) => {
+      if ((args as { dryRun?: true }).dryRun) return RESULT
       throw Object.assign(new Error(message), errorBody('timeout', message, true))
     }
     const { code, stderr } = await run(lab, ['members', 'remove', '9'])

@@ -10,6 +10,8 @@ import { type Host, propose } from '../host.ts'
 const SPARES_MAX = 255
 /** The leader ends the blobs of a member that is away, so spares last less long than that takes. */
 const SPARE_MS = 4000
+/** Placement goes by the first eight digits of an id, so four of those stay random. */
+const PREFIX = { digits: 4, ids: 1024 }
 
 export interface PendingBlob {
   readonly id: string
@@ -28,6 +30,8 @@ export class PendingBlobs {
   readonly #host: Host
   readonly #writing = new Set<string>()
   #batch: Batch | null = null
+  #prefix = ''
+  #idCount = 0
 
   constructor(host: Host) {
     this.#host = host
@@ -68,11 +72,22 @@ export class PendingBlobs {
     const isBusy = last !== null && nowMs < last.endMs + (last.usedCount > 1 ? SPARE_MS : 0)
     const length =
       isBusy && featureLevel >= SPARE_BLOBS_LEVEL ? Math.min(SPARES_MAX, 2 * last.usedCount) : 0
-    const [id, spares] = [host.randomId(), Array.from({ length }, () => host.randomId())]
+    const id = this.#newId()
+    const spares = Array.from({ length }, () => this.#newId())
     const begun = this.#propose(id, spares)
     begun.catch(() => spares.splice(0))
     this.#batch = { spares, begun, endMs: nowMs + Math.min(SPARE_MS, awayMs), usedCount: 1 }
     return { id, begun }
+  }
+
+  /**
+   * The catalog orders the rows of blobs by their ids. With random ones, 200 new files would alter
+   * 200 segments of the next restore point or backup, so successive ids share their first digits.
+   */
+  #newId(): string {
+    const id = this.#host.randomId()
+    if (this.#idCount++ % PREFIX.ids === 0) this.#prefix = id.slice(0, PREFIX.digits)
+    return this.#prefix + id.slice(PREFIX.digits)
   }
 
   async #propose(blob: string, spares: readonly string[]): Promise<void> {

@@ -1,8 +1,9 @@
 /** Uploads share the log operations that begin their blobs, and leave no spare behind. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KEYS } from '../../../objects/catalog/records.ts'
+import { chunkName, KEYS } from '../../../objects/catalog/records.ts'
 import { PendingBlobs } from '../../../objects/chunks/pending-blobs.ts'
+import { ranked } from '../../../objects/chunks/ranking.ts'
 import { abandonLeftovers } from '../../../objects/upkeep/collector.ts'
 import { FakeHost } from './fake-host.ts'
 import { createBucket } from './point-changes.ts'
@@ -42,6 +43,25 @@ for (const [featureLevel, writes] of [
     assert.is(host.writes, writes)
   })
 }
+
+test('successive blobs are neighbours in the catalog, and are still placed evenly', () => {
+  const host = new Uploader()
+  host.write = () => new Promise(() => {})
+  const pending = new PendingBlobs(host)
+  const ids = Array.from({ length: 10_000 }, () => pending.begin().id)
+  assert.ok(new Set(ids.slice(0, 1000).map((id) => id.slice(0, 4))).size <= 2)
+  // Each of five members should hold 3/5 of the chunks. The bounds are five standard deviations.
+  for (const [some, slack] of [
+    [ids, 250],
+    [ids.slice(0, 1000), 80],
+  ] as const) {
+    const holders = some.flatMap((id) => ranked(chunkName(id, 0), [1, 2, 3, 4, 5]).slice(0, 3))
+    for (const member of [1, 2, 3, 4, 5]) {
+      const count = holders.filter((one) => one === member).length
+      assert.ok(Math.abs(count - 0.6 * some.length) < slack, `member ${member} has ${count}`)
+    }
+  }
+})
 
 test('spares stay for seconds, and a rare upload begins none', async () => {
   const host = new Uploader()

@@ -41,8 +41,11 @@ async function isWithdrawn(repository: Repository, path: string): Promise<boolea
  * Mends all that a listing shows, and so also gives the backups of earlier versions their second
  * files. Changed bytes are found only by reading: see read-back.ts.
  */
-export async function mendListed(repository: Repository, write: Write): Promise<void> {
-  const files = await repository.files()
+export async function mendListed(
+  repository: Repository,
+  files: ReadonlyMap<string, number>,
+  write: Write,
+): Promise<void> {
   const odd = new Set<string>()
   for (const [path, size] of files) {
     const twin = twinOf(path)

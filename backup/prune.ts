@@ -10,6 +10,7 @@ import type { Turn } from './exclusive.ts'
 import {
   absentChunks,
   hasState,
+  type Listing,
   namesWithState,
   nullIfDamaged,
   ownerOf,
@@ -48,6 +49,8 @@ interface Planning {
   readonly damaged?: readonly string[] | undefined
   /** A backup that will be made before the prune. */
   readonly next?: Dated
+  /** The listing of the run before, which saves another one. */
+  readonly listing?: Listing | undefined
   /** If given, only the backups of these names may go. */
   readonly only?: readonly string[]
 }
@@ -64,7 +67,7 @@ export async function planPrune(
 ): Promise<PrunePlan> {
   const { isAlone, client, isFull = false, damaged = [], next, only } = planning
   // The files are listed first, so that none is newer than the list of backups.
-  const files = await repository.files()
+  const files = await repository.filesAfter(isAlone ? planning.listing : undefined)
   for (const path of damaged) if (files.has(path)) files.set(path, 0)
   const names = await repository.names()
   const all = await repository.backups(names)
@@ -77,9 +80,16 @@ export async function planPrune(
     for (const { blob } of blobs) needed.add(blob)
   }
   const [begun, remnants] = [namesWithState(files.keys()), [] as StoredBackup[]]
+  const known = new Map<string, Uint8Array>()
+  const stored = new Map<string, boolean>()
+  const hasChunks = (extent: Extent): boolean => {
+    if (!stored.has(extent.blob))
+      stored.set(extent.blob, absentChunks(files, [extent]).length === 0)
+    return stored.get(extent.blob) === true
+  }
   for (const backup of all) {
     const segments = await repository.segmentsOf(backup).catch(nullIfDamaged)
-    const blobs = await repository.blobsOf(backup).catch(nullIfDamaged)
+    const blobs = await repository.blobsOf(backup, known).catch(nullIfDamaged)
     const isStored = segments !== null && hasState(files, backup, segments)
     // A delayed write of a manifest leaves one without a state, and an interrupted prune of an
     // earlier version leaves only the twin. Either goes as soon as a whole backup follows it.
@@ -87,7 +97,7 @@ export async function planPrune(
       remnants.push(backup)
     if (segments === null || blobs === null) continue
     if (kept.has(backup) && !remnants.includes(backup)) need(backup.name, segments, blobs)
-    if (!isStored || absentChunks(files, blobs).length > 0) continue
+    if (!isStored || !blobs.every(hasChunks)) continue
     whole.push(backup)
     for (const one of remnants.splice(0)) kept.delete(one)
   }

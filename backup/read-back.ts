@@ -9,7 +9,14 @@ import type { Client } from '../client/client.ts'
 import { encodeExtents } from '../objects/catalog/records.ts'
 import { isChunkName } from '../protocol/object-names.ts'
 import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
-import { nullIfDamaged, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
+import {
+  type Listing,
+  nullIfDamaged,
+  ownerOf,
+  PATHS,
+  type Repository,
+  twinOf,
+} from './repository.ts'
 import { pacer } from './run.ts'
 import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'
 
@@ -21,6 +28,7 @@ const LEAST = { bytes: 32 * 1024 * 1024, seconds: 5 }
 
 interface Reading {
   readonly before: ReadBack | undefined
+  readonly listing?: Listing | undefined
   readonly bytesPerSecond: number | undefined
   readonly signal: AbortSignal
 }
@@ -34,12 +42,16 @@ export async function readBack(
   reading: Reading,
 ): Promise<ReadBack & { unreadable: Error | undefined }> {
   const { before, bytesPerSecond, signal } = reading
-  const files = await repository.files()
+  const files = await repository.filesAfter(reading.listing)
+  let present: ReturnType<Repository['files']> | undefined
   const [share, pace] = [shareOf(files, reading), pacer(bytesPerSecond)]
   const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
   let unreadable: Error | undefined
   const check = async (path: string): Promise<void> => {
     if ((await repository.readOne(path).catch(nullIfDamaged)) === null) {
+      // A prune may have removed the file since the run has listed it.
+      present ??= reading.listing ? repository.files() : Promise.resolve(files)
+      if (!(await present).has(path)) return void damaged.delete(path)
       damaged.add(path)
       const content = await contentOf(client, repository, path, signal)
       if (content === null) return

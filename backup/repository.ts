@@ -6,6 +6,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
+import { inParallel } from '../base/in-parallel.ts'
 import { decodeJsonObject, encodeJson } from '../base/json.ts'
 import {
   type Checked,
@@ -41,6 +42,8 @@ import { type TargetAddress, targetAt } from './targets/kinds.ts'
 
 /** The file of a segment is padded to a multiple of this, so that its size says little. */
 const PADDING_BYTES = 4096
+/** The listing of a large target takes about this long itself. */
+const LISTING_MS_MAX = 600_000
 export const MISSING_LISTED_MAX = 1000
 /** The reason of the configuration that a salvage makes in place of a lost one. */
 export const SALVAGED = 'salvaged'
@@ -65,6 +68,15 @@ const isManifest = objectOf({
 export type Manifest = Checked<typeof isManifest> & { readonly isSegmented: boolean }
 /** `name` is its number in eight digits, a hyphen and random digits. */
 export type StoredBackup = Manifest & { readonly name: string; readonly id: number }
+
+/** What a run has found on the target just before it wrote its manifest, with the lock held. */
+export interface Listing {
+  readonly files: ReadonlyMap<string, number>
+  /** The names of all backups, with its own. */
+  readonly names: readonly string[]
+  /** The time on the monotonic clock. */
+  readonly atMs: number
+}
 
 type NamedBackup = Pick<StoredBackup, 'name' | 'isSegmented'>
 
@@ -395,6 +407,20 @@ export class Repository {
     return files
   }
 
+  /**
+   * Like `files`, but it takes the chunks and segments from a run's listing while that can stand in
+   * for a new one: it is recent, and no backup has come or gone since. A prune may still have
+   * removed leftovers meanwhile.
+   */
+  async filesAfter(listing: Listing | undefined): Promise<Map<string, number>> {
+    if (listing === undefined || performance.now() - listing.atMs > LISTING_MS_MAX)
+      return this.files()
+    const files = new Map([...listing.files].filter(([path]) => /^(chunks|segments)\//.test(path)))
+    for (const folder of ['states/', 'backups/'])
+      for (const [path, size] of await this.target.list(folder)) files.set(path, size)
+    return `${await this.names()}` === `${listing.names}` ? files : this.files()
+  }
+
   /** The backup must be of format 2. */
   async indexOf({ name }: NamedBackup): Promise<BackupIndex> {
     const path = PATHS.index(name)
@@ -410,10 +436,19 @@ export class Repository {
     return [...state, ...blobs]
   }
 
-  async blobsOf(backup: NamedBackup): Promise<Extent[]> {
+  /**
+   * Successive backups share most of their list. `known` has the segments that the last call has
+   * read, and gets those of this one.
+   */
+  async blobsOf(backup: NamedBackup, known = new Map<string, Uint8Array>()): Promise<Extent[]> {
     if (!backup.isSegmented) return decodeExtents(await this.read(PATHS.blobs(backup.name)))
-    const parts: Uint8Array[] = []
-    for await (const one of this.#assembled((await this.indexOf(backup)).blobs)) parts.push(one)
+    const { blobs } = await this.indexOf(backup)
+    const ids = new Set(blobs.map(({ id }) => id))
+    for (const id of known.keys()) if (!ids.has(id)) known.delete(id)
+    await inParallel(ids, PARALLEL_SEGMENTS, async (id) => {
+      if (!known.has(id)) known.set(id, await this.#readPart(PATHS.segment(id)))
+    })
+    const parts = blobs.map((one) => framed(one, known.get(one.id) as Uint8Array))
     return decodeExtents(Buffer.concat(parts))
   }
 

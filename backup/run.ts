@@ -12,7 +12,7 @@ import { RateLimit } from '../base/pure/rate-limit.ts'
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
-import type { Extent } from '../objects/catalog/records.ts'
+import type { Segment } from '../objects/segments/segment-index.ts'
 import type { EarlierTokens } from '../protocol/host-answers.ts'
 import { ID_DIGITS } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
@@ -31,10 +31,12 @@ import {
   absentChunks,
   encodeManifest,
   hasState,
+  type Listing,
   type Manifest,
   MISSING_LISTED_MAX,
   nullIfUnusable,
   PATHS,
+  paddedSize,
   type Repository,
   type StoredBackup,
   withTwin,
@@ -56,6 +58,11 @@ export interface RunOptions {
   readonly stop: AbortSignal
   readonly bytesPerSecond?: number | undefined
   readonly tickMs?: number
+  /**
+   * It reads only a share of the shared segments back, and takes the others from the node. That
+   * suits a run inside the node, which a read-back follows.
+   */
+  readonly readsShare?: boolean
   readonly stage?: Stage
 }
 
@@ -75,6 +82,8 @@ export class BackupRun {
   sentBytes = 0
   /** Why the other backups on the target could not be given their twins, if so. */
   mendFailure: Error | undefined
+  /** What follows the run may use it in place of a listing of its own. */
+  listing: Listing | undefined
   readonly #client: Client
   readonly #repository: Repository
   readonly #options: RunOptions
@@ -82,11 +91,13 @@ export class BackupRun {
   readonly #pace: ReturnType<typeof pacer>
   /** The point that holds the chunks. A custom state machine has neither. */
   #hold: string | null = null
+  #readsAll: boolean
 
   constructor(client: Client, repository: Repository, options: RunOptions) {
     this.#client = client
     this.#repository = repository
     this.#options = options
+    this.#readsAll = !options.readsShare
     this.#pace = pacer(options.bytesPerSecond)
     this.#stage = options.stage ?? ((_label, _total, work) => work(() => {}))
   }
@@ -101,6 +112,8 @@ export class BackupRun {
         return await (status.machine === null ? this.#copyHeld() : this.#copy(async () => []))
       } catch (error) {
         if ((error as CommandError).code !== 'not-found' || attempt === ATTEMPTS_MAX) throw error
+        // A shared segment may be lost, and only a run that reads it writes it again.
+        this.#readsAll = true
       } finally {
         await this.release()
       }
@@ -158,7 +171,12 @@ export class BackupRun {
   async #complete(copied: Copied, tokens: string[], turn: Turn): Promise<StoredBackup> {
     const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
     const { id, name, blobs, segments: _, ...state } = copied
-    const missing = await this.#copyChunks(blobs, signal)
+    let listed = await this.#list()
+    if (!this.#readsAll) requireTwins(copied.segments, listed.files)
+    const absent = absentChunks(listed.files, blobs)
+    const missing = await this.#copyChunks(absent, signal)
+    // Files may have vanished while the chunks were sent.
+    if (absent.length > 0) listed = await this.#list()
     const manifest: Manifest = {
       ...state,
       chunkBytes: blobs.reduce((sum, { size }) => sum + size, 0),
@@ -168,42 +186,54 @@ export class BackupRun {
       hasTwins: true,
       ...(tickMs !== undefined && { tickMs }),
     }
-    await this.#requireStored(copied, missing)
-    await this.#requireNewest(copied)
+    await this.#requireStored(copied, missing, listed.files)
+    const names = await this.#requireNewest(copied)
     await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
     if (!turn.isAlone && copied.isSegmented) {
       // A whole backup stays even beside a rival, because a prune may have kept no other.
-      await this.#requireStored(copied, missing)
+      await this.#requireStored(copied, missing, await repository.files())
       await this.#requireNewest(copied)
     }
     if (!turn.isAlone && this.#hold !== null) {
       // A prune that began before the manifest was there takes these files for leftovers.
       await untilUnlocked(this.#client, repository, signal)
-      await this.#requireStored(copied, missing)
+      await this.#requireStored(copied, missing, await repository.files())
     }
     // The new backup is whole, so a target without room for this does not fail the run.
-    await mendListed(repository, (path, bytes) => this.#sendOne(path, bytes, signal)).catch(
-      (error: Error) => {
-        this.mendFailure = error
-      },
-    )
+    this.listing = turn.isAlone ? { ...listed, names: [...new Set([...names, name])] } : undefined
+    const mend = async (): Promise<void> =>
+      mendListed(repository, await repository.filesAfter(this.listing), (path, bytes) =>
+        this.#sendOne(path, bytes, signal),
+      )
+    await mend().catch((error: Error) => {
+      this.mendFailure = error
+    })
     return { ...manifest, name, id }
+  }
+
+  async #list(): Promise<Omit<Listing, 'names'>> {
+    return { files: await this.#repository.files(), atMs: performance.now() }
   }
 
   /**
    * Another run may have taken the number while this one had no lock. A prune may then be removing
-   * the backup before, with segments that this one shares.
+   * the backup before, with segments that this one shares. Returns the names of all backups.
    */
-  async #requireNewest({ id, name }: Copied): Promise<void> {
+  async #requireNewest({ id, name }: Copied): Promise<string[]> {
     const names = await this.#repository.names()
     if (names.some((one) => one !== name && Number.parseInt(one, 10) >= id))
       throw new CommandError('not-found', `another run has made backup ${id} meanwhile`)
+    return names
   }
 
   /** Withdraws the backup, and throws `not-found`, unless the target has all that was sent. */
-  async #requireStored(copied: Copied, missing: readonly string[]): Promise<void> {
+  async #requireStored(
+    copied: Copied,
+    missing: readonly string[],
+    files: Listing['files'],
+  ): Promise<void> {
     const { location, target } = this.#repository
-    const [files, excused] = [await this.#repository.files(), new Set(missing)]
+    const excused = new Set(missing)
     const absent = absentChunks(files, copied.blobs)
     if (hasState(files, copied, copied.segments) && absent.every(({ name }) => excused.has(name)))
       return
@@ -228,6 +258,7 @@ export class BackupRun {
     const [client, repository] = [this.#client, this.#repository]
     const copying: Copying = {
       ...{ client, repository, name, signal, stage: this.#stage },
+      readsAll: this.#readsAll,
       pace: (bytes) => this.#pace(bytes, signal),
       send: (path, bytes) => this.#send(path, bytes, signal),
       sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
@@ -266,8 +297,11 @@ export class BackupRun {
   }
 
   /** Returns the names of the chunks of which the cluster has no copy. */
-  async #copyChunks(blobs: readonly Extent[], signal: AbortSignal): Promise<string[]> {
-    const wanted = new Set(absentChunks(await this.#repository.target.list('chunks/'), blobs))
+  async #copyChunks(
+    absent: ReturnType<typeof absentChunks>,
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const wanted = new Set(absent)
     const totalBytes = [...wanted].reduce((sum, { size }) => sum + size, 0)
     await this.#stage('copying files', totalBytes, async (advance) => {
       const pass = (): Promise<void> =>
@@ -298,6 +332,14 @@ export class BackupRun {
     await this.#repository.write(path, bytes)
     this.sentBytes += bytes.length + SEAL_BYTES
   }
+}
+
+/** A segment that was not read counts only if the listing has both of its files whole. */
+function requireTwins(segments: readonly Segment[], files: Listing['files']): void {
+  for (const segment of segments)
+    for (const path of withTwin(PATHS.segment(segment.id)))
+      if (files.get(path) !== paddedSize(segment) + SEAL_BYTES)
+        throw new CommandError('not-found', `${path} is missing or cut`)
 }
 
 /** Throws for a backup that was written, but lacks chunks. */

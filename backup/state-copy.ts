@@ -31,6 +31,8 @@ import {
 import { StateReader } from './state-reader.ts'
 
 const SNAPSHOT_MS_MAX = 600_000
+/** Unless it reads all, a run reads this much of the shared segments, or else a thirtieth. */
+const SHARE = { bytes: 32 * 2 ** 20, runsMax: 30 }
 const LABEL = 'copying the state'
 
 /** Shows the progress of one stage of a run. */
@@ -47,6 +49,8 @@ export interface Copying {
   readonly name: string
   readonly signal: AbortSignal
   readonly stage: Stage
+  /** Whether each shared segment is read back. */
+  readonly readsAll: boolean
   /** Waits until the rate allows so many bytes. `send` does that by itself. */
   readonly pace: (bytes: number) => Promise<void>
   /** Writes a file and its twin. */
@@ -54,6 +58,9 @@ export interface Copying {
   /** Writes only that file. */
   readonly sendOne: Copying['send']
 }
+
+/** The segments of the newest backup, by their hashes. */
+type Shared = ReadonlyMap<string, { readonly id: string; readonly isRead: boolean }>
 
 export type CopiedState = Pick<
   StoredBackup,
@@ -112,7 +119,7 @@ export async function copyChanged(
 ): Promise<CopiedState> {
   const { client, repository, name, signal, stage, send } = copying
   const base = newest?.isSegmented ? await repository.indexOf(newest).catch(nullIfUnusable) : null
-  const known = new Map(base && [...base.state, ...base.blobs].map(({ hash, id }) => [hash, id]))
+  const known = sharedOf(copying, base ? [...base.state, ...base.blobs] : [])
   // Each request in flight listens to the signal.
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
@@ -148,9 +155,18 @@ export async function copyChanged(
   return { clusterId, index, stateBytes: framedSize(state), isSegmented: true, blobs, segments }
 }
 
+/** The runs take turns, by their numbers, so that each segment is read once in a few runs. */
+function sharedOf({ name, readsAll }: Copying, segments: readonly Segment[]): Shared {
+  const bytes = segments.reduce((sum, { size }) => sum + 2 * size, 0)
+  const runs = readsAll ? 1 : Math.min(SHARE.runsMax, Math.ceil(bytes / SHARE.bytes))
+  const isRead = (id: string): boolean =>
+    (Number.parseInt(id.slice(-6), 16) + Number.parseInt(name, 10)) % runs === 0
+  return new Map(segments.map(({ hash, id }) => [hash, { id, isRead: isRead(id) }]))
+}
+
 async function storeList(
   copying: Copying,
-  known: ReadonlyMap<string, string>,
+  known: Shared,
   blobs: readonly Extent[],
   cutting: Cutting,
 ): Promise<Segment[]> {
@@ -164,21 +180,21 @@ async function storeList(
 }
 
 /**
- * Returns each segment under its id on the target, with its content. `known` has the ids by hash.
- * Both files of such a segment are read back, because their damage would ruin every backup that
+ * Returns each segment under its id on the target, with its content. Both files of a shared
+ * segment that `isRead` are read back, because their damage would ruin every backup that
  * shares it. A damaged one is written again, which repairs the earlier backups too.
  */
 async function storeSegments<Offered extends Segment>(
   { repository, pace, send, sendOne }: Copying,
-  known: ReadonlyMap<string, string>,
+  known: Shared,
   batch: readonly Offered[],
   contentOf: (segment: Offered) => Promise<Uint8Array>,
 ): Promise<[Segment, Uint8Array][]> {
   const store = async (segment: Offered): Promise<[id: string, content: Uint8Array]> => {
-    const old = known.get(segment.hash)
+    const { id: old, isRead } = known.get(segment.hash) ?? {}
     const bad: string[] = []
     let content: Uint8Array | null = null
-    for (const path of old === undefined ? [] : withTwin(PATHS.segment(old))) {
+    for (const path of old !== undefined && isRead ? withTwin(PATHS.segment(old)) : []) {
       await pace(segment.size)
       const found = await repository.readOne(path).catch(nullIfUnusable)
       if (found === null) bad.push(path)

@@ -64,10 +64,14 @@ export async function runScheduled(
     const repository = await opened(schedule, stop)
     const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
       exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
+    // Damage that is known may have hit other files too.
+    const readsShare = !before.readBack?.damaged.length && !before.readFailure
+    const options = { stop, bytesPerSecond, tickMs: before.nextMs, readsShare }
+    const running = new BackupRun(client, repository, options)
     const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
       if (schedule.isAppendOnly) return
       const { damaged = [] } = result.readBack ?? {}
-      const planning = { ...turn, client, damaged, isFull }
+      const planning = { ...turn, client, damaged, isFull, listing: running.listing }
       const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
       // The next run would only send the chunks of this one again.
       if (isFull && plan.removed.length === 0) return
@@ -75,15 +79,13 @@ export async function runScheduled(
       const left = damaged.filter((path) => !plan.unused.some(([gone]) => gone === path))
       result.readBack &&= { ...result.readBack, damaged: left }
     }
-    const options = { stop, bytesPerSecond, tickMs: before.nextMs }
-    const running = new BackupRun(client, repository, options)
     const backup = await running.run().catch(async (error: CommandError) => {
       if (error.code !== 'disk-full') throw error
       result.pruneFailure = await inTurn((turn) => pruneOld(turn, true))
       return running.run()
     })
     result.readFailure = await inTurn(async ({ signal }) => {
-      const reading = { before: before.readBack, bytesPerSecond, signal }
+      const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
       const { unreadable, ...found } = await readBack(client, repository, reading)
       result.readBack = found
       return unreadable ?? running.mendFailure

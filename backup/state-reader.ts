@@ -43,7 +43,7 @@ export class StateReader {
   /** Yields the keys, or the rows of the catalog, that begin with `prefix`, in their order. */
   async *items(table: 'keys' | 'catalog', prefix: string): AsyncGenerator<KvItem> {
     const wanted = keyText(Buffer.from(prefix))
-    for await (const page of this.#pages(RECORD_TYPES[table])) {
+    for await (const page of this.#pages(RECORD_TYPES[table], wanted)) {
       for (const item of page) {
         const key = keyText(item.key)
         if (key.startsWith(wanted)) yield item
@@ -75,12 +75,22 @@ export class StateReader {
     return Array.from(sizes, ([blob, size]) => ({ blob, size }))
   }
 
-  async *#pages(type: number): AsyncGenerator<KvItem[]> {
+  /**
+   * Decoding is most of the cost, so a record is passed over if the next one begins at or before
+   * the key `from`.
+   */
+  async *#pages(type: number, from = ''): AsyncGenerator<KvItem[]> {
+    let earlier: Uint8Array | null = null
     for await (const record of this.records()) {
       // `blobs` must read to the end, whatever follows the catalog.
-      if (type === ITEMS && Number(record[0]) > type) return
-      if (record[0] === type) yield itemsOfRecord(record)
+      if (type === ITEMS && Number(record[0]) > type) break
+      if (record[0] !== type) continue
+      const isBefore = keyText(itemFrom(new ByteReader(record, 1)).key) <= from
+      if (earlier !== null && !isBefore) yield itemsOfRecord(earlier)
+      earlier = isBefore ? record : null
+      if (!isBefore) yield itemsOfRecord(record)
     }
+    if (earlier !== null) yield itemsOfRecord(earlier)
   }
 
   /** Yields the records of the key-value machine (snapshot-codec.ts), and checks the snapshot. */

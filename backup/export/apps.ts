@@ -3,8 +3,9 @@ import { isUtf8 } from 'node:buffer'
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJsonObject } from '../../base/json.ts'
 import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
+import type { LoadBlob } from '../../functions/bindings/blob-cache.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
-import { type BlobId, loadBlob } from '../../functions/store/blobs.ts'
+import { ASSETS_BUCKET, findBlob, missingText } from '../../functions/store/blobs.ts'
 import {
   decodeRecordText,
   engineOf,
@@ -17,6 +18,7 @@ import { type Source, unpackSource } from '../../functions/store/source.ts'
 import { keyText } from '../user-keys.ts'
 import { failedPart, filePart, type Part } from './part.ts'
 import type { Spool } from './spool.ts'
+import type { StoredFiles } from './stored-files.ts'
 
 /** Matches what follows an app's own key in the other keys that `deploy` and its hosts write. */
 const APP_KEY_END = /^(\/(pending|started|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
@@ -47,6 +49,7 @@ export function storesApp(apps: Apps, key: Uint8Array): boolean {
 
 export async function appParts(
   spool: Spool,
+  files: StoredFiles,
   [name, record]: [string, FunctionRecord | null],
   hasSecrets: boolean,
 ): Promise<Part[]> {
@@ -71,8 +74,16 @@ export async function appParts(
     if (error.code !== 'bad-file') throw error
     return [failedPart(folder, error.message)]
   }
-  const code = await codeParts(spool, record).catch(orFailed('code'))
-  const assets = await assetParts(spool, record).catch(orFailed('assets'))
+  const load: LoadBlob = async (id) => {
+    const bytes = await findBlob(name, id, {
+      value: async (key) => spool.value('keys', key),
+      file: (key) => files.find(ASSETS_BUCKET, key),
+    })
+    if (bytes === null) throw new CommandError('bad-file', missingText(name, id))
+    return bytes
+  }
+  const code = await codeParts(record, load).catch(orFailed('code'))
+  const assets = await assetParts(record, load).catch(orFailed('assets'))
   return [...parts, ...code, ...assets].map(within)
 }
 
@@ -90,10 +101,10 @@ function settingsOf(record: FunctionRecord): object {
   }
 }
 
-async function codeParts(spool: Spool, record: FunctionRecord): Promise<Part[]> {
+async function codeParts(record: FunctionRecord, load: LoadBlob): Promise<Part[]> {
   if (record.codeOf === 0) return []
   const { code, sourceMap, workerd }: Source = record.bundle
-    ? unpackSource(await blobOf(spool, record, record.bundle))
+    ? unpackSource(await load(record.bundle))
     : { code: record.code, sourceMap: null }
   const modules = workerd?.modules ?? [{ name: 'index.js', type: 'esModule', content: code }]
   const parts: Part[] = modules.map(({ name, type, content }, at) => ({
@@ -106,16 +117,15 @@ async function codeParts(spool: Spool, record: FunctionRecord): Promise<Part[]> 
   return parts
 }
 
-/** No other code of the export knows where assets are stored. */
-async function assetParts(spool: Spool, record: FunctionRecord): Promise<Part[]> {
+async function assetParts(record: FunctionRecord, load: LoadBlob): Promise<Part[]> {
   const { assets } = record.bindings
   if (assets === null) return []
-  const { files, redirects, headers } = manifestIn(await blobOf(spool, record, assets.manifest))
+  const { files, redirects, headers } = manifestIn(await load(assets.manifest))
   const parts = Object.entries(files).map(
     ([path, file]): Part => ({
       name: `assets${path}`,
       size: file.sizeBytes,
-      write: async ({ put }) => put([await blobOf(spool, record, file)]),
+      write: async ({ put }) => put([await load(file)]),
     }),
   )
   const rules = {
@@ -129,13 +139,6 @@ async function assetParts(spool: Spool, record: FunctionRecord): Promise<Part[]>
   for (const [name, lines] of Object.entries(rules))
     if (lines.length > 0) parts.push(filePart(`assets/${name}`, () => lines))
   return parts
-}
-
-function blobOf(spool: Spool, { name }: FunctionRecord, id: BlobId): Promise<Buffer> {
-  const keys = { getBytes: async (key: unknown) => spool.value('keys', `${key}`) }
-  return loadBlob(keys, name, id).catch(({ message }: Error) => {
-    throw new CommandError('bad-file', message)
-  })
 }
 
 /** Yields a namespace as the file that `wrangler kv bulk put` and `import --namespace` read. */

@@ -14,6 +14,7 @@ import { setImmediate } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
 import { isSystemError } from '../../base/files/system-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
+import { ASSETS_BUCKET, holdsBlob } from '../../functions/store/blobs.ts'
 import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
 import type { Exported } from '../calls/types.ts'
@@ -121,16 +122,18 @@ async function planOf(
   for (const bucket of buckets)
     if (bucket.startsWith(APP_BUCKET_PREFIX)) groups.push(await appBucketParts(files, bucket, apps))
   for (const app of apps) {
-    const parts = await appParts(spool, app, hasSecrets)
+    const parts = await appParts(spool, files, app, hasSecrets)
     groups.push(() => parts)
   }
   return function* () {
     for (const group of groups) yield* group()
     yield filePart('keys.jsonl', () => keyLines(spool, apps, logTimeMs))
     for (const bucket of buckets.filter((one) => !one.startsWith(APP_BUCKET_PREFIX))) {
-      yield filePart(`buckets/${bucket}/`, () => [])
+      if (bucket !== ASSETS_BUCKET) yield filePart(`buckets/${bucket}/`, () => [])
+      // The assets of an app's present version are in its folder, under their own names.
       for (const [key, object] of files.list(bucket))
-        yield files.partOf(`buckets/${bucket}/${key}`, object)
+        if (!holdsBlob(bucket, key) || !apps.get(key.split('/', 1)[0] as string))
+          yield files.partOf(`buckets/${bucket}/${key}`, object)
     }
   }
 }

@@ -32,7 +32,7 @@ export class StoredFiles {
       yield [Buffer.from(key).toString('utf8', start), decodeObject(value)]
   }
 
-  /** Reads a small object. Returns null if there is none. */
+  /** Reads an object into memory. Returns null if there is none. */
   async find(bucket: string, key: string): Promise<Buffer | null> {
     const row = this.#spool.value('catalog', KEYS.object(bucket, key))
     if (row === null) return null

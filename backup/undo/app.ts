@@ -6,6 +6,7 @@
 import { CommandError, failureOf } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { checkAddressesAreFree } from '../../functions/deploy/addresses.ts'
 import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
@@ -19,7 +20,14 @@ import {
 } from '../../functions/deploy/shared-data.ts'
 import { StillRunningError, untilStopped } from '../../functions/deploy/stopping.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
-import { blobsPrefix } from '../../functions/store/blobs.ts'
+import {
+  ASSETS_BUCKET,
+  blobsPrefix,
+  fileKey,
+  filesPrefix,
+  findBlob,
+  mayBeFile,
+} from '../../functions/store/blobs.ts'
 import {
   decodeRecordText,
   type FunctionRecord,
@@ -136,6 +144,7 @@ export class AppUndo {
     const from = this.#old.name
     const to = this.#name
     await restoreKeys({ ...pass, isMissingOnly: true }, blobsPrefix(from), blobsPrefix(to))
+    await this.#restoreAssetFiles(pass)
     await restoreKeys(pass, ownPrefixOf(from), ownPrefixOf(to))
     for (const id of this.#namespaces) {
       const olds = prefixesOfNamespace(id)
@@ -162,6 +171,24 @@ export class AppUndo {
       const files = { isInternal: () => true, note }
       await restoreFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
     }
+  }
+
+  /** The assets of other versions stay as they are, because a rollback may need them. */
+  async #restoreAssetFiles(pass: Pass): Promise<void> {
+    const { name, bindings } = this.#old
+    if (bindings.assets === null) return
+    const manifest = await findBlob(name, bindings.assets.manifest, {
+      value: (key) => pass.source.state.value('keys', key),
+      file: async () => null,
+    })
+    const blobs = manifest ? Object.values(manifestIn(manifest).files).filter(mayBeFile) : []
+    if (blobs.length === 0) return
+    const pathOf = (app: string): ObjectPath => ({ bucket: ASSETS_BUCKET, key: filesPrefix(app) })
+    await restoreFiles({ ...pass, isMissingOnly: true }, pathOf(name), pathOf(this.#name), {
+      only: new Set(blobs.map((blob) => fileKey(this.#name, blob))),
+      isInternal: () => true,
+      note: (kind, key) => pass.tally.note(kind, `${ASSETS_BUCKET}/${key}`),
+    })
   }
 
   /**

@@ -23,11 +23,14 @@ type Kind = Revival | 'removed'
 /** How the files in the bucket of an app are counted. */
 export interface AppFiles {
   /**
-   * Whether the key is one of the files that workerd keeps. They are only whole together, and
-   * nothing writes them while the app is stopped, so they go back whatever the plan has found.
+   * Whether the key is an asset, or one of the files that workerd keeps. They are only whole
+   * together, and nothing writes them while the app is stopped, so they go back whatever the plan
+   * has found.
    */
   isInternal(key: string): boolean
   note(kind: Kind, key: string, version: number): void
+  /** If it is present, any other key is passed over. */
+  readonly only?: ReadonlySet<string>
 }
 
 /**
@@ -58,7 +61,9 @@ export async function restoreFiles(
     below(prefix, state.items('catalog', prefix)),
     present(pass, to, exists && !isMissingOnly),
   )) {
-    batch.add(to.key + Buffer.from(rest).toString(), old?.value ?? null, now)
+    const key = to.key + Buffer.from(rest).toString()
+    if (app?.only?.has(key) === false) continue
+    batch.add(key, old?.value ?? null, now)
     if (!batch.isFull) continue
     await batch.run()
     batch = new Batch(pass, bucket, app)

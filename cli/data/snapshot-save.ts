@@ -15,7 +15,7 @@ import { withProgress } from '../output/progress.ts'
 import { needWholeOutput } from '../stdio.ts'
 
 const STATUS_MS_MAX = 1000
-const METADATA_ONLY = advice`This snapshot holds only the metadata of objects. \`${onCluster('backup')}\` also holds their data.`
+const METADATA_ONLY = advice`This snapshot holds only the metadata of objects, such as files and the assets of large sites. \`${onCluster('backup')}\` also holds their data.`
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args

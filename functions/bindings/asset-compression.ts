@@ -49,11 +49,15 @@ export function codingFor(accepted: string): Coding | null {
   return weightOf(best) > 0 && weightOf(best) >= weightOf('identity') ? best : null
 }
 
-/** Returns null if the budget is used up. The file is then sent as it is. */
+/**
+ * Returns null if the budget is used up. The file is then sent as it is. `knownHash` is the SHA-256
+ * of a body that no function can have changed.
+ */
 export function compressing(
   coding: Coding,
   sizeBytes: number,
   outgoing: ServerResponse,
+  knownHash?: string,
 ): BodyFilter | null {
   const isGone = outgoing.destroyed || outgoing.req.socket.destroyed
   // A pipelined answer has no socket yet, and would never close if its caller left.
@@ -68,14 +72,15 @@ export function compressing(
   outgoing.once('close', () => void work.then(() => hold(0)))
   const pieces: Uint8Array[] = []
   // The ETag cannot be the key, because a function may change the content and keep the headers.
-  const hash = createHash('sha256')
+  const hash = knownHash === undefined ? createHash('sha256') : null
   return {
     take(piece) {
-      hash.update(piece)
+      hash?.update(piece)
       return void pieces.push(piece)
     },
     end() {
-      const result = compressed(`${coding} ${hash.digest('hex')}`, coding, pieces.splice(0))
+      const key = `${coding} ${knownHash ?? hash?.digest('hex')}`
+      const result = compressed(key, coding, pieces.splice(0))
       work = result.then(({ length }) => hold(Math.min(length, heldBytes))).catch(() => {})
       return result
     },

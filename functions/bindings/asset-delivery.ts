@@ -15,6 +15,9 @@ export interface Delivery {
   readonly filter: BodyFilter | null
 }
 
+/** Returns the SHA-256 of an answer with this ETag, if it is known without reading the body. */
+export type KnownHash = (etag: string) => string | undefined
+
 /** On both engines the middle of an asset's ETag is its size. */
 const ASSET_TAG = /^"[\da-f]{1,16}-([\da-f]{1,7})-[\da-f]{15,16}"$/
 const NO_TRANSFORM = /\bno-transform\b/i
@@ -24,6 +27,7 @@ export function deliveryOf(
   outgoing: ServerResponse,
   status: number,
   header: (name: string) => string | undefined,
+  knownHash?: KnownHash,
 ): Delivery | null {
   const etag = header('etag') ?? ''
   const hex = ASSET_TAG.exec(etag)?.[1]
@@ -54,7 +58,8 @@ export function deliveryOf(
   }
   const mayCompress = varies && !NO_TRANSFORM.test(asked['cache-control'] ?? '')
   const coding = mayCompress ? codingFor(`${asked['accept-encoding'] ?? ''}`) : null
-  const filter = coding && method === 'GET' ? compressing(coding, sizeBytes, outgoing) : null
+  const filter =
+    coding && method === 'GET' ? compressing(coding, sizeBytes, outgoing, knownHash?.(etag)) : null
   if (coding === null || (filter === null && method === 'GET')) return { status, headers, filter }
   // The weak tag keeps a caller from resuming compressed bytes with a range of the plain ones.
   const coded = { etag: `W/${etag}`, 'content-encoding': coding, 'content-length': null }

@@ -2,13 +2,12 @@
  * Serves a function's static assets as Cloudflare does: by default before its `fetch` handler, and
  * through the assets binding in `env`.
  */
-import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
 import { type AssetFile, type Manifest, manifestIn } from './asset-manifest.ts'
 import { assetAt, fallbackAt } from './asset-paths.ts'
+import { cachedBlob, type LoadBlob } from './blob-cache.ts'
 import { globOf, match, type Pattern, patternOfRule } from './url-patterns.ts'
 
-export type LoadBlob = (id: BlobId) => Promise<Uint8Array>
 /** The rules whose pattern matches, each with a function that fills in its placeholders. */
 type Matcher<Rule> = (url: URL) => { rule: Rule; fill: (text: string) => string }[]
 
@@ -24,17 +23,18 @@ interface Site {
   readonly headers: Matcher<Manifest['headers'][number]>
 }
 
-const CACHE_BYTES_MAX = 32 * 1024 * 1024
-/** The memory overhead of one cache entry. */
-const ENTRY_BYTES = 512
+/** The hash of the body of each answer that was made from a file. */
+const HASHES = new WeakMap<object, string>()
+
+/** Returns undefined unless the response is an asset's own, whose body cannot have changed. */
+export function hashOfAsset(response: object): string | undefined {
+  return HASHES.get(response)
+}
 
 export class StaticAssets {
   readonly #options: Assets
   readonly #load: LoadBlob
   #site: Site | null = null
-  /** The blobs by hash, least recently used first. */
-  readonly #cache = new Map<string, { bytes: Promise<Uint8Array>; sizeBytes: number }>()
-  #cachedBytes = 0
   readonly #toAssets: readonly Pattern[]
   readonly #toApp: readonly Pattern[]
   readonly #labelsOf: LabelsOf
@@ -60,6 +60,24 @@ export class StaticAssets {
     return this.#heads.get(head)
   }
 
+  /** Reads the manifest, unless that has been done. */
+  async open(): Promise<Site> {
+    this.#site ??= await this.#loadSite()
+    return this.#site
+  }
+
+  /**
+   * Returns the file at a decoded path, if a GET of it does not reach the function. A rule of
+   * `_redirects` may still give another answer. Before `open` it knows no file.
+   */
+  assetAt(path: string): { readonly path: string; readonly file: AssetFile } | undefined {
+    const files = this.#site?.files ?? {}
+    if (this.#options.runWorkerFirst === true || this.runsAppFirst(path)) return undefined
+    const found = assetAt(path, this.#options.htmlHandling, (one) => Object.hasOwn(files, one))
+    if (found === null || 'redirect' in found) return undefined
+    return { path: found.file, file: files[found.file] as AssetFile }
+  }
+
   async route<T>(request: Request, app: () => T | Promise<T>): Promise<Response | T> {
     const { runWorkerFirst, navigationPrefersAssets } = this.#options
     if (runWorkerFirst === true) return app()
@@ -79,8 +97,7 @@ export class StaticAssets {
 
   /** Returns null when no asset or redirect matches this URL. */
   async #answer(request: Request, url: URL, mayFallBack: boolean): Promise<Response | null> {
-    this.#site ??= await this.#loadSite()
-    const { files, redirects } = this.#site
+    const { files, redirects } = this.#site ?? (await this.open())
     let { pathname } = url
     const [matched] = redirects(url)
     if (matched !== undefined) {
@@ -121,7 +138,10 @@ export class StaticAssets {
       this.#heads.set(head, file)
       return head
     }
-    return new Response((await this.#bytesOf(file)) as Uint8Array<ArrayBuffer>, { status, headers })
+    const body = (await cachedBlob(file, this.#load)) as Uint8Array<ArrayBuffer>
+    const response = new Response(body, { status, headers })
+    HASHES.set(response, file.hash)
+    return response
   }
 
   #withHeaders(response: Response, url: URL): Response {
@@ -137,30 +157,10 @@ export class StaticAssets {
   }
 
   async #loadSite(): Promise<Site> {
-    const { files, redirects, headers } = manifestIn(await this.#bytesOf(this.#options.manifest))
+    const { files, redirects, headers } = manifestIn(
+      await cachedBlob(this.#options.manifest, this.#load),
+    )
     return { files, redirects: matcherOf(redirects), headers: matcherOf(headers) }
-  }
-
-  /** Loads a blob through the cache. Concurrent requests share one read. */
-  #bytesOf(id: BlobId): Promise<Uint8Array> {
-    let entry = this.#cache.get(id.hash)
-    if (entry === undefined) {
-      entry = { bytes: this.#load(id), sizeBytes: id.sizeBytes + ENTRY_BYTES }
-      entry.bytes.catch(() => this.#forget(id.hash))
-    }
-    this.#forget(id.hash)
-    for (const oldest of this.#cache.keys()) {
-      if (this.#cachedBytes + entry.sizeBytes <= CACHE_BYTES_MAX) break
-      this.#forget(oldest)
-    }
-    this.#cache.set(id.hash, entry)
-    this.#cachedBytes += entry.sizeBytes
-    return entry.bytes
-  }
-
-  #forget(hash: string): void {
-    this.#cachedBytes -= this.#cache.get(hash)?.sizeBytes ?? 0
-    this.#cache.delete(hash)
   }
 }
 

@@ -10,6 +10,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { WebSocketServer } from 'ws'
 import type { BodyFilter } from '../bindings/asset-compression.ts'
 import { deliveryOf } from '../bindings/asset-delivery.ts'
+import { hashOfAsset } from '../bindings/assets.ts'
 import type { Handlers } from '../host-link.ts'
 import { AdapterResponse } from './adapter.ts'
 import { Body, bodyBytes, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
@@ -127,7 +128,8 @@ function sendable(
     content.cancel().catch(() => {})
     content = null
   } else if (content instanceof ReadableStream) content = ofBytes(content)
-  const delivery = deliveryOf(outgoing, status, (name) => headers[name] as string | undefined)
+  const header = (name: string) => headers[name] as string | undefined
+  const delivery = deliveryOf(outgoing, status, header, () => hashOfAsset(response))
   if (delivery !== null) {
     ;[status, statusText] = [delivery.status, '']
     for (const [name, value] of Object.entries(delivery.headers)) {

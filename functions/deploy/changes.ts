@@ -6,6 +6,7 @@ import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { haveSameClasses } from '../build/project/classes.ts'
 import type { Access } from '../host/access.ts'
+import { deleteFilesExcept } from '../store/blob-files.ts'
 import { blobsPrefix } from '../store/blobs.ts'
 import {
   type FunctionRecord,
@@ -140,6 +141,7 @@ export async function removeApp(
     onStopped?.()
     for (const key of Object.values(keysOfSchedule(keyOf(name))))
       await whileHeld(access, held, [['delete', key]])
+    await deleteFilesExcept(client, name, [], () => whileHeld(access, held, []))
     // The versions go last, so that a repetition still finds the function.
     for (const prefix of [keysOfSchedule(`${keyOf(name)}/`).newest, `${keyOf(name)}/`])
       await whileHeld(access, held, [['deleteRange', { prefix }]])

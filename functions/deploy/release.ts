@@ -3,13 +3,16 @@
 import { pointBefore } from '../../backup/safety-point.ts'
 import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { sizeText } from '../../base/pure/amounts.ts'
 import { HYPERDRIVE, hyperdrivesOf, missingStringText } from '../bindings/hyperdrive.ts'
 import { haveSameClasses } from '../build/project/classes.ts'
 import type { Project } from '../build/project/project.ts'
 import type { Access } from '../host/access.ts'
 import { exportsOf } from '../host/function-process.ts'
+import { ASSETS_BUCKET } from '../store/blobs.ts'
 import { type Bindings, FUNCTIONS_PREFIX, type FunctionRecord, isBinding } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
+import { bytesOf, type Uploaded } from '../store/uploads.ts'
 import { addVersion, presentOf } from '../store/versions.ts'
 import { keptStores } from '../store/workerd-bindings.ts'
 import { prepareAccount } from '../workerd/account.ts'
@@ -73,7 +76,15 @@ export async function release(
     if (stored.bindings.workerd !== undefined) await prepareAccount(access.client, draft)
     return draft
   }
-  const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs)
+  const tell = ({ files, refusal }: Uploaded): void => {
+    if (files.length > 0)
+      notes.push(
+        advice`${sizeText(bytesOf(files))} of assets are files in the bucket ${ASSETS_BUCKET}. A snapshot file lacks them, and \`${onCluster('backup')}\` has them.`,
+      )
+    if (refusal !== null)
+      warnings.push(advice`every member holds the assets in memory, because ${refusal}`)
+  }
+  const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs, tell)
   // Of two projects that are deployed at once, the second must find the database of the first.
   const record = await (hasNewStores ? access.client.lock(KEEPERS_LOCK, add) : add())
   return { record, notes: [...sharing, ...notes], warnings }
@@ -87,7 +98,7 @@ interface Checked {
   /** The notes of the last call of `next`, on databases and buckets. */
   readonly sharing: ReadonlySet<string>
   readonly hasNewStores: boolean
-  readonly warnings: readonly Text[]
+  readonly warnings: Text[]
 }
 
 /** Runs the checks of a release, and changes nothing. */

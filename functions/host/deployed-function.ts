@@ -448,7 +448,9 @@ export class DeployedFunction {
         ...{ engine, record, source, ...events },
         trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
         routes: this.#routes,
-        isAsset: async (incoming) => this.#assetsOf(version)?.has(incoming) ?? false,
+        site: this.#assetsOf(version),
+        // A version that works stays until its successor has all of its assets.
+        mayLackAssets: this.#served === null || this.#served === version,
         mayStart:
           isKept && isServer(record.bindings.workerd)
             ? () => this.running === process && this.#isDue(version)

@@ -4,12 +4,13 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Manifest, manifestIn, RULE_LIMITS } from '../bindings/asset-manifest.ts'
-import { type LoadBlob, StaticAssets } from '../bindings/assets.ts'
+import { StaticAssets } from '../bindings/assets.ts'
+import { cachedBlob, type LoadBlob } from '../bindings/blob-cache.ts'
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
 import { workerdLabelsOf } from '../workerd/config/asset-labels.ts'
 import { refusalOf } from '../workerd/refusals.ts'
-import { passWhole } from './pass-back.ts'
+import { KNOWN_HASHES, passWhole } from './pass-back.ts'
 
 const DECIDING_HEADERS = ['authorization', 'if-none-match', 'range', 'sec-fetch-mode']
 /** It also skips a redirect to plain HTTP, and one from a folder to an index page. */
@@ -24,6 +25,8 @@ export class IdleAssets {
   #isPredictable: boolean | undefined
   /** The files that are being sent. Their callers share one copy. */
   readonly #open = new Map<string, { readonly bytes: Promise<Uint8Array>; users: number }>()
+  /** The ETags by path, because each takes longer to compute than a small file's hash. */
+  readonly #tags = new Map<string, string>()
   #traffic = { requests: 0, bytes: 0, sinceMs: 0 }
 
   constructor(options: Assets, load: LoadBlob) {
@@ -41,6 +44,24 @@ export class IdleAssets {
     return (await this.#headOf(incoming, 'http').catch(() => null)) !== null
   }
 
+  /** Reads the manifest, which `pathOf` and `hashOf` need. It never rejects. */
+  async open(): Promise<void> {
+    await this.#site.open().catch(() => {})
+  }
+
+  /** Returns the path of the file with which workerd answers, if the function is not asked. */
+  pathOf(incoming: IncomingMessage): string | undefined {
+    return this.#assetAt(incoming)?.path
+  }
+
+  /** Returns that file's hash, if the answer's ETag is that file's too. */
+  hashOf(incoming: IncomingMessage, etag: string): string | undefined {
+    const { path, file } = this.#assetAt(incoming) ?? {}
+    if (path === undefined || file === undefined) return undefined
+    if (!this.#tags.has(path)) this.#tags.set(path, workerdLabelsOf(file, path).etag)
+    return this.#tags.get(path) === etag ? file.hash : undefined
+  }
+
   /** Returns false, and has sent nothing, if the request needs the process. It never rejects. */
   async serve(
     incoming: IncomingMessage,
@@ -49,13 +70,16 @@ export class IdleAssets {
   ): Promise<boolean> {
     const closed = new Promise((resolve) => outgoing.once('close', resolve))
     try {
-      this.#isPredictable ??= isPredictable(manifestIn(await this.#load(this.#options.manifest)))
+      this.#isPredictable ??= isPredictable(
+        manifestIn(await cachedBlob(this.#options.manifest, this.#load)),
+      )
       const head = this.#isPredictable ? await this.#headOf(incoming, scheme) : null
       if (head === null || incoming.socket.destroyed) return false
       const file = this.#site.fileOf(head)
       const body = file && incoming.method === 'GET' ? await this.#bytesOf(file, closed) : undefined
       if (head.status !== 304) head.headers.set('content-length', `${file?.sizeBytes ?? 0}`)
       const rawHeaders = [...head.headers].flat()
+      KNOWN_HASHES.set(outgoing, () => file?.hash)
       passWhole({ statusCode: head.status, rawHeaders }, body, outgoing, undefined)
       this.#count(body?.length ?? 0)
       return true
@@ -83,8 +107,19 @@ export class IdleAssets {
     return head?.headers.get('location')?.startsWith(`${url.origin}/`) ? null : head
   }
 
+  #assetAt({ url = '' }: IncomingMessage): ReturnType<StaticAssets['assetAt']> {
+    const written = url.split('?', 1)[0] as string
+    try {
+      const path = decodeURIComponent(written)
+      // `run_worker_first` may match either spelling.
+      return this.#site.runsAppFirst(written) ? undefined : this.#site.assetAt(path)
+    } catch {
+      return undefined
+    }
+  }
+
   #bytesOf(file: BlobId, closed: Promise<unknown>): Promise<Uint8Array> {
-    const open = this.#open.get(file.hash) ?? { bytes: this.#load(file), users: 0 }
+    const open = this.#open.get(file.hash) ?? { bytes: cachedBlob(file, this.#load), users: 0 }
     this.#open.set(file.hash, open)
     open.users++
     void closed.then(() => --open.users === 0 && this.#open.delete(file.hash))

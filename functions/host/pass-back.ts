@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http'
 import { Transform, type Writable } from 'node:stream'
 import type { BodyFilter } from '../bindings/asset-compression.ts'
-import { deliveryOf } from '../bindings/asset-delivery.ts'
+import { deliveryOf, type KnownHash } from '../bindings/asset-delivery.ts'
 import { peerOf, without } from '../caller.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import { type Gate, gated } from './gate.ts'
@@ -22,6 +22,9 @@ export const ENDED = 'the function ended before it answered'
  * caller's HTTP version.
  */
 const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
+
+/** The answers that may be an asset which no function has seen. */
+export const KNOWN_HASHES = new WeakMap<ServerResponse, KnownHash>()
 
 export function refuse(outgoing: ServerResponse, status: number, text: string): void {
   outgoing.statusCode = status
@@ -106,7 +109,9 @@ function delivered(head: Head, outgoing: ServerResponse): [Head, BodyFilter | nu
   }
   // Another function's binding has no address. It gets the plain file, as from its own assets.
   const mayApply = header('etag') !== undefined && peerOf(outgoing.req) !== ''
-  const delivery = mayApply ? deliveryOf(outgoing, statusCode, header) : null
+  const delivery = mayApply
+    ? deliveryOf(outgoing, statusCode, header, KNOWN_HASHES.get(outgoing))
+    : null
   if (delivery === null) return [head, null]
   const { status, headers, filter } = delivery
   const added = Object.entries(headers).flatMap(([name, text]) => (text ? [name, text] : []))

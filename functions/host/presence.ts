@@ -13,6 +13,8 @@ export interface Presence {
   readonly url: string
   /** Whether the host can run functions on workerd. */
   readonly hasWorkerd?: boolean
+  /** A host before 0.6.0 finds assets only among the keys. */
+  readonly readsAssetFiles?: true
   /** The status of each function, by name. A host of 0.1.0 does not report them. */
   readonly functions?: Readonly<Record<string, FunctionStatus>>
 }
@@ -36,7 +38,7 @@ const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 /** Writes this host's key. Resolves with its revision. */
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
   const key = `${HOSTS_PREFIX}${presence.node}`
-  const value = encrypt(presence, key, access.adminToken)
+  const value = encrypt({ ...presence, readsAssetFiles: true }, key, access.adminToken)
   return (await access.client.put(key, value, { lease })).revision
 }
 

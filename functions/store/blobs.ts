@@ -1,7 +1,8 @@
 /**
  * Blobs hold a function's bundle and assets, which do not fit into its record, the signed value
- * that describes a version. A blob is stored in chunks under its SHA-256. The record names the
- * hash, so a client with a write token can destroy a blob but cannot replace it.
+ * that describes a version. A blob is stored under its SHA-256: in chunks among the keys, or as one
+ * file of the object store (blob-files.ts). The record names only the hash. So a blob can move
+ * between the two, and a client with a write token can destroy it but cannot replace it.
  */
 import { createHash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
@@ -12,8 +13,20 @@ export interface BlobId {
   readonly sizeBytes: number
 }
 
+/** The two places of a blob. Each function returns null if the key or file does not exist. */
+export interface BlobPlaces {
+  value(key: string): Promise<Uint8Array | null>
+  /** Reads a file of ASSETS_BUCKET. */
+  file(key: string): Promise<Uint8Array | null>
+}
+
 /** Small enough not to hold up other writes in the log. */
 export const CHUNK_BYTES = 256 * 1024
+/** No app's own bucket has this name, because those begin with `fn-`. */
+export const ASSETS_BUCKET = 'fn.assets'
+/** The object store would keep a file of up to this size in the state too. */
+const INLINE_BYTES_MAX = 16 * 1024
+const FILE_KEY = /^[^/]+\/[\da-f]{64}$/
 
 export function blobsPrefix(name: string): string {
   return `functions/${name}/blobs/`
@@ -28,20 +41,63 @@ export function chunkKeys(name: string, { hash, sizeBytes }: BlobId): string[] {
   return Array.from({ length }, (_, at) => `${blobsPrefix(name)}${hash}/${at}`)
 }
 
-/** Rejects when a chunk is missing or was changed. */
-export async function loadBlob(
-  client: Pick<Client, 'getBytes'>,
+export function mayBeFile({ sizeBytes }: BlobId): boolean {
+  return sizeBytes > INLINE_BYTES_MAX
+}
+
+export function filesPrefix(name: string): string {
+  return `${name}/`
+}
+
+export function fileKey(name: string, { hash }: BlobId): string {
+  return filesPrefix(name) + hash
+}
+
+/** A user may have had a bucket of that name before, whose other files must be left alone. */
+export function holdsBlob(bucket: string, key: string): boolean {
+  return bucket === ASSETS_BUCKET && FILE_KEY.test(key)
+}
+
+/** Rejects with RaftError if the blob cannot be read now, and otherwise if it is gone. */
+export async function loadBlob(client: Client, name: string, id: BlobId): Promise<Uint8Array> {
+  const read = (consistency: 'stale' | 'linearizable'): Promise<Uint8Array | null> =>
+    findBlob(name, id, {
+      value: (key) => client.getBytes(key, { consistency }),
+      async file(key) {
+        const file = await client.files.get(ASSETS_BUCKET, key, { consistency })
+        if (file?.size === id.sizeBytes) return file.bytes()
+        await file?.body.cancel()
+        return null
+      },
+    })
+  // The hash verifies the bytes, so try a stale read first, which also works without a leader. Its
+  // error names the members that have the chunks, and so is the better one.
+  const bytes = await read('stale').then(
+    (found) => found ?? read('linearizable'),
+    (error) => read('linearizable').catch(() => Promise.reject(error)),
+  )
+  if (bytes === null) throw new Error(missingText(name, id))
+  return bytes
+}
+
+/** Returns null unless one of the places has the right bytes. */
+export async function findBlob(
   name: string,
   id: BlobId,
-): Promise<Buffer> {
-  // The hash verifies the bytes, so try a stale read first, which also works without a leader.
-  for (const consistency of ['stale', 'linearizable'] as const) {
-    const chunks: Uint8Array[] = []
-    for (const key of chunkKeys(name, id)) {
-      chunks.push((await client.getBytes(key, { consistency })) ?? new Uint8Array(0))
-    }
-    const bytes = Buffer.concat(chunks)
-    if (idOfBlob(bytes).hash === id.hash) return bytes
+  places: BlobPlaces,
+): Promise<Uint8Array | null> {
+  const chunks: Uint8Array[] = []
+  for (const key of chunkKeys(name, id)) {
+    const chunk = await places.value(key)
+    if (chunk === null) break
+    chunks.push(chunk)
   }
-  throw new Error(`${blobsPrefix(name)}${id.hash} is missing or changed: deploy ${name} again`)
+  const joined = Buffer.concat(chunks)
+  if (idOfBlob(joined).hash === id.hash) return joined
+  const file = mayBeFile(id) ? await places.file(fileKey(name, id)) : null
+  return file && idOfBlob(file).hash === id.hash ? file : null
+}
+
+export function missingText(name: string, { hash }: BlobId): string {
+  return `${blobsPrefix(name)}${hash} is missing or changed: deploy ${name} again`
 }

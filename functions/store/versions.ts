@@ -11,6 +11,8 @@ import type { Held } from '../../client/coordination/locks.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
+import type { Upload } from './blob-files.ts'
+import type { BlobId } from './blobs.ts'
 import {
   decodeRecordText,
   FUNCTIONS_PREFIX,
@@ -26,7 +28,7 @@ import {
   sealRecord,
   stoppedText,
 } from './record.ts'
-import { deleteBlobsExcept, type Upload, upload, whileHeld } from './uploads.ts'
+import { deleteBlobsExcept, type Uploaded, upload, whileHeld } from './uploads.ts'
 
 /**
  * A version before it is numbered and stored. `codeOf` is the version that introduced its code;
@@ -104,14 +106,16 @@ export function addVersion(
   name: string,
   change: (present: FunctionRecord) => Draft | Promise<Draft>,
   blobs: readonly Upload[] = [],
+  onUploaded: (uploaded: Uploaded) => void = () => {},
 ): Promise<FunctionRecord> {
   return exclusively(access, name, async (held) => {
     const { stopped } = await presentOf(access, name)
     if (stopped?.is === 'restoring') throw new CommandError('unsafe', stoppedText(name, stopped))
     try {
-      await upload(access, name, blobs, held)
+      const uploaded = await upload(access, name, blobs, held)
+      onUploaded(uploaded)
       const record = await writeVersion(access, name, change, held)
-      if (record.codeOf === record.version) await deleteUnused(access, name, held)
+      if (record.codeOf === record.version) await deleteUnused(access, name, held, uploaded.files)
       return record
     } catch (error) {
       // Keep the uploaded blobs if the write of the record may still be applied.
@@ -176,7 +180,12 @@ export async function writeVersion(
 }
 
 /** Deletes the blobs that no kept version needs. If that fails, the next deploy deletes them. */
-async function deleteUnused(access: Access, name: string, held: Held): Promise<void> {
+async function deleteUnused(
+  access: Access,
+  name: string,
+  held: Held,
+  files: readonly BlobId[] = [],
+): Promise<void> {
   try {
     const present = await recordAt(access, name)
     // Delete nothing while the current record does not verify: after a restore under a new topic,
@@ -185,7 +194,7 @@ async function deleteUnused(access: Access, name: string, held: Held): Promise<v
     const keys = (await keptVersions(access, name)).map((one) => keyOfVersion(name, one))
     const earlier = await Promise.all(keys.map((key) => recordAt(access, name, key)))
     const kept = [present, ...earlier].filter((one) => one !== null)
-    await deleteBlobsExcept(access, name, kept, held)
+    await deleteBlobsExcept(access, name, { kept, files }, held)
   } catch (error) {
     if (!(error instanceof RaftError)) throw error
   }

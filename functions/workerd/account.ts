@@ -11,7 +11,7 @@ import { FUNCTION_USER_PREFIX } from '../../protocol/host-ports.ts'
 import { APP_BUCKET_PREFIX, isBucketName } from '../../protocol/objects.ts'
 import type { GrantedKeys, UserInfo } from '../../protocol/users.ts'
 import { prefixesOfNamespace } from '../bindings/kv-namespace.ts'
-import { blobsPrefix } from '../store/blobs.ts'
+import { ASSETS_BUCKET, blobsPrefix, filesPrefix } from '../store/blobs.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 
@@ -54,13 +54,12 @@ export async function prepareAccount(
   const known = (await usersOf(client)).find((one) => one.name === user)
   const granted = new Set(known?.grants.map(({ keys }) => JSON.stringify(keys)))
   const namespaces = Object.values(bindings.kv).flatMap(prefixesOfNamespace)
-  const write = [ownPrefixOf(name), ...new Set(namespaces), { bucket }].filter(
-    (keys) => !granted.has(JSON.stringify(keys)),
-  )
+  const isMissing = (keys: GrantedKeys): boolean => !granted.has(JSON.stringify(keys))
+  const write = [ownPrefixOf(name), ...new Set(namespaces), { bucket }].filter(isMissing)
   // On the built-in engine, the function's own process reads its assets.
   const needsAssets = bindings.assets && !bindings.workerd
-  const read =
-    needsAssets && !granted.has(JSON.stringify(blobsPrefix(name))) ? [blobsPrefix(name)] : []
+  const assets = [blobsPrefix(name), { bucket: `${ASSETS_BUCKET}/${filesPrefix(name)}` }]
+  const read = needsAssets ? assets.filter(isMissing) : []
   if (read.length + write.length > 0)
     await callAdmin(client, known ? 'users.grant' : 'users.add', { name: user, read, write })
   if (!isStateful(bindings.workerd)) return

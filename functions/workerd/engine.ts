@@ -20,6 +20,7 @@ import { Sweeper } from './cluster/sweeper.ts'
 import { assetBytesOf, writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
 import { FOLDERS, HOST_SOCKET, planOf } from './config/config.ts'
+import type { LateAssets } from './config/late-assets.ts'
 import { Folders } from './folder/folders.ts'
 import { NodeLink } from './node-link.ts'
 import type { Output } from './output.ts'
@@ -59,6 +60,7 @@ export class WorkerdEngine {
     record: FunctionRecord,
     source: WorkerdSource,
     output: Output,
+    late: LateAssets | null,
   ): Promise<Membership | null> {
     const binary = findWorkerd()
     if (binary instanceof Error) throw binary
@@ -71,7 +73,7 @@ export class WorkerdEngine {
     child.makeFolder(await this.#folders.parentFor(record, assetBytes, ports.folder))
     const assetSettings =
       bindings.assets &&
-      (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load))
+      (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load, late))
     // A drill has the real secrets of outside services, and an object that a request wakes may run
     // its alarm. So nothing that a function does there may leave the cluster.
     const { isDrill = false, featureLevel } = await link.admin().status()
@@ -94,6 +96,7 @@ export class WorkerdEngine {
         : await this.#clusterOf({ name, isDrill }, child, membership, output)
     await child.start({ binary, plan, cluster, output })
     this.#folders.tend(record, child, output)
+    void late?.fetchUntil(child.ended, (line) => output.printed(line))
     let told: Promise<unknown> = Promise.resolve()
     membership?.followMoves((isMoving) => {
       told = told.then(() => child.ask('/moving', `${isMoving}`)).catch(() => {})

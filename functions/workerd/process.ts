@@ -11,7 +11,8 @@ import { markCaller, PEER_HEADER, type Trust } from '../caller.ts'
 import { cutWorkLine } from '../host/cut-work.ts'
 import { type Extras, Forwarder } from '../host/forward.ts'
 import { gated } from '../host/gate.ts'
-import { refuse } from '../host/pass-back.ts'
+import type { IdleAssets } from '../host/idle-assets.ts'
+import { KNOWN_HASHES, refuse } from '../host/pass-back.ts'
 import type { Running, RunningEvents } from '../host/running.ts'
 import { Watchdog } from '../host/watchdog.ts'
 import { refuseOn } from '../http-server.ts'
@@ -23,15 +24,17 @@ import { WorkerdChild } from './child.ts'
 import type { Membership } from './cluster/membership.ts'
 import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
+import { LateAssets } from './config/late-assets.ts'
 import type { WorkerdEngine } from './engine.ts'
 import { OpenWork, WAIT_UNTIL_MS } from './open-work.ts'
 import { Output } from './output.ts'
 import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
 
-export interface WorkerdProcessParts
-  extends RunningEvents,
-    Pick<PlacementParts, 'routes' | 'isAsset'> {
+export interface WorkerdProcessParts extends RunningEvents, Pick<PlacementParts, 'routes'> {
+  readonly site: IdleAssets | null
+  /** Whether it starts without the assets that cannot be read now. */
+  readonly mayLackAssets: boolean
   readonly engine: WorkerdEngine
   readonly record: FunctionRecord
   readonly source: Source
@@ -78,6 +81,8 @@ export class WorkerdProcess implements Running {
   readonly #output: Output
   readonly #trust: Trust
   readonly #assets: Assets | null
+  readonly #site: IdleAssets | null
+  readonly #late = new LateAssets()
   readonly #memoryMb: number
   readonly #idle: RunningEvents['idle']
   readonly #forwarders = new Map<string, Forwarder>()
@@ -109,7 +114,8 @@ export class WorkerdProcess implements Running {
     mayStart,
     serverEnded,
     routes,
-    isAsset,
+    site,
+    mayLackAssets,
   }: WorkerdProcessParts) {
     this.#output = new Output(source, record.secrets, printed)
     this.#output.progressed = (progress) => {
@@ -124,6 +130,7 @@ export class WorkerdProcess implements Running {
     this.#output.deletesFacets = () => this.#child.files.deletesFacets()
     this.#trust = trust
     this.#assets = record.bindings.assets
+    this.#site = site
     this.#memoryMb = record.memoryMb ?? MEMORY_MB
     this.#idle = idle
     this.#mayStart = mayStart
@@ -132,8 +139,15 @@ export class WorkerdProcess implements Running {
     this.#sleepAfterMs = Math.max(WAIT_UNTIL_MS, sleepAfterMs)
     this.ended = this.#child.ended.finally(() => this.#logCutWork())
     this.ready = engine
-      .start(this.#child, record, source.workerd as WorkerdSource, this.#output)
+      .start(
+        this.#child,
+        record,
+        source.workerd as WorkerdSource,
+        this.#output,
+        mayLackAssets ? this.#late : null,
+      )
       .then(async (membership) => {
+        await site?.open()
         this.#membership = membership
         this.rest = membership?.restWith({
           isBusy: async () =>
@@ -154,7 +168,7 @@ export class WorkerdProcess implements Running {
           child: this.#child,
           membership,
           routes,
-          isAsset,
+          isAsset: async (incoming) => site?.has(incoming) ?? false,
           runGuest,
         })
         this.#placement = placement
@@ -169,6 +183,12 @@ export class WorkerdProcess implements Running {
     if (refusal !== null) return refuse(outgoing, ...refusal)
     const forwarder = this.#forwarderFor(incoming, entry)
     if (forwarder === null) return refuse(outgoing, 502, missing(entry))
+    const site = entry === undefined ? this.#site : null
+    if (site !== null) {
+      if (!this.#late.isEmpty && this.#late.has(site.pathOf(incoming) ?? ''))
+        return refuse(outgoing, 503, 'this file is on machines that are out of reach')
+      KNOWN_HASHES.set(outgoing, (etag) => site.hashOf(incoming, etag))
+    }
     this.#work('requests', (done) => {
       const runHere = (more?: Extras): void =>
         incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done, more)

@@ -8,8 +8,8 @@ import { extname, join, relative } from 'node:path'
 import { lookup } from 'mime-types'
 import { CommandError, UsageError } from '../../../base/command-error.ts'
 import type { AssetFile, Manifest } from '../../bindings/asset-manifest.ts'
+import type { Upload } from '../../store/blob-files.ts'
 import { idOfBlob } from '../../store/blobs.ts'
-import type { Upload } from '../../store/uploads.ts'
 import { headerRules, redirectRules } from './asset-rules.ts'
 import { refuseForeignGuard } from './foreign-guards.ts'
 import { IGNORE_FILE, IgnoreList } from './ignore-list.ts'
@@ -21,11 +21,8 @@ const MIB = 1024 * 1024
 /** The limits on file size and file count are the same as Cloudflare's. */
 const FILE_BYTES_MAX = 25 * MIB
 const FILES_MAX = 20_000
-/**
- * The limit on a function's assets in total. Every member holds up to five versions of them in
- * memory.
- */
-const TOTAL_BYTES_MAX = 128 * MIB
+/** Each start of a process on workerd copies all of a function's assets to its working folder. */
+const TOTAL_BYTES_MAX = 1024 * MIB
 const NAMES_SHOWN_MAX = 20
 /** The archives that file-contents.ts cannot unpack. */
 const UNSEARCHED = /\.(t?xz|t?bz2|t?zst|lz4|lzma|7z|rar)$/i
@@ -97,7 +94,7 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
     }
     const id = idOfBlob(readFileSync(path))
     files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
-    blobs.push({ ...id, bytes: () => unchangedBytes(path, id.hash) })
+    blobs.push({ ...id, isAsset: true, bytes: () => unchangedBytes(path, id.hash) })
   }
   // A site without a 404 page does by itself what this rule asks for.
   const [rules, rulesFile] = special('_redirects')

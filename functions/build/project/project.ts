@@ -6,6 +6,7 @@
 import { UsageError } from '../../../base/command-error.ts'
 import { encodeJson } from '../../../base/json.ts'
 import type { Text } from '../../../base/pure/advice.ts'
+import type { Upload } from '../../store/blob-files.ts'
 import { type BlobId, idOfBlob } from '../../store/blobs.ts'
 import {
   type Assets,
@@ -16,7 +17,6 @@ import {
   NO_BINDINGS,
 } from '../../store/record.ts'
 import { packSource, type Source } from '../../store/source.ts'
-import type { Upload } from '../../store/uploads.ts'
 import { type Engine, isStateful, type WorkerdBindings } from '../../store/workerd-bindings.ts'
 import { SERVER_CLASS } from '../../workerd/server-program.ts'
 import { serverCode } from '../servers/bundle.ts'

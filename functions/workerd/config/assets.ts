@@ -1,40 +1,60 @@
 /** Lays a version's static assets out on disk for workerd's assets service. */
-import { mkdir, utimes, writeFile } from 'node:fs/promises'
+import { mkdir, rename, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { inParallel } from '../../../base/in-parallel.ts'
+import { RaftError } from '../../../protocol/errors.ts'
 import { manifestIn } from '../../bindings/asset-manifest.ts'
-import type { BlobId } from '../../store/blobs.ts'
+import type { LoadBlob } from '../../bindings/blob-cache.ts'
+import { type BlobId, mayBeFile } from '../../store/blobs.ts'
 import type { Assets } from '../../store/record.ts'
 import { modifiedSecondsOf } from './asset-labels.ts'
+import type { LateAssets } from './late-assets.ts'
 
-const PARALLEL_LOADS = 8
+/** A load holds its whole file in memory, so fewer large ones run at a time. */
+const PARALLEL_LOADS = { small: 8, large: 2 }
+const LARGE_BYTES_MIN = 2 ** 20
 const BLOCK_BYTES = 4096
 
 /** Returns how much of a disk the files will take. */
-export async function assetBytesOf(
-  assets: Assets | null,
-  load: (id: BlobId) => Promise<Uint8Array>,
-): Promise<number> {
+export async function assetBytesOf(assets: Assets | null, load: LoadBlob): Promise<number> {
   const files = assets ? Object.values(manifestIn(await load(assets.manifest)).files) : []
   return files.reduce((sum, { sizeBytes }) => sum + sizeBytes + BLOCK_BYTES, 0)
 }
 
-/** Writes the files, and returns the service's settings as JSON. */
+/**
+ * Writes the files, and returns the service's settings as JSON. `late` takes those that cannot be
+ * read now. Without it they are an error.
+ */
 export async function writeAssets(
   folder: string,
   assets: Assets,
-  load: (id: BlobId) => Promise<Uint8Array>,
+  load: LoadBlob,
+  late: LateAssets | null,
 ): Promise<string> {
   const { files, redirects, headers } = manifestIn(await load(assets.manifest))
-  const waiting = Object.entries(files).values()
-  const writeSome = async (): Promise<void> => {
-    for (const [name, blob] of waiting) {
-      const path = join(folder, join('/', name))
-      await mkdir(dirname(path), { recursive: true })
-      await writeFile(path, await load(blob))
-      await utimes(path, modifiedSecondsOf(blob), modifiedSecondsOf(blob))
-    }
+  const write = async (name: string, blob: BlobId, draft?: string): Promise<void> => {
+    const bytes = await load(blob)
+    const path = join(folder, join('/', name))
+    await mkdir(dirname(path), { recursive: true })
+    await writeFile(draft ?? path, bytes)
+    await utimes(draft ?? path, modifiedSecondsOf(blob), modifiedSecondsOf(blob))
+    if (draft !== undefined) await rename(draft, path)
   }
-  await Promise.all(Array.from({ length: PARALLEL_LOADS }, writeSome))
+  const writeOrDefer = ([name, blob]: [string, BlobId]): Promise<void> =>
+    write(name, blob).catch((error) => {
+      if (late === null || !mayBeFile(blob) || !(error instanceof RaftError)) throw error
+      // workerd runs by then, and must not see half of a file.
+      late.add(name, error.message, () => write(name, blob, `${folder}.late`))
+    })
+  const all = Object.entries(files)
+  const isLarge = ([, { sizeBytes }]: [string, BlobId]): boolean => sizeBytes >= LARGE_BYTES_MIN
+  await mkdir(folder, { recursive: true })
+  await inParallel(
+    all.filter((one) => !isLarge(one)),
+    PARALLEL_LOADS.small,
+    writeOrDefer,
+  )
+  await inParallel(all.filter(isLarge), PARALLEL_LOADS.large, writeOrDefer)
   const headerLines = headers.flatMap(({ pattern, set, unset }) => [
     pattern,
     ...unset.map((name) => `  ! ${name}`),

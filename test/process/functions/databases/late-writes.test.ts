@@ -176,7 +176,12 @@ test('the clean-up of a deploy arrives after the next deploy has found its blob 
     })
     await exclusively(access, 'site', async (held) => {
       await upload(access, 'site', [blob], held)
-      await deleteBlobsExcept({ ...access, client: timingOut }, 'site', [], held).catch(() => {})
+      await deleteBlobsExcept(
+        { ...access, client: timingOut },
+        'site',
+        { kept: [], files: [] },
+        held,
+      ).catch(() => {})
     })
     await exclusively(access, 'site', (held) => upload(access, 'site', [blob], held))
     assert.is(late.length, 1)

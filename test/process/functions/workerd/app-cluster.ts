@@ -2,8 +2,12 @@
  * Nodes that run functions on workerd, on this machine or in a lab, driven by the command line as a
  * user would.
  */
+
+import { once } from 'node:events'
 import { readFileSync, readlinkSync } from 'node:fs'
+import { get } from 'node:http'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import { accessOf } from '../../../../functions/host/access.ts'
@@ -83,6 +87,13 @@ export class AppNode {
 
   send(path: string, name = 'stateful', init: RequestInit = {}): Promise<Answer> {
     return http(this.url, `/fn/${name}/${path}`, init)
+  }
+
+  /** Asks at the function's host name, because assets are at the root of an address. */
+  async asset(name: string, path: string): Promise<{ status: number; body: Buffer }> {
+    const asked = get(`${this.url}/${path}`, { headers: { host: `${name}.localhost` } })
+    const [answer] = await once(asked, 'response')
+    return { status: answer.statusCode, body: await buffer(answer) }
   }
 
   /** Returns the JSON of an answer that must succeed. */

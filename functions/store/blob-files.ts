@@ -1,0 +1,103 @@
+/**
+ * Keeps the large assets of a large site in the object store, because every member holds all keys
+ * in memory. The caller holds the function's deploy lock.
+ *
+ * That lock cannot fence the delete of a file (rule 65), so a version does. Suppose that n1 deletes
+ * the unused file F, and its request is delayed. The next deploy, on n2, needs F again and finds it
+ * stored. It gives F a new version, and n1's delete, which names the old one, is refused.
+ */
+import { hash } from 'node:crypto'
+import { inParallel } from '../../base/in-parallel.ts'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { askRepeatedly, listPages, versionOf } from '../../client/files/requests.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import type { Access } from '../host/access.ts'
+import { hostsOf } from '../host/presence.ts'
+import { ASSETS_BUCKET, type BlobId, fileKey, filesPrefix, holdsBlob } from './blobs.ts'
+
+export interface Upload extends BlobId {
+  /** It reads the bytes anew at each call. */
+  readonly bytes: () => Uint8Array
+  readonly isAsset?: true
+}
+
+/** From this feature level every member's host can read an asset from a file. */
+export const ASSET_FILES_LEVEL = 6
+/** Each upload holds its whole file in memory. */
+const PARALLEL_UPLOADS = 4
+const bucket = ASSETS_BUCKET
+
+/** A host may also run apart from a node, and then does not count for the feature level. */
+export async function canReadFiles(access: Access): Promise<boolean> {
+  const { featureLevel } = await access.client.status()
+  if (featureLevel < ASSET_FILES_LEVEL) return false
+  return (await hostsOf(access)).every((host) => host.readsAssetFiles)
+}
+
+/** A late put is harmless, because a file's key names its content. */
+export async function storeFiles(
+  client: Client,
+  name: string,
+  blobs: readonly Upload[],
+  signal: AbortSignal,
+): Promise<void> {
+  const hasBucket = async (): Promise<boolean> =>
+    (await askRepeatedly(client, 'buckets', {}, { signal })).some((one) => one.name === bucket)
+  if (!(await hasBucket()))
+    await askFiles(client, 'createBucket', { bucket, isPublic: false }, { signal }).catch(
+      // The deploy of another function may have created it meanwhile.
+      async (error) => (await hasBucket()) || Promise.reject(error),
+    )
+  await inParallel(blobs, PARALLEL_UPLOADS, async (blob) => {
+    const key = fileKey(name, blob)
+    const bytes = blob.bytes()
+    if (!(await reuse(client, key, bytes, signal)))
+      await client.files.put(bucket, key, bytes, { signal })
+  })
+}
+
+/** Returns false if the file is absent, was overwritten, or has lost a chunk. */
+async function reuse(
+  client: Client,
+  key: string,
+  bytes: Uint8Array,
+  signal: AbortSignal,
+): Promise<boolean> {
+  try {
+    const found = await askRepeatedly(client, 'where', { bucket, key }, { signal })
+    if (found.isUnreadable || found.etag !== hash('md5', bytes)) return false
+    // The file is private already, so this only gives it a new version.
+    await askRepeatedly(client, 'closeObject', { bucket, key }, { signal })
+    return true
+  } catch (error) {
+    if (error instanceof RaftError && error.code === 'not-found') return false
+    throw error
+  }
+}
+
+/**
+ * `requireLock` runs between the listing and its delete. So the listed versions are older than any
+ * that a later deploy has made.
+ */
+export async function deleteFilesExcept(
+  client: Client,
+  name: string,
+  needed: readonly BlobId[],
+  requireLock: () => Promise<void>,
+): Promise<void> {
+  if ((await client.status()).featureLevel < ASSET_FILES_LEVEL) return
+  const kept = new Set(needed.map((blob) => fileKey(name, blob)))
+  const query = { bucket, prefix: filesPrefix(name), listsVersions: true }
+  try {
+    for await (const { files } of listPages((page) => askRepeatedly(client, 'list', page), query)) {
+      const unused = files.filter(({ key }) => holdsBlob(bucket, key) && !kept.has(key))
+      if (unused.length === 0) continue
+      await requireLock()
+      const keys = unused.map(({ key }) => key)
+      await askRepeatedly(client, 'remove', { bucket, keys, versions: unused.map(versionOf) })
+    }
+  } catch (error) {
+    if (!(error instanceof RaftError && error.code === 'not-found')) throw error
+  }
+}

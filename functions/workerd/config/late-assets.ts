@@ -1,0 +1,45 @@
+/**
+ * The assets that a process lacks, because their chunks are on members that are out of reach. The
+ * rest of the function runs meanwhile, and each is written as soon as it can be read.
+ */
+import { setTimeout as pause } from 'node:timers/promises'
+import { counted } from '../../../base/pure/amounts.ts'
+
+const RETRY_MS = 5000
+
+export class LateAssets {
+  /** By their paths, such as `/photos/a.jpg`. */
+  readonly #late = new Map<string, { readonly reason: string; write(): Promise<void> }>()
+
+  get isEmpty(): boolean {
+    return this.#late.size === 0
+  }
+
+  add(path: string, reason: string, write: () => Promise<void>): void {
+    this.#late.set(path, { reason, write })
+  }
+
+  has(path: string): boolean {
+    return this.#late.has(path)
+  }
+
+  /** Never rejects. */
+  async fetchUntil(ended: Promise<unknown>, log: (line: string) => void): Promise<void> {
+    const [first] = this.#late.values()
+    if (first === undefined) return
+    let hasEnded = false
+    void ended.then(() => (hasEnded = true))
+    log(`${counted(this.#late.size, 'asset')} cannot be read yet: ${first.reason}`)
+    while (!this.isEmpty) {
+      await pause(RETRY_MS, null, { ref: false })
+      for (const [path, { write }] of this.#late) {
+        if (hasEnded) return
+        await write().then(
+          () => this.#late.delete(path),
+          () => {},
+        )
+      }
+    }
+    log('all assets have arrived')
+  }
+}

@@ -16,6 +16,10 @@ export interface PointInfo {
   /** `readChunk` gives its snapshot as the chunks of a blob with this id and size. */
   readonly blob: string
   readonly size: number
+  /** It repeats `size` for a point that shares segments with others. */
+  readonly snapshotBytes?: number | undefined
+  /** By this the schedule knows whether anything has changed since. */
+  readonly fingerprint?: string | undefined
 }
 
 /** Returns the name by which an operator knows a point that has no snapshot, and so no number. */

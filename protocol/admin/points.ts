@@ -32,6 +32,8 @@ const POINT: Field<PointInfo> = object<PointInfo>({
   objects: WHOLE,
   blob: TEXT,
   size: WHOLE,
+  snapshotBytes: optional(WHOLE),
+  fingerprint: optional(TEXT),
 })
 
 /**

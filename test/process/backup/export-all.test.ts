@@ -16,7 +16,7 @@ import { cleanUp, eventually, temporaryDirectory } from '../../support/process/h
 import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { areInstalled } from '../etcd/programs.ts'
 import { BOXES, call, databaseFiles, sqlApp, startNodes } from '../functions/databases/sql-app.ts'
-import { type AppNode, projectOf } from '../functions/workerd/app-cluster.ts'
+import { type AppNode, projectOf, signalAll } from '../functions/workerd/app-cluster.ts'
 
 const withTools = areInstalled('sqlite3', 'jq') ? test : test.skip
 const SECRET = 'the-password-of-the-shop'
@@ -222,6 +222,8 @@ test('a gap in the log of a database is named, also after its app was removed', 
     ...Array(6).fill('INSERT INTO t VALUES (1)'),
   ])
     await app.ask(call('sql', sql), 'torn')
+  // An instance that stops in order writes a snapshot, which would replace the log.
+  signalAll(app.instancePids, 'SIGKILL')
   await app.raft('functions', 'remove', 'torn')
   const batches = (await databaseFiles(app, 'torn')).filter(({ key }) => key.includes('/log/'))
   await asAdmin(app.node, (admin) => admin.files.delete('fn-torn', `${batches.at(-2)?.key}`))

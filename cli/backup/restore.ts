@@ -1,19 +1,12 @@
-/** `backup restore` and `backup refill`. */
-
-import { readdir } from 'node:fs/promises'
-import { basename, join } from 'node:path'
-import { crc32 } from 'node:zlib'
-import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
-import { chunkOrNull, refillChunks } from '../../backup/refill.ts'
+import { join } from 'node:path'
+import { refillChunks } from '../../backup/refill.ts'
 import {
   nullIfDamaged,
   type Repository,
   SALVAGED,
   type StoredBackup,
 } from '../../backup/repository.ts'
-import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
-import { inParallel } from '../../base/in-parallel.ts'
 import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { runWhole } from '../../base/pure/slices.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -24,30 +17,18 @@ import { nodeDisk } from '../../directory/node-disk.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
 import { LogReserve } from '../../node/objects/log-reserve.ts'
 import { MarkedDisk } from '../../node/objects/marked-disk.ts'
-import { freeBlobs, setHolders } from '../../objects/catalog/blobs.ts'
+import { freeBlobs } from '../../objects/catalog/blobs.ts'
 import { type Catalog, decodeObject } from '../../objects/catalog/catalog.ts'
 import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
-import { type Chunk, chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
-import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
-import { editFile, readPart } from '../../objects/chunks/file-parts.ts'
-import { pathOf } from '../../objects/chunks/own-copies.ts'
-import type { ByteRange, FileEdit } from '../../objects/host.ts'
-import { PackReader } from '../../objects/packs/pack-reader.ts'
+import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
 import { dataFlag } from '../../options/data-flag.ts'
-import { BATCH_MAX, isChunkName } from '../../protocol/object-names.ts'
-import {
-  CommandError,
-  EXIT,
-  type Invocation,
-  type Run,
-  report,
-  switchFlag,
-  warn,
-} from '../command.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
+import { EXIT, type Run, report, switchFlag, warn } from '../command.ts'
 import { type RestoreSource, restoreFrom } from '../data/snapshot-restore.ts'
 import { withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
 import { openBackup, openRepository } from './given.ts'
+import { hasOtherChunks, restoreChunks } from './restore-chunks.ts'
 import {
   describe,
   OLD_DISKS,
@@ -103,10 +84,11 @@ export const restore: Run = async (given) => {
       const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))
       if (catalog?.store && !isStateOnly) {
         const member = old.record.configuration.nextMemberId
-        const chunks = await writeChunks(invocation, [repository, backup], catalog, {
-          folder,
-          member,
-        })
+        const chunks = await withProgress(
+          invocation,
+          { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
+          (advance) => restoreChunks(repository, catalog, { folder, member, advance }),
+        )
         lostCount = chunks.size
         if (lostCount > 0)
           for (const file of filesWith(catalog, chunks))
@@ -188,29 +170,6 @@ async function markFolder(directory: string, objectsDir: string, store: string):
   for (const marker of others()) inheritOwner(join(objectsDir, marker))
 }
 
-async function hasOtherChunks(folder: string, catalog: Catalog): Promise<boolean> {
-  const store = join(folder, `${catalog.store?.id}`)
-  const paths = (await readdir(store, { recursive: true }).catch(nullIfAbsent)) ?? []
-  const isOther = (name: string): boolean => isChunkName(name) && !catalog.chunk(name)
-  const { packs } = (await packsIn(folder, catalog)).table
-  return (
-    paths.some((one) => isOther(basename(one))) ||
-    packs.some(({ isDoubted, places }) => isDoubted || places.some(({ name }) => isOther(name)))
-  )
-}
-
-async function packsIn(folder: string, catalog: Catalog): Promise<PackReader> {
-  const disk = {
-    fault: null,
-    list: async (path: string) => nodeDisk.list(join(folder, path)),
-    read: (path: string, range: ByteRange) => readPart(join(folder, path), range),
-    edit: (path: string, edit: FileEdit) => editFile(join(folder, path), edit),
-  }
-  const reader = new PackReader(disk, `${catalog.store?.id}`)
-  await reader.load()
-  return reader
-}
-
 /** A backup has neither the restore points nor the deleted files that they keep. */
 function dropPoints(catalog: Catalog): void {
   for (const { blob } of catalog.points())
@@ -223,56 +182,6 @@ function dropPoints(catalog: Catalog): void {
   )
   while (catalog.garbage('', 1).length > 0)
     runWhole(freeBlobs(catalog, { type: 'freeBlobs', blobs: catalog.garbage('', BATCH_MAX) }))
-}
-
-/**
- * Writes the chunks that the folder lacks, and lists the member as their holder. Returns the names
- * of those that are lost.
- */
-async function writeChunks(
-  invocation: Invocation,
-  [repository, backup]: [Repository, StoredBackup],
-  catalog: Catalog,
-  { folder, member }: { readonly folder: string; readonly member: number },
-): Promise<Set<string>> {
-  const [files, store] = [new ChunkFiles(folder), `${catalog.store?.id}`]
-  const packs = await packsIn(folder, catalog)
-  const lost = new Set<string>()
-  const write = async ({ name, crc, version }: Chunk): Promise<void> => {
-    const path = pathOf({ store, name })
-    const isGood = (reading: Promise<Uint8Array | null>): Promise<boolean> =>
-      reading.then(
-        (bytes) => bytes !== null && crc32(bytes) === crc,
-        () => false,
-      )
-    if (!(await isGood(packs.read(name))) && !(await isGood(files.read(path)))) {
-      const bytes = await chunkOrNull(repository, name)
-      if (bytes === null) return void lost.add(name)
-      await files.write(path, bytes).catch((error) => {
-        throw isDiskFull(error)
-          ? new CommandError(
-              'disk-full',
-              `${folder} has no room for the files`,
-              'Use --objects-dir for a larger disk, or --state-only to spread them over several machines',
-            )
-          : error
-      })
-      // Under sudo, the node's user must own what is made in its folder.
-      const made = path.split('/').map((_, at, names) => join(folder, ...names.slice(0, at + 1)))
-      for (const one of made) inheritOwner(one)
-    }
-    setHolders(catalog, { type: 'setHolders', chunk: name, version, holders: [member] })
-  }
-  nodeDisk.makeDirectory(folder)
-  await withProgress(
-    invocation,
-    { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
-    (advance) =>
-      inParallel(catalog.chunks('', '', ALL), PARALLEL_CHUNKS, (chunk) =>
-        write(chunk).then(() => advance(chunk.size)),
-      ),
-  )
-  return lost
 }
 
 export const refill: Run = (invocation) =>

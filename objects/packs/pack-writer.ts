@@ -19,6 +19,8 @@ import {
 import type { PackReader } from './pack-reader.ts'
 import type { Pack, Place } from './pack-table.ts'
 
+type Disk = Pick<WatchedDisk, 'write' | 'edit' | 'remove'>
+
 export interface NewRecord extends PackedChunk {
   /** The record that this one replaces in a compaction. It may be deleted meanwhile. */
   readonly from?: Place
@@ -35,7 +37,7 @@ const BATCH = { recordsMax: 128, blocksMax: 1024 }
 
 export class PackWriter {
   readonly reader: PackReader
-  readonly #disk: WatchedDisk
+  readonly #disk: Disk
   readonly #newId: () => string
   /** It guards `#open`, so a pack that is not open has no append in flight. */
   readonly #appends = new Semaphore(1)
@@ -46,7 +48,7 @@ export class PackWriter {
   #appended = 0
   #isStopped = false
 
-  constructor(reader: PackReader, disk: WatchedDisk, newId: () => string) {
+  constructor(reader: PackReader, disk: Disk, newId: () => string) {
     this.reader = reader
     this.#disk = disk
     this.#newId = newId

@@ -110,7 +110,7 @@ async function raft(line: string): Promise<void> {
   const words = `${line.replace(' T', ` ${world.folder} --no-encryption`)} --data ${world.data}`
   const { spec, invocation } = await parseCommandLine(words.split(' '), io)
   const code = await (await spec.load(TABLE))(invocation).catch((error) => {
-    if (!/injected|not mounted/.test(error.message)) throw error
+    if (!/injected|not mounted/.test(`${error.message} ${error.hint}`)) throw error
   })
   assert.not.ok(code, line)
 }

@@ -15,13 +15,14 @@ export const PROCESSORS = availableParallelism()
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** Processor time that a process has used. */
-export function cpuMs(pid: number): number {
+/** Processor time that a process has used, or its children that have ended. */
+export function cpuMs(pid: number, whose: 'own' | 'children' = 'own'): number {
   // The name of the process stands in brackets and may hold spaces.
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
     .replace(/^.*\) /s, '')
     .split(' ')
-  return (Number(fields[11]) + Number(fields[12])) * TICK_MS
+  const at = whose === 'own' ? 11 : 13
+  return (Number(fields[at]) + Number(fields[at + 1])) * TICK_MS
 }
 
 function numberIn(path: string, pattern: RegExp): number {

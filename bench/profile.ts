@@ -91,8 +91,8 @@ function largest(times: Map<number, number>, names: Map<number, string>, shown: 
 
 /** The executable is one bundle. Its source map tells the file and the line of each function. */
 function unbundled(profile: Profile): Profile {
-  const bundle = profile.nodes.find((node) => node.callFrame.url.endsWith('/cli.cjs'))?.callFrame
-    .url
+  const bundle = profile.nodes.find((node) => /\/cli(-host)?\.cjs$/.test(node.callFrame.url))
+    ?.callFrame.url
   if (bundle === undefined) return profile
   const map = new SourceMap(JSON.parse(readFileSync(new URL(`${bundle}.map`), 'utf8')))
   const nodes = profile.nodes.map((node) => {

@@ -1,8 +1,9 @@
 /**
- * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of two
- * bundles: cli.cjs has all commands, and cli-short.cjs only those that scripts call in loops.
- * Commands start faster that way (docs/internals/decisions.md). Packages stay outside the bundles,
- * and the library stays as the compiler wrote it.
+ * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of three
+ * bundles: cli.cjs has all commands, cli-short.cjs only those that scripts call in loops, and
+ * cli-host.cjs only `serve`. Commands start faster that way, and a host takes less memory
+ * (docs/internals/decisions.md). Packages stay outside the bundles, and the library stays as the
+ * compiler wrote it.
  */
 import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
@@ -51,16 +52,21 @@ const requirePackages: Plugin = {
   },
 }
 
-/** The executable never asks the short bundle for another command. */
-const onlyShortCommands: Plugin = {
-  name: 'only short commands',
-  setup({ onResolve }) {
-    onResolve({ filter: /^\./ }, ({ kind, importer }) => {
-      const isOther =
-        basename(importer) === 'commands.ts' && !(basename(dirname(importer)) in SHORT_COMMANDS)
-      return kind === 'dynamic-import' && isOther ? { external: true } : null
-    })
-  },
+/**
+ * Leaves out what a `commands.ts` loads on demand, unless `isKept` says otherwise. The executable
+ * must never ask such a bundle for another command.
+ */
+function onlyCommands(isKept: (folder: string, path: string) => boolean): Plugin {
+  return {
+    name: 'only some commands',
+    setup({ onResolve }) {
+      onResolve({ filter: /^\./ }, ({ kind, importer, path }) => {
+        const isOther =
+          basename(importer) === 'commands.ts' && !isKept(basename(dirname(importer)), path)
+        return kind === 'dynamic-import' && isOther ? { external: true } : null
+      })
+    },
+  }
 }
 
 function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
@@ -74,6 +80,9 @@ function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
     platform: 'node',
     format: 'cjs',
     target: 'node20',
+    // V8 keeps the whole source in memory. The names stay, so that a stack trace can be read.
+    minifyWhitespace: true,
+    lineLimit: 200,
     sourcemap: true,
     // The package has the sources.
     sourcesContent: false,
@@ -88,7 +97,11 @@ function writeProgram(name: string, lines: readonly string[]): void {
   chmodSync(join(OUT, name), 0o755)
 }
 
-await Promise.all([bundle('cli.cjs', []), bundle('cli-short.cjs', [onlyShortCommands])])
+await Promise.all([
+  bundle('cli.cjs', []),
+  bundle('cli-short.cjs', [onlyCommands((folder) => folder in SHORT_COMMANDS)]),
+  bundle('cli-host.cjs', [onlyCommands((_, path) => path === './serve.ts')]),
+])
 
 // functions/build/project/esbuild.ts loads this copy, which works only as a file lib/main.js.
 for (const file of ['lib/main.js', 'LICENSE.md']) {
@@ -102,7 +115,8 @@ const shortCommands = Object.values(SHORT_COMMANDS)
   .map(({ usage }) => usage.split(' ')[0])
 writeProgram('raft-p2p.cjs', [
   `const isShort = ${JSON.stringify(shortCommands)}.includes(process.argv[2])`,
-  "require(isShort ? './cli-short.cjs' : './cli.cjs')",
+  "const isHost = process.argv[2] === 'serve'",
+  "require(isShort ? './cli-short.cjs' : isHost ? './cli-host.cjs' : './cli.cjs')",
 ])
 // Commands start other commands through this file, with or without the bundles (own-command.ts).
 writeProgram('cli.js', [

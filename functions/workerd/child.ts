@@ -1,7 +1,6 @@
 /** One workerd process and its folder. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdirSync, rmSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -148,11 +147,15 @@ export class WorkerdChild {
     })
   }
 
+  /**
+   * It is called each second. /proc waits for no disk, so the read is synchronous: the thread pool
+   * would wake the host for each of its steps.
+   */
   async residentMb(): Promise<number> {
     const pid = `${this.#child?.pid}`
     const kilobytes =
       process.platform === 'linux'
-        ? /VmRSS:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, 'utf8'))?.[1]
+        ? /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]
         : (await promisify(execFile)('ps', ['-o', 'rss=', '-p', pid])).stdout
     return Number(kilobytes) / 1024
   }

@@ -12,8 +12,12 @@ const [NUMBER_AND_BLOCK, SIZE, NEXT, ROW_WORDS] = [3, 4, 5, 6]
  * A *link* names a row: its pack's slot, and below that this many bits. The link 0 ends a chain.
  */
 const ROW_BITS = 10
-/** Names are random, so their first four digits choose the chain. */
-const CHAINS = 2 ** 16
+/**
+ * Each shard has 2 to this power chains. A start looks up every name, and each step along a chain
+ * misses the CPU's cache, so a million names must still give short chains.
+ */
+const CHAIN_BITS = 10
+const SHARD_CHAINS = 2 ** CHAIN_BITS
 
 export class Pack {
   readonly id: string
@@ -59,7 +63,7 @@ export interface Place extends Entry {
 export class PackTable {
   readonly #slots: (Pack | null)[] = [null]
   readonly #freeSlots: number[] = []
-  readonly #chains = new Uint32Array(CHAINS)
+  readonly #chains = new Uint32Array(256 * SHARD_CHAINS)
 
   get packs(): Pack[] {
     return this.#slots.filter((one) => one !== null)
@@ -102,8 +106,15 @@ export class PackTable {
       pack.rows = larger
     }
     const [a, b, c, number] = wordsOf(name)
-    pack.rows.set([a, b, c, (number << 16) | block, size, this.#chains[a >>> 16] as number], at)
-    this.#chains[a >>> 16] = (pack.slot << ROW_BITS) | pack.rowCount++
+    const { rows } = pack
+    const chain = chainOf(a, b, c, number)
+    rows[at] = a
+    rows[at + 1] = b
+    rows[at + 2] = c
+    rows[at + NUMBER_AND_BLOCK] = (number << 16) | block
+    rows[at + SIZE] = size
+    rows[at + NEXT] = this.#chains[chain] as number
+    this.#chains[chain] = (pack.slot << ROW_BITS) | pack.rowCount++
     pack.liveBlocks += blockCountOf(size)
   }
 
@@ -129,8 +140,8 @@ export class PackTable {
 
   /** Returns the names that begin with these two digits. */
   namesIn(shard: string): string[] {
-    const [first, names] = [Number.parseInt(`${shard}00`, 16), [] as string[]]
-    for (let link of this.#chains.subarray(first, first + 256)) {
+    const [first, names] = [Number.parseInt(shard, 16) * SHARD_CHAINS, [] as string[]]
+    for (let link of this.#chains.subarray(first, first + SHARD_CHAINS)) {
       for (; link !== 0; link = this.#packOf(link).rows[rowAt(link) + NEXT] as number)
         names.push(nameAt(this.#packOf(link), rowAt(link)))
     }
@@ -141,7 +152,7 @@ export class PackTable {
   #linkTo(name: string): [words: Uint32Array, at: number] {
     const [a, b, c, number] = wordsOf(name)
     let words: Uint32Array = this.#chains
-    let linkAt = a >>> 16
+    let linkAt = chainOf(a, b, c, number)
     for (let link = words[linkAt]; link; link = words[linkAt]) {
       const { rows } = this.#packOf(link)
       const at = rowAt(link)
@@ -163,8 +174,23 @@ function rowAt(link: number): number {
 }
 
 function wordsOf(name: string): [number, number, number, number] {
-  const word = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16)
-  return [word(0), word(8), word(16), word(25)]
+  return [hexAt(name, 0, 8), hexAt(name, 8, 16), hexAt(name, 16, 24), hexAt(name, 25, 29)]
+}
+
+/** Reads lower-case hex digits. `parseInt` of a slice takes several times as long. */
+function hexAt(name: string, start: number, end: number): number {
+  let word = 0
+  for (let at = start; at < end; at++) {
+    const code = name.charCodeAt(at)
+    word = (word << 4) | ((code & 15) + 9 * (code >> 6))
+  }
+  return word >>> 0
+}
+
+/** The whole name counts, because the ids of a restore point's segments begin alike. */
+function chainOf(a: number, b: number, c: number, number: number): number {
+  const mixed = Math.imul(a ^ b ^ (c + number), 0x9e37_79b1)
+  return (a >>> 24) * SHARD_CHAINS + (mixed >>> (32 - CHAIN_BITS))
 }
 
 const BLOB_ID = Buffer.alloc(12)

@@ -26,6 +26,7 @@ import { NodeLink } from './node-link.ts'
 import type { Output } from './output.ts'
 import { Placement, type PlacementParts } from './placement/placement.ts'
 import type { Progress } from './progress-line.ts'
+import { withoutUnusedCache } from './unused-cache.ts'
 
 /** The host ends a stopping instance by its own limits, which are all shorter than this. */
 const STOP_MS_MAX = 20 * 60_000
@@ -94,7 +95,8 @@ export class WorkerdEngine {
       membership === null
         ? undefined
         : await this.#clusterOf({ name, isDrill }, child, membership, output)
-    await child.start({ binary, plan, cluster, output })
+    const needed = cluster === undefined ? plan : withoutUnusedCache(plan, source)
+    await child.start({ binary, plan: needed, cluster, output })
     this.#folders.tend(record, child, output)
     void late?.fetchUntil(child.ended, (line) => output.printed(line))
     let told: Promise<unknown> = Promise.resolve()

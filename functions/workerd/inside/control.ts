@@ -54,6 +54,16 @@ async function answer(request: Request, env: Env): Promise<Response> {
   return new Response()
 }
 
+/** The Cache API's backend for a function without a cache (unused-cache.ts). It stores nothing. */
+export const noCache = {
+  async fetch(request: Request): Promise<Response> {
+    await request.body?.pipeTo(new WritableStream())
+    if (request.method === 'GET')
+      return new Response(null, { status: 504, headers: { 'cf-cache-status': 'MISS' } })
+    return new Response(null, { status: request.method === 'PUT' ? 204 : 404 })
+  },
+}
+
 export default {
   fetch: (request: Request, env: Env): Promise<Response> =>
     answer(request, env).catch((error) => new Response(`${error}`, { status: 500 })),

@@ -1,28 +1,44 @@
 /**
- * What three idle nodes cost, without apps and with five stateful ones, beside release 0.3.0 at the
- * same time. `npx tsx bench/idle.ts [rounds]` after `npm run build`. Nothing leaves this machine.
+ * What idle nodes cost, beside a release at the same time. Run it after `npm run build`, as
+ * `npx tsx bench/idle.ts [part] [rounds]`. Nothing leaves this machine.
  *
- * CPU time and memory are the sums of all nodes, hosts and instances. The apps sleep after 30 s
- * instead of five minutes.
+ *   asleep   three nodes without apps, and with five stateful ones that sleep; beside 0.3.0
+ *   empty    one node with S3 and functions, as `start` runs it; beside 0.5.0 and MinIO
+ *   awake    the same with ten stateful apps that stay awake; beside 0.5.0
+ *
+ * The default is `asleep`, whose apps sleep after 30 s instead of five minutes. CPU time and memory
+ * are the sums of all nodes, hosts and instances. `empty` takes `minio` from the PATH, and needs a
+ * network namespace with only `lo` (unshare -rn).
  */
+import { copyFileSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type AppNode,
   projectOf,
   startApps,
 } from '../test/process/functions/workerd/app-cluster.ts'
-import { cleanUp } from '../test/support/process/harness.ts'
-import { haveRelease, releaseCli } from '../test/support/release.ts'
+import { CLI, cleanUp, temporaryDirectory } from '../test/support/process/harness.ts'
+import { haveRelease, type Release, releaseCli } from '../test/support/release.ts'
 import { median } from './figures.ts'
 import { cpuMs, memoryMb } from './machine.ts'
+import { startSingleMinio } from './objects/minio.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
-const ROUNDS = Number(process.argv[2] ?? 3)
+const WORDS = process.argv.slice(2)
+const PART = WORDS.find((word) => !Number(word)) ?? 'asleep'
+const ROUNDS = Number(WORDS.find(Number) ?? 3)
 const ROUND_SECONDS = 20
-const NAMES = ['one', 'two', 'three', 'four', 'five']
+const NAMES = ['one', 'two', 'three', 'four', 'five', 'six', 'seven', 'eight', 'nine', 'ten']
 const APP = `export default {
   fetch: async (_, env) => Response.json(await env.DB.exec('CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)')),
 }`
+const SINGLE = ['--s3', '127.0.0.1:0']
+
+interface Side {
+  readonly pids: () => number[]
+  readonly commitIndex: () => Promise<number>
+}
 
 function print(name: string, sides: readonly (readonly number[])[]): void {
   const texts = sides.map(
@@ -32,26 +48,48 @@ function print(name: string, sides: readonly (readonly number[])[]): void {
   console.log(`  ${name}: ${texts.join(' against ')}`)
 }
 
-async function roundsOf(apps: readonly AppNode[]): Promise<Record<string, number>[]> {
+function numberIn(path: string, field: string): number {
+  return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(readFileSync(path, 'utf8'))?.[1])
+}
+
+function pssMib(pid: number, field = 'Pss'): number {
+  return numberIn(`/proc/${pid}/smaps_rollup`, field) / 1024
+}
+
+/** Unlike CPU time, this count hardly depends on the machine's load. */
+function wakeUps(pid: number): number {
+  return readdirSync(`/proc/${pid}/task`)
+    .map((thread) => numberIn(`/proc/${pid}/task/${thread}/status`, 'voluntary_ctxt_switches'))
+    .reduce((all, count) => all + count, 0)
+}
+
+async function roundsOf({ pids, commitIndex }: Side): Promise<Record<string, number>[]> {
   const sum = (read: (pid: number) => number): number =>
-    apps.flatMap(({ pids }) => pids).reduce((all, pid) => all + read(pid), 0)
-  const index = async (): Promise<number> => (await apps[0]?.node.status())?.commitIndex ?? 0
+    pids().reduce((all, pid) => all + read(pid), 0)
   const rounds = []
   while (rounds.length < ROUNDS) {
-    const [entries, usedMs] = [await index(), sum(cpuMs)]
+    const [entries, usedMs, woken] = [await commitIndex(), sum(cpuMs), sum(wakeUps)]
     await sleep(ROUND_SECONDS * 1000)
     rounds.push({
       '% of one core': (sum(cpuMs) - usedMs) / ROUND_SECONDS / 10,
-      'log entries a second': ((await index()) - entries) / ROUND_SECONDS,
+      'wake-ups a second': (sum(wakeUps) - woken) / ROUND_SECONDS,
+      'log entries a second': ((await commitIndex()) - entries) / ROUND_SECONDS,
       'resident MB': sum(memoryMb),
+      'PSS, MiB': sum(pssMib),
+      'of that anonymous': sum((pid) => pssMib(pid, 'Pss_Anon')),
     })
   }
   return rounds
 }
 
-if (!haveRelease('0.3.0')) process.exit(1)
-const sides: AppNode[][] = []
-async function measure(title: string, settleMs: number): Promise<void> {
+function sideOf(apps: readonly AppNode[]): Side {
+  return {
+    pids: () => apps.flatMap(({ pids }) => pids),
+    commitIndex: async () => (await apps[0]?.node.status())?.commitIndex ?? 0,
+  }
+}
+
+async function measure(title: string, sides: readonly Side[], settleMs: number): Promise<void> {
   await sleep(settleMs)
   const results = await Promise.all(sides.map(roundsOf))
   console.log(title)
@@ -62,23 +100,44 @@ async function measure(title: string, settleMs: number): Promise<void> {
     )
 }
 
-try {
-  for (const release of [{}, { cli: releaseCli('0.3.0') }])
-    sides.push(await startApps(Array(3).fill({ ...release, args: ['--functions-idle', '3s'] })))
-  await measure('no apps', 40_000)
-  for (const [first] of sides) {
-    for (const name of NAMES) {
+/**
+ * Starts a cluster of this build and one of the release. PSS divides a page among the processes
+ * that map it, so each cluster runs its own copy of Node.
+ */
+async function startBoth(release: Release, size: number, args: string[]): Promise<AppNode[][]> {
+  if (!haveRelease(release)) throw new Error(`release ${release} is missing`)
+  const clusters: AppNode[][] = []
+  for (const cli of [CLI, releaseCli(release)]) {
+    const node = join(temporaryDirectory(), 'node')
+    copyFileSync(process.execPath, node)
+    // The shell replaces the runtime, which is the first word of the command.
+    const prefix = ['/bin/sh', '-c', 'shift; exec "$0" "$@"', node]
+    clusters.push(await startApps(Array(size).fill({ cli, prefix, args })))
+  }
+  return clusters
+}
+
+async function deploy(clusters: readonly AppNode[][], names: readonly string[]): Promise<void> {
+  for (const [first] of clusters) {
+    for (const name of names) {
       await first?.raft(
         'deploy',
         projectOf(name, APP, { d1_databases: [{ binding: 'DB', database_name: name }] }),
       )
-      await first?.ask('', name)
+      await first?.until('', undefined, name)
     }
   }
-  await measure('five apps', 75_000)
+}
+
+async function asleep(): Promise<void> {
+  const clusters = await startBoth('0.3.0', 3, ['--functions-idle', '3s'])
+  const names = NAMES.slice(0, 5)
+  await measure('no apps', clusters.map(sideOf), 40_000)
+  await deploy(clusters, names)
+  await measure('five apps', clusters.map(sideOf), 75_000)
   const times: number[][] = [[], []]
-  for (const name of NAMES) {
-    for (const [at, [first]] of sides.entries()) {
+  for (const name of names) {
+    for (const [at, [first]] of clusters.entries()) {
       const startMs = performance.now()
       await first?.ask('', name)
       times[at]?.push(performance.now() - startMs)
@@ -86,6 +145,21 @@ try {
     }
   }
   print('first request, ms', times)
-} finally {
-  await cleanUp()
 }
+
+async function empty(): Promise<void> {
+  const { pid } = await startSingleMinio()
+  const sides = (await startBoth('0.5.0', 1, SINGLE)).map(sideOf)
+  sides.push({ pids: () => [pid], commitIndex: async () => 0 })
+  await measure('no apps: this build, 0.5.0 and MinIO', sides, 120_000)
+}
+
+async function awake(): Promise<void> {
+  const clusters = await startBoth('0.5.0', 1, [...SINGLE, '--functions-idle', '1h'])
+  await deploy(clusters, NAMES)
+  await measure('ten apps that are awake: this build and 0.5.0', clusters.map(sideOf), 120_000)
+}
+
+const run = { asleep, empty, awake }[PART]
+if (run === undefined) throw new Error(`the part must be asleep, empty or awake, but is ${PART}`)
+await run().finally(cleanUp)

@@ -11,7 +11,6 @@
  */
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -19,6 +18,7 @@ import { alignedLines } from '../base/text/columns.ts'
 import { cleanUp, temporaryDirectory } from '../test/support/process/harness.ts'
 import { COST_HEADS, costOf } from './daily/cost.ts'
 import { type Folders, type Job, type Side, startSide } from './daily/sides.ts'
+import { requireNamespace } from './objects/minio.ts'
 
 const PHOTO_BYTES = 17_000
 const PHOTOS_PER_FOLDER = 500
@@ -50,9 +50,8 @@ const { values } = parseArgs({
     against: { type: 'string', default: '0.5.0,peers' },
   },
 })
-const interfaces = `${Object.keys(networkInterfaces())}`
-if (interfaces !== 'lo')
-  throw new Error(`this needs a network namespace with only lo, but found "${interfaces}"`)
+// The bytes that are sent are those of all of `lo`.
+requireNamespace()
 
 function photosIn(count: number, name: string): string {
   const root = temporaryDirectory()

@@ -3,10 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileWith } from '../../test/process/etcd/programs.ts'
-import { freePort } from '../../test/support/free-port.ts'
 import {
   CLI,
-  eventually,
   http,
   NodeProcess,
   Running,
@@ -14,6 +12,7 @@ import {
   temporaryDirectory,
 } from '../../test/support/process/harness.ts'
 import { haveRelease, RELEASES, type Release, releaseCli } from '../../test/support/release.ts'
+import { startSingleMinio } from '../objects/minio.ts'
 
 export type Job =
   | 'put'
@@ -117,29 +116,19 @@ async function startOurs(name: string, cli: string, folders: Folders): Promise<S
 /** restic reads the library from the disk, and so has no server. */
 async function startPeers(folders: Folders): Promise<Side> {
   const home = temporaryDirectory()
-  const endpoint = `http://127.0.0.1:${await freePort()}`
+  const { pid, credentials, endpoints } = await startSingleMinio()
+  const endpoint = `${endpoints[0]}`
   const env = {
     HOME: home,
     AWS_EC2_METADATA_DISABLED: 'true',
-    MINIO_ROOT_USER: 'dummy',
-    MINIO_ROOT_PASSWORD: 'dummy-secret',
-    MINIO_UPDATE: 'off',
-    MINIO_BROWSER: 'off',
-    MINIO_PROMETHEUS_AUTH_TYPE: 'public',
     RCLONE_S3_PROVIDER: 'Minio',
     RCLONE_S3_ENDPOINT: endpoint,
-    RCLONE_S3_ACCESS_KEY_ID: 'dummy',
-    RCLONE_S3_SECRET_ACCESS_KEY: 'dummy-secret',
+    RCLONE_S3_ACCESS_KEY_ID: credentials.accessKeyId,
+    RCLONE_S3_SECRET_ACCESS_KEY: credentials.secretAccessKey,
     RESTIC_REPOSITORY: join(home, 'backups'),
     RESTIC_PASSWORD: 'dummy',
   }
-  const address = `--address=${new URL(endpoint).host}`
-  const minio = new Running({ command: ['minio', 'server', address, join(home, 'data')], env })
   const command = (line: string) => (): Promise<void> => run(line.split(' '), env)
-  await eventually(
-    'MinIO',
-    async () => (await http(endpoint, '/minio/health/cluster')).status === 200,
-  )
   await command('rclone mkdir :s3:photos')()
   await command('restic init')()
   const put = command(`rclone copy ${folders.library} :s3:photos`)
@@ -147,7 +136,7 @@ async function startPeers(folders: Folders): Promise<Side> {
   const backUp = command(`restic backup ${folders.library}`)
   return {
     name: 'peers',
-    pid: minio.pid,
+    pid,
     requests: async () =>
       sumIn(
         (await http(endpoint, '/minio/metrics/v3/api/requests')).text,

@@ -23,12 +23,14 @@ export async function startMinio(): Promise<Target & { readonly nodes: readonly 
 }
 
 /** Starts one node with one drive. */
-export async function startSingleMinio(): Promise<Running> {
+export async function startSingleMinio(): Promise<Target & { readonly pid: number }> {
   requireNamespace()
-  return startServer(await freePort(), [temporaryDirectory()])
+  const port = await freePort()
+  const { pid } = await startServer(port, [temporaryDirectory()])
+  return { credentials: CREDENTIALS, endpoints: [endpointOf(port)], pid }
 }
 
-function requireNamespace(): void {
+export function requireNamespace(): void {
   const names = `${Object.keys(networkInterfaces())}`
   if (names !== 'lo')
     throw new Error(
@@ -47,6 +49,7 @@ async function startServer(port: number, drives: readonly string[]): Promise<Run
     MINIO_ROOT_PASSWORD: CREDENTIALS.secretAccessKey,
     MINIO_UPDATE: 'off',
     MINIO_BROWSER: 'off',
+    MINIO_PROMETHEUS_AUTH_TYPE: 'public',
     // Without it, MinIO refuses drives on the root file system.
     MINIO_CI_CD: '1',
   }

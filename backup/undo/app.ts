@@ -4,6 +4,7 @@
  */
 
 import { CommandError, failureOf } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
@@ -55,11 +56,13 @@ import type { Pass } from './differences.ts'
 import { type AppFiles, restoreFiles } from './files.ts'
 import { restoreKeys } from './keys.ts'
 import { ABSENT } from './planned.ts'
+import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
 
 /** The codes with which the loss of the lock ends a call or a pause. */
 const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
 const LATE_PASSES_MAX = 3
+const PARALLEL_RENEWALS = 16
 
 type Steps = readonly [
   restoring: Stopped & { is: 'restoring' },
@@ -184,8 +187,10 @@ export class AppUndo {
     const blobs = manifest ? Object.values(manifestIn(manifest).files).filter(mayBeFile) : []
     if (blobs.length === 0) return
     const pathOf = (app: string): ObjectPath => ({ bucket: ASSETS_BUCKET, key: filesPrefix(app) })
+    const only = new Set(blobs.map((blob) => fileKey(this.#name, blob)))
+    if (pass.planned) await inParallel(only, PARALLEL_RENEWALS, (key) => renewVersion(pass, key))
     await restoreFiles({ ...pass, isMissingOnly: true }, pathOf(name), pathOf(this.#name), {
-      only: new Set(blobs.map((blob) => fileKey(this.#name, blob))),
+      only,
       isInternal: () => true,
       note: (kind, key) => pass.tally.note(kind, `${ASSETS_BUCKET}/${key}`),
     })
@@ -278,6 +283,16 @@ export class AppUndo {
   #namespaceFor(id: string): string {
     return this.#old.name === this.#name ? id : `${id}-${this.#name}`
   }
+}
+
+/**
+ * An earlier deploy's delete of this asset may still be on its way, and only a new version of the
+ * file refuses it (blob-files.ts). If a full cluster refuses that, the undo must still go on.
+ */
+async function renewVersion({ client, signal }: Pass, key: string): Promise<void> {
+  await insist(client, 'closeObject', { bucket: ASSETS_BUCKET, key }, { signal }).catch((error) => {
+    if (!['not-found', 'quota', 'disk-full'].includes(failureOf(error).code)) throw error
+  })
 }
 
 function isInternal(key: string): boolean {

@@ -35,23 +35,28 @@ interface Reading {
 
 /**
  * `unreadable` is the first error of a file that could not be read, which says nothing about it.
+ * `isListingStale` tells that a file of the given listing has vanished.
  */
 export async function readBack(
   client: Client,
   repository: Repository,
   reading: Reading,
-): Promise<ReadBack & { unreadable: Error | undefined }> {
+): Promise<ReadBack & { unreadable: Error | undefined; isListingStale: boolean }> {
   const { before, bytesPerSecond, signal } = reading
   const files = await repository.filesAfter(reading.listing)
   let present: ReturnType<Repository['files']> | undefined
   const [share, pace] = [shareOf(files, reading), pacer(bytesPerSecond)]
   const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
   let unreadable: Error | undefined
+  let isListingStale = false
   const check = async (path: string): Promise<void> => {
     if ((await repository.readOne(path).catch(nullIfDamaged)) === null) {
       // A prune may have removed the file since the run has listed it.
       present ??= reading.listing ? repository.files() : Promise.resolve(files)
-      if (!(await present).has(path)) return void damaged.delete(path)
+      if (!(await present).has(path)) {
+        isListingStale = true
+        return void damaged.delete(path)
+      }
       damaged.add(path)
       const content = await contentOf(client, repository, path, signal)
       if (content === null) return
@@ -71,6 +76,7 @@ export async function readBack(
     atMs: Date.now(),
     damaged: [...damaged].slice(0, DAMAGED_LISTED_MAX),
     unreadable,
+    isListingStale,
   }
 }
 

@@ -86,8 +86,10 @@ export async function runScheduled(
     })
     result.readFailure = await inTurn(async ({ signal }) => {
       const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
-      const { unreadable, ...found } = await readBack(client, repository, reading)
+      const { unreadable, isListingStale, ...found } = await readBack(client, repository, reading)
       result.readBack = found
+      // The new backup may need the vanished file, and must then not displace a whole one.
+      if (isListingStale) running.listing = undefined
       return unreadable ?? running.mendFailure
     })
     result.pruneFailure = await inTurn(pruneOld)

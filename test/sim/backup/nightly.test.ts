@@ -113,4 +113,18 @@ test('a file that a prune has removed since the listing is no damage', async () 
   assert.equal((await readBack(db, repository, reading)).damaged, [])
 })
 
+test('a backup of which the read-back misses a chunk displaces no whole one', async () => {
+  const { backup: whole } = await night()
+  await db.files.put('photos', 'vanishing', randomBytes(20_000))
+  const { write } = FolderTarget.prototype
+  let chunk = ''
+  FolderTarget.prototype.write = function (path, ...rest) {
+    if (path.startsWith('chunks/')) chunk = path
+    if (path.startsWith('backups/')) rmSync(join(lab.folder, chunk))
+    return write.call(this, path, ...rest)
+  }
+  await night().finally(() => Object.assign(FolderTarget.prototype, { write }))
+  assert.ok((await repository.names()).includes(whole.name))
+})
+
 test.run()

@@ -18,7 +18,7 @@ import { ChunkFiles, isDiskFull } from '../../objects/chunks/chunk-files.ts'
 import { readPart } from '../../objects/chunks/file-parts.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
 import type { ByteRange, FileEdit, Pieces } from '../../objects/host.ts'
-import { PACKED_BYTES_MAX, type PackedChunk } from '../../objects/packs/format.ts'
+import { PACKED_BYTES_MAX, PACKS_LEVEL, type PackedChunk } from '../../objects/packs/format.ts'
 import { PackReader } from '../../objects/packs/pack-reader.ts'
 import { PackWriter } from '../../objects/packs/pack-writer.ts'
 import { ID_DIGITS, isChunkName } from '../../protocol/object-names.ts'
@@ -31,6 +31,8 @@ interface Restoring {
   readonly folder: string
   /** The member that the node will be. */
   readonly member: number
+  /** Until the level rises, an earlier release may run on the restored directory. */
+  readonly featureLevel: number
   readonly advance: (bytes: number) => void
 }
 
@@ -94,7 +96,7 @@ export async function hasOtherChunks(folder: string, catalog: Catalog): Promise<
 export async function restoreChunks(
   repository: Repository,
   catalog: Catalog,
-  { folder, member, advance }: Restoring,
+  { folder, member, featureLevel, advance }: Restoring,
 ): Promise<Set<string>> {
   const disk = new ChunkFolder(folder)
   const store = `${catalog.store?.id}`
@@ -118,7 +120,8 @@ export async function restoreChunks(
       if (!mayHaveChunks || !(await isPresent(chunk))) {
         const bytes = await chunkOrNull(repository, name)
         if (bytes?.length !== size) lost.add(name)
-        else if (size <= PACKED_BYTES_MAX) records.push({ name, size, crc, pieces: [bytes] })
+        else if (size <= PACKED_BYTES_MAX && featureLevel >= PACKS_LEVEL)
+          records.push({ name, size, crc, pieces: [bytes] })
         else await disk.write(pathOf({ store, name }), [bytes])
       }
       advance(size)

@@ -14,6 +14,7 @@ import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { featureLevelOf } from '../../node/members/feature-level.ts'
 import { DiskNotes } from '../../node/objects/disk-notes.ts'
 import { LogReserve } from '../../node/objects/log-reserve.ts'
 import { MarkedDisk } from '../../node/objects/marked-disk.ts'
@@ -84,10 +85,12 @@ export const restore: Run = async (given) => {
       const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))
       if (catalog?.store && !isStateOnly) {
         const member = old.record.configuration.nextMemberId
+        const featureLevel = featureLevelOf(old.record)
         const chunks = await withProgress(
           invocation,
           { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
-          (advance) => restoreChunks(repository, catalog, { folder, member, advance }),
+          (advance) =>
+            restoreChunks(repository, catalog, { folder, member, featureLevel, advance }),
         )
         lostCount = chunks.size
         if (lostCount > 0)

@@ -15,6 +15,7 @@ import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import * as v4 from '../../fixtures/v4/contents.ts'
 import * as v5 from '../../fixtures/v5/contents.ts'
+import { filesIn, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
 import { withMalformedField } from '../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
@@ -107,6 +108,16 @@ for (const written of WRITTEN) {
     }
   })
 }
+
+test('a restore writes packs only if the release of the backup can read them', async () => {
+  for (const written of WRITTEN) {
+    const { location } = (await opened(written, 'plain')).repository
+    const data = temporaryDirectory()
+    await outputOf(`backup restore ${location} --no-encryption --topic ${LAB_TOPIC} --data ${data}`)
+    const hasPacks = filesIn(data).some((path) => path.includes('/packs/'))
+    assert.is(hasPacks, written.level >= 5, written.release)
+  }
+})
 
 test('0.5.0: the settings of the schedule are on its target', async () => {
   const { repository } = await opened(WRITTEN[1], 'encrypted')

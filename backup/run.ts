@@ -84,6 +84,8 @@ export class BackupRun {
   mendFailure: Error | undefined
   /** What follows the run may use it in place of a listing of its own. */
   listing: Listing | undefined
+  /** Whether the backup has chunks that the target lacked. */
+  hasNewChunks = false
   readonly #client: Client
   readonly #repository: Repository
   readonly #options: RunOptions
@@ -176,6 +178,7 @@ export class BackupRun {
     const absent = absentChunks(listed.files, blobs)
     const missing = await this.#copyChunks(absent, signal)
     // Files may have vanished while the chunks were sent.
+    this.hasNewChunks ||= absent.length > 0
     if (absent.length > 0) listed = await this.#list()
     const manifest: Manifest = {
       ...state,

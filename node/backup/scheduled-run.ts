@@ -88,8 +88,8 @@ export async function runScheduled(
       const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
       const { unreadable, isListingStale, ...found } = await readBack(client, repository, reading)
       result.readBack = found
-      // The new backup may need the vanished file, and must then not displace a whole one.
-      if (isListingStale) running.listing = undefined
+      // If a file of the new backup has vanished, that backup must not displace a whole one.
+      if (isListingStale || running.hasNewChunks) running.listing = undefined
       return unreadable ?? running.mendFailure
     })
     result.pruneFailure = await inTurn(pruneOld)

@@ -78,7 +78,7 @@ test('a night with nothing new lists the chunks once, and reads a share back', a
   // The run and the read-back each read up to about 32 MiB, of twice the state.
   assert.ok(segmentBytes < 70 * MIB, `${segmentBytes}`)
   await db.files.put('photos', 'new', randomBytes(20_000))
-  assert.is((await night()).listings, 2)
+  assert.is((await night()).listings, 3)
 })
 
 test('a run writes a segment again that has lost one file, and whose other is damaged', async () => {

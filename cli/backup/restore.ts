@@ -1,3 +1,5 @@
+/** `backup restore` and `backup refill`. */
+
 import { join } from 'node:path'
 import { refillChunks } from '../../backup/refill.ts'
 import {

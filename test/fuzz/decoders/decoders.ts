@@ -101,6 +101,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'base/files/system-error.ts#isSystemError': 'looks at an error',
   'backup/export/sources.ts': 'a number that only goes into a message',
   'functions/workerd/data-paths.ts#isIdOf': 'compares two signatures',
+  'backup/state-copy.ts': 'ids and names that have matched a pattern',
+  'functions/store/blobs.ts#findBlob': 'returns only bytes that have the wanted hash',
   'backup/run.ts': 'a name that has matched a pattern',
   'backup/targets/s3.ts': 'a URL that the command has checked',
   'backup/schedule.ts#isOutcome': 'a shape of base/pure/shapes.ts',

@@ -1,6 +1,8 @@
 // timeout: 600 s
 // long
-/** Five versions of a site of 200 MB on one node, which shares 512 MiB with its host and workerd. */
+/**
+ * Five versions of a site of 200 MB on one node, which shares 512 MiB with its host and workerd.
+ */
 import { createCipheriv } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

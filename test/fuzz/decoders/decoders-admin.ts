@@ -57,8 +57,10 @@ export const ADMIN_DECODERS: readonly AnyRow[] = [
     decode: throwing((bytes) => parseBody('members.replace', bytes), Refusal),
     sound: ({ id, with: standBy, dryRun, ifConfig, ...rest }) => {
       assert.equal(rest, {})
-      assert.ok(typeof id === 'string' && id.length >= 1 && id.length <= 128)
-      assert.ok(standBy === undefined || typeof standBy === 'string')
+      const isMember = (one: unknown) =>
+        typeof one === 'string' ? one.length >= 1 && one.length <= 128 : Number.isSafeInteger(one)
+      assert.ok(isMember(id))
+      assert.ok(standBy === undefined || isMember(standBy))
       assert.ok(dryRun === undefined || typeof dryRun === 'boolean')
       assert.ok(ifConfig === undefined || Number.isSafeInteger(ifConfig))
     },

@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { randomTopic } from '../../protocol/secure/topic.ts'
 import { fileWith } from '../../test/process/etcd/programs.ts'
 import {
   CLI,
   http,
   NodeProcess,
   Running,
-  TOPIC,
   temporaryDirectory,
 } from '../../test/support/process/harness.ts'
 import { haveRelease, RELEASES, type Release, releaseCli } from '../../test/support/release.ts'
@@ -70,9 +70,15 @@ function sumIn(page: string, names: RegExp): number {
 async function startOurs(name: string, cli: string, folders: Folders): Promise<Side> {
   const home = temporaryDirectory()
   const data = join(home, 'data')
-  const node = new NodeProcess({ cli, data, args: ['--expect', '1', '--restore-points', 'off'] })
+  const topic = randomTopic()
+  const node = new NodeProcess({
+    cli,
+    data,
+    topic,
+    args: ['--expect', '1', '--restore-points', 'off'],
+  })
   await node.ready()
-  const env = { HOME: home, XDG_CACHE_HOME: join(home, 'cache'), RAFT_P2P_TOPIC: TOPIC }
+  const env = { HOME: home, XDG_CACHE_HOME: join(home, 'cache'), RAFT_P2P_TOPIC: topic }
   const raft = (words: string, directory = data): Promise<void> =>
     run([process.execPath, cli, ...words.split(' '), '--data', directory], env)
   const target = `${home}/backups --key-file ${fileWith(randomBytes(16).toString('hex'))}`

@@ -55,6 +55,19 @@ test('a hash is remembered only of a file that was at rest before and while it w
   assert.not.ok(await isRemembered((hashes, path) => learnAt(500, hashes, path, () => write(path))))
 })
 
+test('a later write that keeps the size and restores the date is noticed', async () => {
+  const isTrusted = (isRewritten: boolean) =>
+    isRemembered(async (hashes, path) => {
+      fs.utimesSync(path, 1e9, 1e9)
+      await learnAt(500, hashes, path)
+      if (!isRewritten) return
+      await sleep(20)
+      fs.writeFileSync(path, 'new')
+      fs.utimesSync(path, 1e9, 1e9)
+    })
+  assert.equal([await isTrusted(false), await isTrusted(true)], [true, false])
+})
+
 test('a download is remembered only if its date would show a further write', async () => {
   const note = (isDated: boolean, isRewritten: boolean) =>
     isRemembered((hashes, path) => {

@@ -4,6 +4,7 @@
  * folder.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { withOwnPlaces } from '../../backup/folder-places.ts'
 import {
   BACKUP_NOTES,
@@ -44,6 +45,8 @@ const HOUR_MS = 3_600_000
 /** A backup is late when it has not ended within its period, clamped to these bounds. */
 const LATE_MS = { min: 60_000, max: 6 * HOUR_MS }
 const RETRY_MS = HOUR_MS / 4
+/** A look never ends if the server of a mounted folder is gone. */
+const LOOK_MS_MAX = 3000
 
 interface NodeBackupsParts {
   readonly runtime: Runtime
@@ -58,7 +61,7 @@ export class NodeBackups implements Feature {
   #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
   /** What was known when this node last looked for the folders of the targets. */
   #lookedAt = ''
-  #isLooking = false
+  #looking: Promise<void> | null = null
 
   constructor(parts: NodeBackupsParts) {
     this.#parts = parts
@@ -135,7 +138,7 @@ export class NodeBackups implements Feature {
       schedule?.clusterId === runtime.clusterId &&
       (isShared(schedule) ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
-    if (!this.#isLooking) void this.#notePlaces()
+    if (runtime.readiness().ready) void this.#look()
     // A run that seems to have ended in the future was noted by a wrong clock.
     const isDue =
       nowMs >= outcome.nextMs || nowMs < outcome.endedMs - HOUR_MS || outcome.endedMs === 0
@@ -194,6 +197,13 @@ export class NodeBackups implements Feature {
     return isBesideData ? { isBesideData } : {}
   }
 
+  #look(): Promise<void> {
+    this.#looking ??= this.#notePlaces().finally(() => {
+      this.#looking = null
+    })
+    return this.#looking
+  }
+
   /** It looks again after each backup and each change of the members, and never rejects. */
   async #notePlaces(): Promise<void> {
     const [{ runtime, directory, memberId }, ids] = [this.#parts, this.#memberIds]
@@ -203,8 +213,7 @@ export class NodeBackups implements Feature {
       all.length === 0
         ? ''
         : `${ids} ${Object.values(BACKUP_NOTES).map((name) => runtime.notes[name])}`
-    if (facts === this.#lookedAt || !runtime.readiness().ready) return
-    this.#isLooking = true
+    if (facts === this.#lookedAt) return
     try {
       const looking = {
         directory,
@@ -218,7 +227,6 @@ export class NodeBackups implements Feature {
     } catch {
       // The next tick tries again.
     }
-    this.#isLooking = false
   }
 
   async #note(name: keyof typeof BACKUP_NOTES, value: unknown): Promise<object> {
@@ -233,7 +241,10 @@ export class NodeBackups implements Feature {
     const isScheduled = schedule && target && isSameTarget(schedule, target)
     if (target && !isScheduled) await this.#noteTarget(target)
     if (schedule === null || isScheduled) await this.#note('good', atMs)
-    if (!this.#isLooking) await this.#notePlaces()
+    // A look that is under way may not know this target, and its disk may be unplugged as soon as
+    // the command has ended. So another look follows before the answer.
+    const looked = Promise.resolve(this.#looking).then(() => this.#look())
+    await Promise.race([looked, sleep(LOOK_MS_MAX, null, { ref: false })])
     return {}
   }
 

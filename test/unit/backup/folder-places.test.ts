@@ -1,8 +1,10 @@
 /** Rule 67: `status` counts only a backup that would outlast the loss that it describes. */
-import { mkdtempSync, rmSync, statSync } from 'node:fs'
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CONFIG_FILES } from '../../../backup/target.ts'
 import { outlookOf } from '../../../diagnosis/outlook.ts'
+import { NodeBackups } from '../../../node/backup/node-backups.ts'
 import { BackupLab, nodeIn, outputOf } from '../../support/backup-lab.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 import { eventually } from '../../support/wait.ts'
@@ -40,10 +42,29 @@ test('a folder on the data disk never counts, nor one on a machine that is no me
     for (const one of [lab.folder, `${lab.folder}-later`]) rmSync(one, { recursive: true })
     await outputOf(`snapshot restore ${file} --data ${data}`)
     node = await nodeIn(data)
-    assert.match(loss(), 'all data is gone: the backup is on a machine that was removed')
+    assert.match(loss(), 'all data is gone: the backup is on a machine that was removed', loss())
   } finally {
     await node.stop()
   }
+})
+
+test('the place of a backup by hand is noted before its command ends, also during a tick', async () => {
+  const [directory, location] = [temporaryDirectory(), temporaryDirectory()]
+  writeFileSync(`${location}/${CONFIG_FILES[0]}`, '{}')
+  const notes: Record<string, string> = {}
+  const runtime = {
+    notes,
+    clusterId: 'one',
+    readiness: () => ({ ready: true }),
+    replica: { committed: { configuration: { members: [{ memberId: 1 }] } } },
+    setNote: async ({ name, text }: Record<'name' | 'text', string>) => {
+      notes[name] = text
+      void backups.tick()
+    },
+  }
+  const backups = new NodeBackups({ runtime, directory, memberId: () => 1 } as never)
+  await backups.operations['backup.done']({ atMs: Date.now(), location } as never, {} as never)
+  assert.is(backups.status().backup?.others?.[0]?.isBesideData, true)
 })
 
 test.run()

@@ -32,7 +32,8 @@ export class SegmentWriter {
     const known = new Map(base?.segments.map(({ hash, id }) => [hash, id]))
     const segments: Segment[] = []
     const shared = new Set<string>()
-    for await (const batch of cutSegments(state.spans, cutting)) {
+    const before = cutting === base?.cutting ? base.segments : []
+    for await (const batch of cutSegments(state.spans, cutting, before)) {
       const start = segments.length
       await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, { content, ...entry }]) => {
         let id = known.get(entry.hash)

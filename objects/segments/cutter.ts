@@ -6,7 +6,7 @@ import { createHash, hash } from 'node:crypto'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import type { Cutting } from '../../protocol/points.ts'
 import { CHUNK_BYTES } from '../catalog/records.ts'
-import { type Segment, writeFraming } from './segment-index.ts'
+import { insertsOf, type Segment, writeFraming } from './segment-index.ts'
 
 export const UNIT_BYTES = { min: 16 * 1024, max: 512 * 1024 }
 /** Each segment costs a file and two rows, so a larger state gets larger ones instead of more. */
@@ -25,6 +25,8 @@ export interface CutSegment extends Omit<Segment, 'id'> {
   readonly content: Uint8Array
 }
 
+type Known = Pick<Segment, 'hash' | 'size'>
+
 /** Another cutting shares nothing, so that of `before` stays while it roughly fits the state. */
 export function cuttingFor(stateBytes: number, before: Cutting | undefined, seed: string): Cutting {
   const wanted = Math.round(stateBytes / UNITS_PER_STATE)
@@ -32,12 +34,16 @@ export function cuttingFor(stateBytes: number, before: Cutting | undefined, seed
   return before && before.unit < 2 * unit && unit < 2 * before.unit ? before : { unit, seed }
 }
 
-/** Yields the segments in batches of about BATCH_BYTES. The last span must have content. */
+/**
+ * Yields the segments in batches of about BATCH_BYTES. The last span must have content. `before`
+ * are the segments of an earlier stream with this cutting, which only save time.
+ */
 export async function* cutSegments(
   spans: AsyncIterable<Span> | Iterable<Span>,
   cutting: Cutting,
+  before: readonly Known[] = [],
 ): AsyncGenerator<CutSegment[]> {
-  const cutter = new Cutter(cutting)
+  const cutter = new Cutter(cutting, before)
   let [batch, bytes] = [[] as CutSegment[], 0]
   for await (const span of spans) {
     for (const segment of cutter.add(span)) {
@@ -48,7 +54,7 @@ export async function* cutSegments(
       ;[batch, bytes] = [[], 0]
     }
   }
-  if (!cutter.isEmpty) batch.push(cutter.cut())
+  batch.push(...cutter.finish())
   if (batch.length > 0) yield batch
 }
 
@@ -63,8 +69,15 @@ class Cutter {
   #length = 0
   #framing = new ByteWriter()
   #rolling = 0
+  /** The segment that followed each one in the earlier stream, by its hash. */
+  readonly #successors: ReadonlyMap<string, Known | undefined>
+  /** While the open segment may be this one, a comparison of hashes replaces the slow search. */
+  #expected: Known | undefined
 
-  constructor({ unit, seed }: Cutting) {
+  constructor({ unit, seed }: Cutting, before: readonly Known[]) {
+    // The last segment ends with its stream, and not at a boundary.
+    const bounded = before.slice(0, -1)
+    this.#successors = new Map(bounded.map((one, at) => [one.hash, bounded[at + 1]]))
     this.#unit = unit
     this.#window = unit >> 1
     this.#content = new Uint8Array(Math.min(CHUNK_BYTES, SEGMENT_UNITS_MAX * unit))
@@ -76,24 +89,44 @@ class Cutter {
     this.#leaving = this.#entering.map((value) => Math.imul(value, power))
   }
 
-  get isEmpty(): boolean {
-    return this.#length === 0
-  }
-
   *add({ framing, content }: Span): Generator<CutSegment> {
     if (framing?.length) writeFraming(this.#framing, this.#length, framing)
     for (let at = 0; at < content.length; ) {
       const start = this.#length
-      const taken = content.subarray(at, at + this.#content.length - start)
+      const sizeMax = this.#expected?.size ?? this.#content.length
+      const taken = content.subarray(at, at + sizeMax - start)
       this.#content.set(taken, start)
-      const boundary = this.#findBoundary(start, start + taken.length)
+      const boundary = this.#expected ? null : this.#findBoundary(start, start + taken.length)
       this.#length = boundary ?? start + taken.length
       at += this.#length - start
-      if (boundary !== null || this.#length === this.#content.length) yield this.cut()
+      if (boundary === null && this.#length < sizeMax) continue
+      const segment = this.#cut()
+      if (this.#expected && this.#expected.hash !== segment.hash) yield* this.#search(segment)
+      else {
+        this.#expected = this.#successors.get(segment.hash)
+        yield segment
+      }
     }
   }
 
-  cut(): CutSegment {
+  *finish(): Generator<CutSegment> {
+    while (this.#expected && this.#length > 0) yield* this.#search(this.#cut())
+    if (this.#length > 0) yield this.#cut()
+  }
+
+  /** Adds the bytes again that have turned out not to be the expected segment. */
+  *#search(wrong: CutSegment): Generator<CutSegment> {
+    this.#expected = undefined
+    let start = 0
+    for (const [offset, framing] of insertsOf(wrong)) {
+      yield* this.add({ content: wrong.content.subarray(start, offset) })
+      writeFraming(this.#framing, this.#length, framing)
+      start = offset
+    }
+    yield* this.add({ content: wrong.content.subarray(start) })
+  }
+
+  #cut(): CutSegment {
     const [content, framing] = [this.#content.slice(0, this.#length), this.#framing.finish()]
     this.#framing = new ByteWriter()
     this.#length = 0

@@ -64,7 +64,10 @@ export function framedSize(segments: readonly Segment[]): number {
   return size
 }
 
-function* insertsOf({ framing, size }: Segment): Generator<[offset: number, bytes: Uint8Array]> {
+export function* insertsOf({
+  framing,
+  size,
+}: Pick<Segment, 'framing' | 'size'>): Generator<[offset: number, bytes: Uint8Array]> {
   let last = 0
   for (const reader = new ByteReader(framing); reader.remaining > 0; ) {
     const offset = reader.u32()

@@ -63,7 +63,7 @@ test('the place of a backup by hand is noted before its command ends, also durin
     },
   }
   const backups = new NodeBackups({ runtime, directory, memberId: () => 1 } as never)
-  await backups.operations['backup.done']({ atMs: Date.now(), location } as never, {} as never)
+  await backups.operations['backup.done']({ atMs: Date.now(), location } as never)
   assert.is(backups.status().backup?.others?.[0]?.isBesideData, true)
 })
 

@@ -12,7 +12,7 @@ import { ITEMS } from '../../../node/state/kv/snapshot-codec.ts'
 import { cutIntoPieces } from '../../../node/state/pieces.ts'
 import { SnapshotReading } from '../../../node/storage/snapshots/snapshot-format.ts'
 import { cutSegments, cuttingFor } from '../../../objects/segments/cutter.ts'
-import { framed, framedSize } from '../../../objects/segments/segment-index.ts'
+import { framed, framedSize, type Segment } from '../../../objects/segments/segment-index.ts'
 import { SEED } from '../../support/seed.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
@@ -26,10 +26,15 @@ const noise = (seed: number, outputLength: number) =>
   createHash('shake128', { outputLength }).update(`${seed}`).digest()
 
 /** Also checks that the segments give the same pieces again, with valid checksums. */
-async function segmentsOf(records: Uint8Array[], isKeyValue: boolean, cutting = CUTTING) {
+async function segmentsOf(
+  records: Uint8Array[],
+  isKeyValue: boolean,
+  cutting = CUTTING,
+  before: Segment[] = [],
+) {
   const segments = []
   const spans = snapshotSpans(META, cutIntoPieces(MACHINE, records), isKeyValue)
-  for await (const batch of cutSegments(spans, cutting))
+  for await (const batch of cutSegments(spans, cutting, before))
     segments.push(...batch.map((one) => ({ ...one, id: '' })))
   const [reading, pieces] = [
     new SnapshotReading(framedSize(segments)),
@@ -77,10 +82,33 @@ for (const [name, [contentOf, recordsOf]] of Object.entries(SHAPES))
     entries[entries.length >> 1] = Buffer.from('shorter')
     const known = new Set(before.map(({ hash }) => hash))
     let bytes = 0
-    for (const one of await segmentsOf(recordsOf(entries, true), recordsOf === asItems))
-      bytes += one.framing.length + (known.has(one.hash) ? 0 : one.size)
+    const after = await segmentsOf(recordsOf(entries, true), recordsOf === asItems)
+    for (const one of after) bytes += one.framing.length + (known.has(one.hash) ? 0 : one.size)
     assert.ok(bytes < STATE_BYTES / 10, `${bytes} bytes`)
+    const hinted = await segmentsOf(
+      recordsOf(entries, true),
+      recordsOf === asItems,
+      CUTTING,
+      before,
+    )
+    assert.equal(described(hinted), described(after), 'the earlier segments have changed the cuts')
   })
+
+function described(segments: { hash: string; framing: Uint8Array }[]): string[] {
+  return segments.map(({ hash, framing }) => `${hash} ${Buffer.from(framing).toString('hex')}`)
+}
+
+test('a stream that ends inside an expected segment is cut as without the earlier ones', async () => {
+  const content = noise(SEED, 4e5)
+  const before = await segmentsOf([content], false)
+  for (let size = 1e5; size < 4e5; size += 23_456) {
+    const records = [content.subarray(0, size)]
+    assert.equal(
+      described(await segmentsOf(records, false, CUTTING, before)),
+      described(await segmentsOf(records, false)),
+    )
+  }
+})
 
 test('the sizes of segments depend on the seed', async () => {
   const sizes = async (seed: string) =>

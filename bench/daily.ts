@@ -5,6 +5,7 @@
  *
  *   --files LIST     the sizes of the libraries; by default 1500,18000,180000
  *   --against LIST   releases, and `peers` for rclone with MinIO and restic; by default both
+ *   --skip LIST      leaves out the jobs that begin with these words: get, backup, restore
  *
  * A library is a folder of photos of 17 kB, the least that takes a chunk. The largest needs 13 GB
  * of disk for each side, and about an hour. Nothing leaves this machine.
@@ -47,6 +48,7 @@ process.env.RAFT_P2P_DHT = 'private'
 const { values } = parseArgs({
   options: {
     files: { type: 'string', default: '1500,18000,180000' },
+    skip: { type: 'string', default: '' },
     against: { type: 'string', default: '0.5.0,peers' },
   },
 })
@@ -78,6 +80,7 @@ async function compare(count: number): Promise<void> {
   const rows: string[][] = []
   for (const entry of JOBS) {
     const job = typeof entry === 'string' ? entry : entry[0]
+    if (values.skip.split(',').includes(job.split(',')[0] as string)) continue
     await sleep(SETTLE_MS)
     for (const side of sides) {
       const work = side.jobs[job]

@@ -29,8 +29,8 @@ export async function settingsInBackup(repository: Repository): Promise<Settings
   const backup = all.findLast(({ tickMs }) => tickMs !== undefined)
   if (backup === undefined) return null
   const state = repository.stateOf(backup)
-  await state.value('keys', '')
-  const schedule = noteValue(state.record?.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
+  const record = await state.configuration()
+  const schedule = noteValue(record?.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
   return schedule && isSettings.pick(schedule)
 }
 

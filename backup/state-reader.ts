@@ -12,7 +12,9 @@ import { PieceJoiner } from '../node/state/pieces.ts'
 import { SnapshotReading } from '../node/storage/snapshots/snapshot-format.ts'
 import { decodeObject, headOf, type StoredObject } from '../objects/catalog/catalog.ts'
 import { type Extent, KEYS, type Part } from '../objects/catalog/records.ts'
+import type { RowRange } from '../objects/segments/rows.ts'
 import { ByteReader } from '../protocol/bytes.ts'
+import { ROWS_PAGE_BYTES } from '../protocol/points.ts'
 import { itemFrom, type KvItem } from '../protocol/protocol.ts'
 import { keyText } from './user-keys.ts'
 
@@ -20,9 +22,13 @@ const [OBJECT_ROW, PART_ROW] = Buffer.from('oq')
 
 export const RECORD_TYPES = { keys: ITEMS, catalog: OBJECTS }
 
-export function itemsOfRecord(record: Uint8Array): KvItem[] {
+/** Returns a page of encoded items (`readRows`), or null if they must be read from the stream. */
+export type Seek = (range: RowRange) => Promise<Uint8Array | null>
+
+/** `start` is where the items begin. */
+export function itemsOfRecord(record: Uint8Array, start = 1): KvItem[] {
   const items: KvItem[] = []
-  for (const reader = new ByteReader(record, 1); reader.remaining > 0; )
+  for (const reader = new ByteReader(record, start); reader.remaining > 0; )
     items.push(itemFrom(reader))
   return items
 }
@@ -30,26 +36,43 @@ export function itemsOfRecord(record: Uint8Array): KvItem[] {
 export class StateReader {
   /** The snapshot's log time, once something was read. */
   logTimeMs: number | null = null
-  /** The snapshot's configuration, once something was read. */
-  record: ConfigurationRecord | null = null
+  #record: ConfigurationRecord | null = null
   readonly #size: number
   readonly #open: () => AsyncIterable<Uint8Array>
+  readonly #seek: Seek | undefined
 
-  constructor(size: number, open: () => AsyncIterable<Uint8Array>) {
+  constructor(size: number, open: () => AsyncIterable<Uint8Array>, seek?: Seek) {
+    this.#seek = seek
     this.#size = size
     this.#open = open
   }
 
   /** Yields the keys, or the rows of the catalog, that begin with `prefix`, in their order. */
   async *items(table: 'keys' | 'catalog', prefix: string): AsyncGenerator<KvItem> {
-    const wanted = keyText(Buffer.from(prefix))
-    for await (const page of this.#pages(RECORD_TYPES[table], wanted)) {
+    const range = { table: RECORD_TYPES[table], prefix: Buffer.from(prefix) }
+    let from = range.prefix
+    for (;;) {
+      const page = await this.#seek?.({ ...range, from })
+      if (!page) break
+      const items = itemsOfRecord(page, 0)
+      yield* items
+      if (page.length < ROWS_PAGE_BYTES) return
+      from = Buffer.concat([(items.at(-1) as KvItem).key, Uint8Array.of(0)])
+    }
+    const [wanted, least] = [keyText(range.prefix), keyText(from)]
+    for await (const page of this.#pages(range.table, least)) {
       for (const item of page) {
         const key = keyText(item.key)
-        if (key.startsWith(wanted)) yield item
-        else if (key > wanted) return
+        if (key < least) continue
+        if (!key.startsWith(wanted)) return
+        yield item
       }
     }
+  }
+
+  async configuration(): Promise<ConfigurationRecord | null> {
+    if (this.#record === null) for await (const _ of this.records()) break
+    return this.#record
   }
 
   async value(table: 'keys' | 'catalog', key: string): Promise<Uint8Array | null> {
@@ -102,9 +125,9 @@ export class StateReader {
       const fault = reading.push(bytes, (piece) => {
         // The first piece is a type byte and the metadata (applied-state.ts).
         this.logTimeMs ??= Number(decodeJsonObject(piece.subarray(1))?.logTimeMs ?? 0)
-        this.record ??=
+        this.#record ??=
           reading.meta && decodeConfigurationRecord(reading.meta.configuration.payload)
-        if (piece[0] === MACHINE && this.record?.settings.machine === undefined)
+        if (piece[0] === MACHINE && this.#record?.settings.machine === undefined)
           joiner.write(piece.subarray(1))
       })
       if (fault !== null) {

@@ -36,3 +36,6 @@ export interface Cutting {
 }
 
 export type Revival = 'same' | 'added' | 'changed'
+
+/** More rows may follow an answer of `readRows` only if it has at least this size. */
+export const ROWS_PAGE_BYTES = 1024 * 1024

@@ -77,7 +77,7 @@ export function newInstant(
         }
       })
       const { sha256 } = await folder.write(SPOOL_FILE, spooled(state))
-      if (state.record?.settings.machine !== undefined) throw customMachine()
+      if ((await state.configuration())?.settings.machine !== undefined) throw customMachine()
       const instant = {
         ...{ source: source.name, id, clusterId, index, atMs, backup, hasSecrets },
         logTimeMs: state.logTimeMs ?? 0,

@@ -328,7 +328,7 @@ async function recordIn(source: Source, access: Access, name: string): Promise<F
     )
   const { epoch } = await callAdmin(access.client, 'token', {})
   const { retired, trusted } = await earlierTokensOf(access)
-  const then = state.record?.access
+  const then = (await state.configuration())?.access
   const tokens = [...retired, ...trusted].slice(
     (then?.rekeying?.sinceEpoch ?? then?.epoch ?? 0) - epoch - 1,
   )

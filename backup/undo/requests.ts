@@ -10,7 +10,7 @@ export const insist: typeof askToRead = (client, type, args, options) =>
 /** Returns null if the node is too old to know the request. */
 export function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
   return answer.catch((error) => {
-    // The requests in question have no arguments, so nothing else can be wrong with them.
+    // The requests in question have no arguments from a user, so nothing else is wrong with them.
     if (['bad-request', 'unsupported'].includes(failureOf(error).code)) return null
     throw error
   })

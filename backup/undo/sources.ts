@@ -2,13 +2,16 @@
 
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
 import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
+import { ByteWriter } from '../../protocol/bytes.ts'
 import { reasonOf } from '../../protocol/point-text.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { persistently, readChunk } from '../cluster-calls.ts'
+import { persistently, readChunk, SLOW } from '../cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
-import { StateReader } from '../state-reader.ts'
+import { type Seek, StateReader } from '../state-reader.ts'
+import { ifKnown } from './requests.ts'
 import type { UndoKind } from './wanted.ts'
 
 /** The reasons of the points that `d1 migrate` and `deploy` take by themselves. */
@@ -38,15 +41,25 @@ export function pointSource(
   point: PointInfo,
   signal: AbortSignal | undefined,
 ): Source {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name, { signal })
+  }
+  const seek: Seek = async ({ table, prefix, from }) => {
+    const options = { ...SLOW, signal, body: new ByteWriter().bytes(prefix).raw(from).finish() }
+    const ask = () => askFiles(client, 'readRows', { blob: point.blob, table }, options)
+    return (await ifKnown(persistently(ask, { signal })))?.body ?? null
+  }
   return {
     noun: 'point',
     id: point.id,
     atMs: point.atMs,
     reason: reasonOf(point),
     isRequested: (kind) => point.reason !== '' && (kind === 'app' || !OF_APP.test(point.reason)),
-    state: new StateReader(point.size, async function* () {
-      for (const { name } of chunksOfExtent(point)) yield await readChunk(client, name, { signal })
-    }),
+    state: new StateReader(
+      point.size,
+      chunks,
+      point.snapshotBytes === undefined ? undefined : seek,
+    ),
     tokens: [],
     logTimeMs: async () => (await persistently(() => client.status())).logTimeMs ?? 0,
     earlier: () =>

@@ -2,6 +2,7 @@
  * Reads chunks for `undo` and `backup`. To a client, each point is one blob with a snapshot file:
  * the chunks of a point that has segments are assembled here.
  */
+import { hash as hashOf } from 'node:crypto'
 import { inParallel } from '../../base/in-parallel.ts'
 import {
   blobOf,
@@ -11,10 +12,12 @@ import {
   chunksOfExtent,
   type Extent,
   KEYS,
+  type Point,
 } from '../catalog/records.ts'
 import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
+import { type RowRange, rowsIn } from '../segments/rows.ts'
 import {
   decodeIndex,
   framed,
@@ -37,24 +40,44 @@ export class ChunkReader {
 
   async read(name: string): Promise<Uint8Array> {
     const [store, blob] = [this.#store, blobOf(name)]
-    const stored = await store.host.read((catalog) => {
-      // The blob of a removed point stays for a while, and its index must not pass for a snapshot.
-      if (catalog.has(KEYS.garbage(blob))) throw pointGone()
-      return catalog.point(blob)?.stored
-    })
+    const stored = await this.#stored(blob)
     if (stored?.snapshotBytes === undefined) return fetchChunk(store, name)
     const chunks = chunksOfExtent({ blob, size: stored.snapshotBytes })
     const at = chunks.findIndex((one) => one.name === name)
     if (at < 0) throw pointGone()
-    if (this.#last?.blob !== blob)
-      this.#last = { blob, ...(await readIndex(store, { blob, size: stored.size })) }
     const chunk = new Uint8Array(chunks[at]?.size ?? 0)
-    const parts = overlapping(this.#last.segments, at * CHUNK_BYTES)
+    const parts = overlapping(await this.#segments(blob, stored.size), at * CHUNK_BYTES)
     await inParallel(parts, PARALLEL_SEGMENTS, async ([segment, offset]) => {
       const bytes = framed(segment, await fetchChunk(store, chunkName(segment.id, 0)))
       chunk.set(bytes.subarray(Math.max(0, -offset), chunk.length - offset), Math.max(0, offset))
     })
     return chunk
+  }
+
+  /** Reads only the segments that lead to the rows, so the cost does not grow with the state. */
+  async rows(blob: string, range: RowRange): Promise<Uint8Array> {
+    const stored = await this.#stored(blob)
+    if (stored?.snapshotBytes === undefined) throw pointGone()
+    return rowsIn(await this.#segments(blob, stored.size), range, async ({ id, size, hash }) => {
+      const content = await fetchChunk(this.#store, chunkName(id, 0))
+      // The checksums of the snapshot's pieces are chained from its start, so they cannot be used.
+      if (content.length === size && hashOf('sha256', content) === hash) return content
+      throw new ObjectError('BadDigest', `segment ${id} does not match the index of its point`)
+    })
+  }
+
+  #stored(blob: string): Promise<Point['stored']> {
+    return this.#store.host.read((catalog) => {
+      // The blob of a removed point stays for a while, and its index must not pass for a snapshot.
+      if (catalog.has(KEYS.garbage(blob))) throw pointGone()
+      return catalog.point(blob)?.stored
+    })
+  }
+
+  async #segments(blob: string, size: number): Promise<readonly Segment[]> {
+    if (this.#last?.blob !== blob)
+      this.#last = { blob, ...(await readIndex(this.#store, { blob, size })) }
+    return this.#last.segments
   }
 }
 

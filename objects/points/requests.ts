@@ -88,6 +88,16 @@ export class PointSession {
         )
       case 'readChunk':
         return this.#chunks.read(request.chunk)
+      case 'readRows': {
+        const reader = new ByteReader(body)
+        const prefix = orNull(() => reader.bytes())
+        if (prefix === null) throw invalid('the body', 'a prefix and a key', body.length)
+        return this.#chunks.rows(request.blob, {
+          table: request.table,
+          prefix,
+          from: reader.rest(),
+        })
+      }
       case 'reviveBucket': {
         const settings = headOf(body)
         if (!isBucketSettings(settings)) throw invalid('the body', 'the row of a bucket', settings)

@@ -38,7 +38,7 @@ const POINT: Field<PointInfo> = object<PointInfo>({
 
 /**
  * objects/points/requests.ts runs them. A node of 0.4.0 lacks `holds`, `planPoints`,
- * `acknowledgeEviction` and `importFile`, and one before 0.6.0 lacks `usedBlobs`.
+ * `acknowledgeEviction` and `importFile`, and one before 0.6.0 lacks `usedBlobs` and `readRows`.
  */
 export const POINT_OPERATIONS = {
   'points.list': {
@@ -120,6 +120,15 @@ export const POINT_OPERATIONS = {
     filesType: 'reviveFiles',
     args: { bucket: BUCKET, keys: KEYS, isDryRun: FLAG, isMissingOnly: FLAG, versions: VERSIONS },
     result: unchecked<readonly (Revival | 'kept')[]>(),
+  },
+  // The request's body has a prefix with its length as u32, and then the least key. `table` is a
+  // type of the snapshot's records. The point must have segments.
+  'points.read-rows': {
+    ...READ,
+    summary: 'one page of the keys or catalog rows of a point, which is the body of the answer',
+    filesType: 'readRows',
+    args: { blob: BLOB, table: WHOLE },
+    result: NOTHING,
   },
   // `write` and `commit` follow, as after `create`. `version` is a condition as in `reviveFiles`.
   'points.import-file': {

@@ -14,6 +14,7 @@ import { PointSession } from '../../../objects/points/requests.ts'
 import { takePoint } from '../../../objects/points/taking.ts'
 import type { ObjectStore } from '../../../objects/store.ts'
 import { DAY_MS } from '../../../objects/upkeep/expiry.ts'
+import { ByteWriter } from '../../../protocol/bytes.ts'
 import { pause } from '../apps/app-context.ts'
 import type { ObjectNode } from './object-node.ts'
 import { chunksOf } from './oracle.ts'
@@ -29,9 +30,16 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
       const { dice, count } = site.world
       await addBallast(site, store)
       const [point, session] = [await takePoint(store, 'simulated'), new PointSession(store, ROOT)]
-      const state = new StateReader(point.size, async function* () {
+      async function* chunks(): AsyncGenerator<Uint8Array> {
         for (const chunk of chunksOf([point]))
           yield (await session.run({ type: 'readChunk', chunk }, Uint8Array.of())) as Uint8Array
+      }
+      const state = new StateReader(point.size, chunks, ({ table, prefix, from }) => {
+        const body = new ByteWriter().bytes(prefix).raw(from).finish()
+        return session.run(
+          { type: 'readRows', blob: point.blob, table },
+          body,
+        ) as Promise<Uint8Array>
       })
       const { segments } = await readIndex(store, point)
       const own = [point, ...segments.map(({ id, size }) => ({ blob: id, size }))]

@@ -6,6 +6,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/client.ts'
+import { OBJECTS } from '../../../node/state/kv/snapshot-codec.ts'
+import { KEYS } from '../../../objects/catalog/records.ts'
+import { ChunkReader } from '../../../objects/points/reading.ts'
+import { takePoint } from '../../../objects/points/taking.ts'
 import type { ObjectStore } from '../../../objects/store.ts'
 import type { App } from '../apps/app.ts'
 import { AppLinks } from '../apps/app-links.ts'
@@ -21,6 +25,8 @@ const TABLE = new URL('budgets.txt', import.meta.url)
 const NAMES = Object.keys(steps) as (keyof typeof steps)[]
 /** Few of these windows have a heartbeat or other background work, so their median has none. */
 const [REPEATS, WINDOW_MS] = [21, 33]
+/** A point takes several entries in turn, so its counts include heartbeats. */
+const POINT_MS = 200
 const [bucket, KIB] = ['bucket', 1024]
 
 const KEY_CASES: Record<string, (db: Client) => Promise<unknown>> = {
@@ -63,12 +69,17 @@ async function measureAll(world: BusyWorld, rows: (string | number)[][]): Promis
     assert.is(results.length, 1, `a request must end within ${ms} ms`)
     return results[0] as T
   }
-  const measure = async (name: string, app: App, run: (at: number) => Promise<unknown>) => {
+  const measure = async (
+    name: string,
+    app: App,
+    run: (at: number) => Promise<unknown>,
+    windowMs = WINDOW_MS,
+  ) => {
     const samples: (typeof steps)[] = []
     for (let at = 0; at < REPEATS; at++) {
       for (const one of NAMES) steps[one] = 0
       const index = site.oracle.index
-      await within(WINDOW_MS, app, () => run(at))
+      await within(windowMs, app, () => run(at))
       // With one caller, each operation is an entry of its own.
       samples.push({ ...steps, 'log operations': site.oracle.index - index })
     }
@@ -92,6 +103,15 @@ async function measureAll(world: BusyWorld, rows: (string | number)[][]): Promis
   assert.is(events, REPEATS)
   for (const [one, run] of Object.entries(FILE_CASES))
     await measure(one, app, (at) => run(store, at))
+  const { blob } = await within(3000, app, () => takePoint(store, 'first'))
+  const [reader, key] = [
+    new ChunkReader(store),
+    Buffer.from(KEYS.object(bucket, `${20 * KIB}-100`)),
+  ]
+  await measure('one row of a point', app, async () =>
+    assert.ok((await reader.rows(blob, { table: OBJECTS, prefix: key, from: key })).length),
+  )
+  await measure('point with nothing new', app, () => takePoint(store, 'next'), POINT_MS)
 }
 
 test('each operation takes the steps of its budget', async () => {

@@ -32,7 +32,7 @@ export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 export interface Diagnosis extends Outlook {
   /**
    * The verdict. `degraded` means that the cluster works despite a finding that is no notice.
-   * `waiting` means waiting for founders, for admission or for an election. `down` means that
+   * `waiting` means waiting for founders, for admission, for an election or for the replay of the log. `down` means that
    * writes fail on this node.
    */
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
@@ -64,6 +64,7 @@ const FINDERS = [
 ]
 
 export function diagnose(status: NodeStatus): Diagnosis {
+  if (status.entriesToReplay !== undefined) return replaying(status.entriesToReplay)
   const found = FINDERS.flatMap((find) => find(status)).sort(
     (a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity),
   )
@@ -77,6 +78,18 @@ export function diagnose(status: NodeStatus): Diagnosis {
     toleratedFailures,
     ...outlookOf(status, toleratedFailures),
     findings,
+  }
+}
+
+/** The rest of such a status is of the past, so nothing is concluded from it. */
+function replaying(entries: number): Diagnosis {
+  return {
+    health: 'waiting',
+    nextFailure: `this node replays its log, with ${entries} ${entries === 1 ? 'entry' : 'entries'} left`,
+    toleratedFailures: 0,
+    loss: null,
+    nextStep: null,
+    findings: [],
   }
 }
 

@@ -121,6 +121,11 @@ export interface NodeStatus {
    * The setting `access` on this node, and the names of what it leaves open. Absent on older nodes.
    */
   readonly access?: { readonly setting: string; readonly open: readonly string[] }
+  /**
+   * Present while the node replays its log after a start. Until then the members, files and backups
+   * in this status are those of an earlier time.
+   */
+  readonly entriesToReplay?: number | undefined
   /** The objects and their copies. Absent until the first bucket or restore point. */
   readonly objects?: ObjectsStatus
   /** What the loss of each zone would mean. Absent unless a member has a zone. */

@@ -194,6 +194,7 @@ function answered(status: NodeStatus): Asked {
  */
 export function clusterChecks(status: NodeStatus): Check[] {
   const { findings, nextFailure } = diagnose(status)
+  if (status.entriesToReplay !== undefined) return [check('cluster', 'skipped', nextFailure)]
   const offsetsMs = (status.reports ?? []).flatMap(({ clockOffsetMs }) => clockOffsetMs ?? [])
   const spreadMs = Math.max(0, ...offsetsMs) - Math.min(0, ...offsetsMs)
   const passing = [

@@ -43,6 +43,7 @@ const TONES = {
 
 /** Renders `status`. The findings come last, so that they are next to the prompt. */
 export function statusScreen(status: NodeStatus, look: Look): string {
+  if (status.entriesToReplay !== undefined) return screenOf([[verdict(status, look)]])
   const head = ['LINK', 'LAG', 'RTT', 'FSYNC', 'URL']
   const table = memberTable(status, look, head, (member, report) => [
     linkText(member),
@@ -61,6 +62,7 @@ export function statusScreen(status: NodeStatus, look: Look): string {
 }
 
 export function topScreen(status: NodeStatus, look: Look): string {
+  if (status.entriesToReplay !== undefined) return statusScreen(status, look)
   const { reports = [], state } = status
   const paint = paintOf(look)
   const sum = (field: 'writesPerSecond' | 'readsPerSecond' | 'clients'): number =>

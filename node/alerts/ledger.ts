@@ -67,6 +67,8 @@ export class Ledger {
   }
 
   #changes(status: NodeStatus): Due[] {
+    // Such a status has no findings, which does not mean that they have ended.
+    if (status.entriesToReplay !== undefined) return []
     const { findings, nextFailure } = diagnose(status)
     const hasLeader = status.leaderId !== null
     const next = (known: Entry, finding?: Finding): Due => ({

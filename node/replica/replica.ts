@@ -127,6 +127,8 @@ export class Replica {
   #tick = 0
   /** What was known to be committed before this process began. Stale reads wait for it. */
   readonly #recoveredIndex: number
+  /** The last index of the log when this process began. */
+  readonly #storedIndex: number
   readonly #roles: RoleMonitor
   readonly #views: LeaderViews
   readonly #staleness: Staleness
@@ -148,6 +150,7 @@ export class Replica {
     // Take one entry at a time, so that applying can yield to the event loop after any entry.
     this.#raft = new Raft({ ...options.raft, applyCountMax: 1 })
     this.#recoveredIndex = this.#raft.log.commitIndex
+    this.#storedIndex = this.#raft.log.lastIndex
     this.#applied = options.applied ?? new AppliedState(options)
     invariant(this.#applied.index === this.#raft.log.appliedIndex, 'state and log differ in index')
     this.#clock = new LogClock({
@@ -302,6 +305,17 @@ export class Replica {
     if (this.#comparison.quarantined) return false
     if (role === 'leader') return termCommitted && log.appliedIndex === log.commitIndex
     return leader !== null && this.#views.caughtUp
+  }
+
+  /** How many committed entries from before this process began are not applied yet. */
+  get entriesToReplay(): number {
+    const { commitIndex, appliedIndex } = this.#raft.log
+    return Math.max(0, Math.min(commitIndex, this.#storedIndex) - appliedIndex)
+  }
+
+  /** Whether a later configuration was in the log before this process began. */
+  isOutdated(configurationIndex: number): boolean {
+    return configurationIndex < (this.#raft.log.configurationAt(this.#storedIndex)?.index ?? 0)
   }
 
   /** How stale a local read may be, in ticks. Null if this node was never up to date. */

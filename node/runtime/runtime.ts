@@ -811,7 +811,9 @@ export class Runtime implements Service, TransportEvents {
     if (alarms !== null) this.#alarms.replace(AUTOPILOT_ALARMS, alarms)
     this.#noteLeaderView(replica.raft.role === 'leader' ? null : replica.view)
     for (const { event, level, fields } of events) {
-      this.#parts.log(this.#quorum.levelOf(event, fields, level), event, fields)
+      // Each start replays the earlier configurations, which are no news.
+      if (event !== 'config.changed' || !replica.isOutdated(Number(fields.index)))
+        this.#parts.log(this.#quorum.levelOf(event, fields, level), event, fields)
       if (event === 'config.changed') this.#configurationChanged()
       if (event === 'member.regressed') this.#alarms.regressed(fields)
     }

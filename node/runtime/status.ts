@@ -34,7 +34,7 @@ const BLANK = {
   applicants: [],
 } as const
 
-type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs'>
+type OfReplica = Pick<NodeStatus, keyof typeof BLANK | 'keys' | 'logTimeMs' | 'entriesToReplay'>
 
 /**
  * The status fields that the runtime supplies directly, and the objects from which the others are
@@ -88,6 +88,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
     featureLevel: featureLevelOf(replica.committed),
     state: replica.quota.size,
     keys: replica.counts?.keys,
+    entriesToReplay: replica.entriesToReplay || undefined,
     logTimeMs: replica.estimatedLogTimeMs,
     stateHash: replica.isMidEntry ? (replica.stateHashes.at(-1) ?? null) : replica.stateHash,
     stateHashes: replica.stateHashes,

@@ -54,6 +54,7 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
 
 function headlineOf(health: Diagnosis['health'], status: NodeStatus): string {
   const { quorum, members, leaderId } = status
+  if (status.entriesToReplay !== undefined) return 'Starting'
   const isMember = members.length > 0
   if (isMember && leaderId === null && quorum.alive < quorum.needed) return 'Quorum lost'
   const waiting = isMember ? 'Electing a leader' : 'Waiting for a cluster'

@@ -256,6 +256,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'networkUsers'
         | 'access'
         | 'electionMs'
+        | 'entriesToReplay'
         | 'lostQuorum'
         | 'objects'
         | 's3Url'
@@ -276,6 +277,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       networkUsers: list(TEXT),
       access: object({ setting: TEXT, open: list(TEXT) }),
       electionMs: WHOLE,
+      entriesToReplay: WHOLE,
       lostQuorum: ref('LostQuorum'),
       objects: ref('Objects'),
       s3Url: TEXT,

@@ -51,7 +51,7 @@ export const KINDS = {
   'collection-held': { severities: ['warning'], meaning:
     'Since a restore or recovery no chunk is deleted, until `raft-p2p files resume-collection`.' },
   'copies-missing': { severities: ['warning', 'notice'], meaning:
-    'Chunks have fewer reachable copies than they should. It is a notice while all members are up and each chunk has two.' },
+    'Chunks have fewer reachable copies than they should. It is a notice while all members are up, and repair advances or each chunk has two.' },
   'details-withheld': { severities: ['warning', 'critical'], meaning:
     'Only for a named user: there is a finding in a part of the status that its grants do not cover.' },
   'disk-full': { severities: ['warning'], alarm: 'member', meaning:

@@ -8,6 +8,7 @@ import { counted } from '../base/pure/amounts.ts'
 import type { BucketLimits } from '../protocol/objects.ts'
 import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
 import {
+  durationText,
   type Finding,
   finding,
   idOf,
@@ -277,6 +278,16 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     ? [step('List the files that have one copy', onCluster('files check --one-copy'))]
     : []
   const problem = `${counted(count, 'copy of a chunk is', 'copies of chunks are')} missing.${last}`
+  const { repair } = objects
+  if (absent.length === 0 && repair && usable.length >= copiesWanted) {
+    const { bytesLeft, bytesPerSecond } = repair
+    const left =
+      bytesPerSecond === 0
+        ? 'the time left is not known yet'
+        : `at ${sizeText(bytesPerSecond)}/s that takes about ${durationText(Math.max(1000, (1000 * bytesLeft) / bytesPerSecond))}`
+    const progress = `Files are being copied: ${sizeText(bytesLeft)} are left, and ${left}.${last}`
+    return [finding('copies-missing', { severity: 'notice', problem: progress, steps: listing })]
+  }
   if (absent.length === 0) {
     // An upload is acknowledged with two of three copies, so a healthy cluster often lacks a few
     // for a moment.
@@ -284,7 +295,7 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     const wait =
       usable.length < copiesWanted
         ? step('Repair makes them when enough members have room on a working disk')
-        : step('Wait for repair. If it is too slow, restart the nodes with a higher --repair-rate')
+        : step('Wait for repair. If this stays, the warnings in the logs of the members say why')
     return [finding('copies-missing', { severity, problem, steps: [wait, ...listing] })]
   }
   const canRepair = usable.filter((one) => !isMissed(one)).length >= copiesWanted

@@ -25,6 +25,7 @@ export function healthOf(
   host: Host,
   catalog: Catalog,
   sight: Sight,
+  repair?: ObjectsStatus['repair'],
 ): Pick<NodeStatus, 'objects' | 'zones'> {
   const layout = layoutOf(catalog, host)
   const names = layout.zonesOf(layout.members.map(({ memberId }) => memberId))
@@ -34,6 +35,7 @@ export function healthOf(
   const blocked = bucketsWithoutZone(layout, catalog)
   const objects = {
     ...copiesOf(layout, catalog),
+    ...(repair && { repair }),
     disks,
     ...(blocked.length > 0 && { bucketsWithoutZone: blocked }),
     room: roomOf(host, layout, catalog, disks),
@@ -50,6 +52,16 @@ function bucketsWithoutZone(layout: Layout, catalog: Catalog): string[] {
 
 function sumOf<T>(items: readonly T[], of: (item: T) => number): number {
   return items.reduce((total, item) => total + of(item), 0)
+}
+
+function lackOf(layout: Layout, { holders }: HolderSet): number {
+  return Math.max(0, layout.copiesWanted() - holders.filter((one) => layout.counts(one)).length)
+}
+
+/** The size of the copies that repair has yet to make. */
+export function missingBytesOf(host: Host, catalog: Catalog): number {
+  const layout = layoutOf(catalog, host)
+  return sumOf(catalog.holderSets(), (set) => set.bytes * lackOf(layout, set))
 }
 
 function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'> {
@@ -70,7 +82,7 @@ function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'
       (fewest, set) => Math.min(fewest, countOf(set)),
       Math.min(wanted, reachableIds(steady).length),
     ),
-    missingCopies: sumOf(sets, (set) => set.count * Math.max(0, wanted - countOf(set))),
+    missingCopies: sumOf(sets, (set) => set.count * lackOf(layout, set)),
     oneCopyBytes: sumOf(sets, (set) =>
       isReadable(set) && layout.hasOneCopy(set.holders) ? set.bytes : 0,
     ),
@@ -90,6 +102,8 @@ export function disksOf(
   const sets = catalog.holderSets()
   return layout.members.map(({ memberId, capacity, isDraining, isOftenAway, fault }) => {
     const bytes = sumOf(sets, (set) => (set.holders.includes(memberId) ? set.bytes : 0))
+    const isSole = ({ holders }: HolderSet): boolean =>
+      holders.includes(memberId) && !holders.some((one) => one !== memberId && layout.counts(one))
     const capacityBytes = layout.capacityOf(memberId)
     const isFull = layout.store.full.includes(memberId)
     const reported = reports?.find((one) => one.memberId === memberId)?.chunkRoomBytes
@@ -100,6 +114,7 @@ export function disksOf(
     return {
       memberId,
       bytes,
+      soleBytes: sumOf(sets, (set) => (isSole(set) ? set.bytes : 0)),
       isFull,
       ...(capacityBytes !== null && { capacityBytes }),
       ...(roomBytes !== undefined && { roomBytes }),

@@ -175,6 +175,11 @@ export interface ObjectsStatus {
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
   /**
+   * The size of the missing copies, and the rate at which they are made, which is 0 at first. Absent
+   * if none is missing, if none was made for two minutes, and on older nodes.
+   */
+  readonly repair?: { readonly bytesLeft: number; readonly bytesPerSecond: number }
+  /**
    * The buckets that refuse uploads, because they require a second zone. Absent if there is none.
    */
   readonly bucketsWithoutZone?: readonly string[]
@@ -310,6 +315,8 @@ export interface DiskStatus {
   readonly memberId: number
   /** The size of its copies. */
   readonly bytes: number
+  /** The size of those that no other member in reach has. Absent on older nodes. */
+  readonly soleBytes?: number
   /** Whether it has no room for more. */
   readonly isFull: boolean
   /** Its capacity, by default the size of the disk. Absent until that is known. */

@@ -39,7 +39,10 @@ export async function showStatus(
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable
   // A lost link becomes a finding only after a moment.
-  const isWhole = health === 'healthy' && !status.members.some(isMissed)
+  const isLinked = health === 'healthy' && !status.members.some(isMissed)
+  // A copy that advances is no fault, but the next member must not be stopped before it has ended.
+  const { missingCopies = 0, fewestCopies = 0 } = status.objects ?? {}
+  const isWhole = isLinked && (missingCopies === 0 || fewestCopies >= 2)
   return isCheck && !isWhole ? EXIT.error : EXIT.ok
 }
 

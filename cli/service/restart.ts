@@ -71,8 +71,9 @@ export function whyNeeded(status: NodeStatus): string | null {
     if (voters.length < 3) return null
     if (toleratedFailures === 0) return nextFailure
   }
-  const hasChunks = objects?.disks.some((one) => one.memberId === memberId && one.bytes > 0)
-  return objects && hasChunks && objects.fewestCopies < Math.min(2, objects.copiesWanted)
+  const disk = objects?.disks.find((one) => one.memberId === memberId)
+  const hasSoleCopies = (disk?.soleBytes ?? disk?.bytes ?? 0) > 0
+  return objects && hasSoleCopies && objects.fewestCopies < Math.min(2, objects.copiesWanted)
     ? 'some files have no second copy within reach'
     : null
 }

@@ -14,13 +14,14 @@ import { reachableIds } from '../../objects/chunks/placement.ts'
 import { GroupedDeletes } from '../../objects/databases/grouped-deletes.ts'
 import { LogMerger } from '../../objects/databases/log-merger.ts'
 import { invalid, ObjectError } from '../../objects/errors.ts'
-import { healthOf, type Sight } from '../../objects/health.ts'
+import { healthOf, missingBytesOf, type Sight } from '../../objects/health.ts'
 import { FileSession } from '../../objects/native/file-session.ts'
 import { pointsStatusOf } from '../../objects/points/keeper.ts'
 import { PointSchedule } from '../../objects/points/taking.ts'
 import type { FrontEndParts } from '../../objects/s3/front-end.ts'
 import { ObjectStore } from '../../objects/store.ts'
 import { removeSafely } from '../../objects/upkeep/removal.ts'
+import { RepairProgress } from '../../objects/upkeep/repair-progress.ts'
 import { runUpkeep } from '../../objects/upkeep/upkeep.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
@@ -45,6 +46,7 @@ import type { S3Port, S3PortSettings } from './s3-port.ts'
 const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
 /** The disk of the log is measured every few seconds, and every second while it is cramped. */
 const RESERVE_TICKS = 3
+const PROGRESS_TICKS = 3
 const REMOVALS = ['leave', 'members.remove', 'members.replace']
 
 interface NodeObjectsParts extends Omit<NodeHostParts, 'disk' | 'calls' | 'notes' | 'logRoom'> {
@@ -64,6 +66,7 @@ export class NodeObjects implements Feature {
   readonly #reserve: LogReserve
   readonly #schedule: PointSchedule
   #hasComparedFlags = false
+  readonly #progress = new RepairProgress()
   #ticks = 0
   #port: S3Port | null = null
   #loopbackPort: S3Port | null = null
@@ -179,7 +182,10 @@ export class NodeObjects implements Feature {
     const isUsed = this.#catalog?.has(KEYS.store) || this.#catalog?.has(KEYS.era)
     if (!isUsed && (zone ?? capacity ?? objectsDir) === null) return
     this.#upkeep ??= runUpkeep(this.#store)
-    if (this.#catalog?.has(KEYS.store)) this.#host.freshness.tick()
+    if (this.#catalog?.has(KEYS.store)) {
+      this.#host.freshness.tick()
+      if (this.#ticks % PROGRESS_TICKS === 0) this.#noteProgress()
+    }
     if (this.#ticks++ % RESERVE_TICKS === 0 || this.#reserve.room.lackBytes > 0)
       void this.#reserve.refresh()
     if (!this.#hasComparedFlags && this.#parts.runtime.readiness().ready) this.#warnOfOverruled()
@@ -204,7 +210,7 @@ export class NodeObjects implements Feature {
   status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {
     const catalog = this.#catalog
     return {
-      ...(catalog && healthOf(this.#host, catalog, sight)),
+      ...(catalog && healthOf(this.#host, catalog, sight, this.#progress.status)),
       ...(catalog && pointsStatusOf(this.#host, catalog)),
       ...(this.#url && { s3Url: this.#url }),
     }
@@ -262,6 +268,15 @@ export class NodeObjects implements Feature {
   }
 
   /** This node's catalog, even in the middle of a change. */
+  #noteProgress(): void {
+    const host = this.#host
+    const noting = host.read((catalog) =>
+      this.#progress.note(host.nowMs(), missingBytesOf(host, catalog)),
+    )
+    // A node that stops, or is in quarantine, cannot read its catalog.
+    noting.catch(() => {})
+  }
+
   get #catalog(): Catalog | null {
     return this.#parts.runtime.replica?.keyHistory?.catalog ?? null
   }

@@ -155,6 +155,7 @@ const LAYOUT_CHANGE = {
 const DISK: Field<DiskStatus> = object<DiskStatus>({
   memberId: WHOLE,
   bytes: WHOLE,
+  soleBytes: optional(WHOLE),
   isFull: FLAG,
   capacityBytes: optional(WHOLE),
   roomBytes: optional(WHOLE),

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import { whyNeeded } from '../../../cli/service/restart.ts'
 import { Operator, printed, type Seen } from '../../stage/operator.ts'
 import { canMount, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import { eventually, type Running } from '../../support/process/harness.ts'
@@ -79,6 +80,18 @@ test('with one voter, uploads go on while the stand-by is paused or off, and the
   await home.until('cellar', ({ leaderId }) => leaderId)
   for (const key of ['one', 'two', 'three'])
     await home.run(`raft-p2p files get films/${key} ${key} --data cellar && cmp film ${key}`)
+})
+
+test('the first copy is progress with the time left, and its stand-by can be spared', async () => {
+  const home = new Home()
+  await home.begin('--repair-rate 256KiB')
+  await home.run('head -c 60000000 /dev/urandom > long && raft-p2p files put long films/long')
+  await home.start('cellar', '--repair-rate 256KiB')
+  const { findings } = await home.until('attic', ({ objects }) => objects?.repair?.bytesPerSecond)
+  assert.is(findings.find(({ kind }) => kind === 'copies-missing')?.severity, 'notice')
+  await home.shows(/Files are being copied: \d+ MiB are left, and at .*\/s that takes about \d/)
+  await home.ask('status --check', 1)
+  assert.is(whyNeeded(await home.until('cellar', ({ objects }) => objects?.repair)), null)
 })
 
 withDisk('at each size, status says what a loss costs, and its next step works', async () => {

@@ -125,6 +125,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'all copies are there': [stores(), 'healthy 3'],
   'third copies are on their way': [stores(ONE_SHORT), 'healthy 3 copies-missing()'],
   'a chunk has one copy': [stores({ fewestCopies: 1, missingCopies: 2 }), 'degraded 3 copies-missing()'],
+  'the first copy advances':
+    [stores({ fewestCopies: 1, missingCopies: 2, repair: { bytesLeft: 9, bytesPerSecond: 1 } }), 'healthy 3 copies-missing()'],
   'a holder has ended':
     [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'start <invitation>'],
   'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],

@@ -351,11 +351,18 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         unreadableChunks: WHOLE,
       },
       ...{ oneCopyBytes: WHOLE, soleHolders: list(COUNT) },
+      repair: object({ bytesLeft: WHOLE, bytesPerSecond: WHOLE }),
       isCollectionHeld: FLAG,
       disks: list(
         object(
           { memberId: COUNT, bytes: WHOLE, isFull: FLAG },
-          { capacityBytes: WHOLE, roomBytes: WHOLE, isDraining: FLAG, fault: TEXT },
+          {
+            soleBytes: WHOLE,
+            capacityBytes: WHOLE,
+            roomBytes: WHOLE,
+            isDraining: FLAG,
+            fault: TEXT,
+          },
         ),
       ),
       isWeighted: FLAG,

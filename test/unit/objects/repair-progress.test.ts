@@ -1,0 +1,33 @@
+/** A long copy is progress with the time left, until it stalls. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { RepairProgress } from '../../../objects/upkeep/repair-progress.ts'
+
+test('the rate is that of the last two minutes, and uploads do not make it negative', () => {
+  const progress = new RepairProgress()
+  progress.note(0, 1e9)
+  assert.equal(progress.status, { bytesLeft: 1e9, bytesPerSecond: 0 })
+  let left = 1e9
+  for (let second = 3; second <= 600; second += 3) {
+    left -= second <= 300 ? 9000 : 3000
+    progress.note(1000 * second, left)
+  }
+  assert.equal(progress.status, { bytesLeft: left, bytesPerSecond: 1000 })
+  progress.note(603_000, 2e9)
+  assert.equal(progress.status, { bytesLeft: 2e9, bytesPerSecond: 975 })
+})
+
+test('there is none after two minutes without a copy, or when nothing is missing', () => {
+  const progress = new RepairProgress()
+  const noted = (second: number, left: number) => {
+    progress.note(1000 * second, left)
+    return progress.status?.bytesLeft
+  }
+  assert.equal(
+    [noted(0, 9), noted(3, 8), noted(120, 8), noted(123, 8), noted(126, 7), noted(129, 0)],
+    [9, 8, 8, undefined, 7, undefined],
+  )
+  assert.is(noted(9000, 5), 5)
+})
+
+test.run()

@@ -229,6 +229,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
    */
   beforeStop = async (): Promise<void> => {}
   /**
+   * @internal A hook that starts the host of functions if that waits for its first work. It returns
+   * whether it did.
+   */
+  wakeHost = (): boolean => false
+  /**
    * The readiness and the configuration at the last tick, kept to emit `ready` and `members` only
    * on a change.
    */
@@ -606,6 +611,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const apps = new AppConnections({
       node: this,
       entrance: () => functions.host?.entrance,
+      wakeHost: () => this.wakeHost(),
       crowded,
     })
     features.add(new NodeDomains({ ...common, options, objects, apps, crowded }))

@@ -1,10 +1,12 @@
 /** `raft-p2p serve`: runs the deployed functions beside a node. */
 
+import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { parseDurationMs } from '../../base/duration.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../../directory/directory.ts'
 import { FUNCTIONS_FOLDER } from '../../directory/file-names.ts'
+import { servedAt } from '../../functions/host/shared-port.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
 import { parseHostPort } from '../../options/addresses.ts'
 import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -12,6 +14,7 @@ import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { tuneV8ForServer } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
 import { hostSettings } from './host-settings.ts'
+import { takeInherited } from './inherited-sockets.ts'
 import { menderOf } from './mender.ts'
 
 export const serve: Run = async (invocation) => {
@@ -25,6 +28,7 @@ export const serve: Run = async (invocation) => {
   const hasPort = /(^|:)\d+$/.test(text)
   const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
   if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
+  const { listener, caller } = takeInherited()
   tuneV8ForServer()
   const { FunctionHost } = await import('../../functions/host/host.ts')
   const { urls, tls = {} } = await findCluster(invocation)
@@ -44,10 +48,16 @@ export const serve: Run = async (invocation) => {
       process.once('disconnect', () => resolve())
       if (process.send !== undefined && !process.connected) resolve()
     })
-    const started = host.start({ host: listen.host, port: hasPort ? listen.port : null })
+    const started = host.start({
+      host: listen.host,
+      port: hasPort ? listen.port : null,
+      fd: listener,
+    })
     const url = await Promise.race([started, orphaned])
     if (url === undefined) return EXIT.ok
-    io.stdout.write(`functions are served at ${url}/fn/<name>/\n`)
+    if (caller !== undefined) host.adopt(new Socket({ fd: caller }))
+    // A node that has opened the port has also printed its address.
+    if (listener === undefined) io.stdout.write(`${servedAt(url)}\n`)
     await Promise.race([orphaned, new Promise((resolve) => onEndingSignal(resolve))])
     return EXIT.ok
   } finally {

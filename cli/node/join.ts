@@ -192,13 +192,15 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     return node.code
   }
   ending.attach(() => node.stop())
+  let serving: Promise<void> | undefined
   if (options.functions) {
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
-    node.beforeStop = serveBeside({ directory: node.directory, listen, flags: functionFlags, log })
+    serving = serveBeside(node, { listen, flags: functionFlags, log })
   }
   if (options.stayLeft) markWhenLeft(node, log)
   prepared.onStarted?.(node, log)
   node.once('ready', async () => {
+    await serving
     if (story !== null) {
       const flags = await flagsToReach(node.directory, invocation.io)
       const command = locally(`put hello world${flags}`)

@@ -1,19 +1,24 @@
 /**
- * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process for as long as the node
- * runs. A separate process keeps functions from delaying heartbeats.
+ * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process, from its first work until
+ * the node stops. A separate process keeps functions from delaying heartbeats.
  */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { createServer, type Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
+import { urlOf } from '../../discovery/addresses.ts'
+import { Placeholder } from '../../functions/host/placeholder.ts'
+import { listenShared, servedAt } from '../../functions/host/shared-port.ts'
+import { SOCKET_SETTINGS } from '../../functions/http-server.ts'
+import type { LocalNode } from '../../node/local-node.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
 import { hostSettings } from '../functions/host-settings.ts'
+import { INHERITED_SOCKETS } from '../functions/inherited-sockets.ts'
 import { ownCommand } from '../own-command.ts'
 
 const RESTART_MS = 1000
 
 export interface Beside {
-  /** The data directory of the node. */
-  readonly directory: string
   readonly listen: { readonly host: string; readonly port?: number }
   /** Further flags of `serve`. */
   readonly flags: readonly string[]
@@ -35,33 +40,90 @@ export function serveFlags(options: NodeOptions): string[] {
 }
 
 /**
- * Starts `serve`, and restarts it whenever it exits. Returns a function that stops it and resolves
- * when it has exited, so that another machine can take over its work.
+ * Opens the shared port, and starts `serve` at the first function or the first caller. `serve`
+ * inherits the listening socket, so callers wait in its backlog and none is refused.
  */
-export function serveBeside({ directory, listen, flags, log }: Beside): () => Promise<void> {
-  const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
-  const address = listen.port === undefined ? host : `${host}:${listen.port}`
-  let isOver = false
-  let end = async (): Promise<void> => {}
-  const start = (): void => {
-    if (isOver) return
-    const [file, args] = ownCommand('serve', '--data', directory, '--listen', address, ...flags)
-    const child = spawn(file, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
+  const { listen, log } = beside
+  const host = new HostProcess(node.directory, beside)
+  node.beforeStop = () => host.stop()
+  // Bun and Deno cannot pass sockets to a child process.
+  if ('Bun' in globalThis || 'Deno' in globalThis) return host.start()
+  const server = createServer({ ...SOCKET_SETTINGS, pauseOnConnect: true })
+  const address = { host: listen.host, port: listen.port ?? null }
+  const shown = await listenShared(server, address).catch(() => null)
+  // `serve` reports why the port cannot be opened, and is restarted until it can.
+  if (shown === null) return host.start()
+  const url = urlOf(shown, 'http')
+  log('info', 'functions', { text: servedAt(url) })
+  /** Returns false if the port has already been passed on or closed. */
+  const wake = (caller?: Socket): boolean => {
+    if (!server.listening) return false
+    placeholder.retire()
+    host.start(caller === undefined ? [server] : [server, caller])
+    server.close()
+    caller?.destroy()
+    return true
+  }
+  const placeholder = new Placeholder({ connect: () => node.client(), url, needed: wake })
+  server.on('connection', wake)
+  node.wakeHost = wake
+  node.beforeStop = async () => {
+    server.close()
+    await Promise.all([placeholder.close(), host.stop()])
+  }
+}
+
+/** Runs `serve`, and restarts it whenever it exits. */
+class HostProcess {
+  readonly #command: ReturnType<typeof ownCommand>
+  readonly #log: Log
+  #isOver = false
+  #end = async (): Promise<void> => {}
+
+  constructor(directory: string, { listen, flags, log }: Beside) {
+    const host = listen.host.includes(':') ? `[${listen.host}]` : listen.host
+    const address = listen.port === undefined ? host : `${host}:${listen.port}`
+    this.#command = ownCommand('serve', '--data', directory, '--listen', address, ...flags)
+    this.#log = log
+  }
+
+  /** A failed start must not end the node. The next attempt opens the port by itself. */
+  start(sockets: readonly (Server | Socket)[] = []): void {
+    if (this.#isOver) return
+    const again = (): void => void setTimeout(() => this.start(), RESTART_MS)
+    try {
+      this.#spawn(sockets).once('close', again)
+    } catch (error) {
+      this.#log('warn', 'functions', { text: (error as Error).message })
+      again()
+    }
+  }
+
+  #spawn(sockets: readonly (Server | Socket)[]): ChildProcess {
+    const log = this.#log
+    const child = spawn(...this.#command, {
+      // Node takes a server as it takes a socket, although the types do not say so.
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...(sockets as readonly Socket[])],
+      env: { ...process.env, [INHERITED_SOCKETS]: `${sockets.length}` },
+    })
     const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
     for (const output of [child.stdout, child.stderr]) {
-      if (output === null) continue
+      // A process that has failed to start for lack of descriptors has no streams.
+      if (!output) continue
       createInterface({ input: output }).on('line', (text) => log('info', 'functions', { text }))
     }
-    end = async () => {
+    this.#end = async () => {
       child.kill()
       await closed
     }
     child.on('error', ({ message }) => log('warn', 'functions', { text: message }))
-    child.once('close', () => setTimeout(start, RESTART_MS))
+    return child
   }
-  start()
-  return () => {
-    isOver = true
-    return end()
+
+  /** Resolves when the process has exited, so that another machine can take over its work. */
+  stop(): Promise<void> {
+    this.#isOver = true
+    return this.#end()
   }
 }

@@ -28,6 +28,8 @@ interface TokenAnswer {
 }
 
 const LEASE_MS = 30_000
+/** The interval at which the host checks whether the tokens were rotated. */
+const TOKENS_MS = 2000
 
 export async function accessOf(client: Client): Promise<Access> {
   const { token: adminToken, confinesApps } = await adminAccessOf(client)
@@ -45,6 +47,15 @@ export async function confirmAccess({ client, adminToken }: Access): Promise<boo
   throw new Error(
     "the cluster's tokens were renewed meanwhile: a node fetches the new ones by itself, and a command must be run again",
   )
+}
+
+/** Rejects when the tokens or the setting `access` have changed, or the signal aborts. */
+export async function confirmAlways(access: Access, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await pause(TOKENS_MS, null, { signal })
+    if ((await confirmAccess(access)) !== access.confinesApps)
+      throw new Error('the setting `access` has changed')
+  }
 }
 
 /** Returns the token with which a function on the built-in engine reaches the cluster. */

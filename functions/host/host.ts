@@ -4,6 +4,7 @@
  * library alone, so that what functions do cannot hold up heartbeats.
  */
 
+import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
@@ -33,7 +34,7 @@ import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
 import { usableFolder } from '../workerd/folder/folders.ts'
-import { type Access, accessOf, confirmAccess, keepLease } from './access.ts'
+import { type Access, accessOf, confirmAccess, confirmAlways, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { openEntrance } from './entrance.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
@@ -42,6 +43,7 @@ import { announce, type FunctionStatus, type Presence } from './presence.ts'
 import { problemOf, reportToNode } from './problems.ts'
 import { ProxyCallers } from './proxy-callers.ts'
 import { Router } from './router.ts'
+import type { SharedAddress } from './shared-port.ts'
 
 export interface HostParts extends FunctionSettings {
   /** Connects as an administrator. After `token rotate` only a new connection has that role. */
@@ -52,8 +54,6 @@ export interface HostParts extends FunctionSettings {
   readonly mend?: (name: string, id: string) => void
 }
 
-/** The interval at which the host checks whether the tokens were rotated. */
-const TOKENS_MS = 2000
 const RECONNECT_MS = 500
 const LOADED_POLL_MS = 50
 const CLOSE_MS_MAX = 2000
@@ -105,17 +105,8 @@ export class FunctionHost {
     })
   }
 
-  /**
-   * Resolves with the host's URL once it listens. A null port means the default port, or any free
-   * one if that is in use.
-   */
-  async start({
-    host,
-    port,
-  }: {
-    readonly host: string
-    readonly port: number | null
-  }): Promise<string> {
+  /** Resolves with the host's URL once it listens. */
+  async start(address: SharedAddress): Promise<string> {
     const { client } = await this.#connect()
     const { name: node, nodeId } = await client.status()
     const { folder } = (await callAdmin(client, 'functions.report', { problem: null }).catch(
@@ -131,9 +122,14 @@ export class FunctionHost {
       (socket) => this.#router.adopt(socket),
       this.#stop.signal,
     )
-    const url = await this.#router.listen(host, port)
+    const url = await this.#router.listen(address)
     void this.#followAlways({ node, url, hasWorkerd: typeof findWorkerd() === 'string' }, entrance)
     return url
+  }
+
+  /** Serves a connection that another process has accepted at the shared port. */
+  adopt(socket: Socket): void {
+    this.#router.adopt(socket)
   }
 
   async close(): Promise<void> {
@@ -399,14 +395,6 @@ export class FunctionHost {
       this.#functions.set(name, new DeployedFunction(deployment, this.#isLoaded, parts))
     }
     this.#changed()
-  }
-}
-
-async function confirmAlways(access: Access, signal: AbortSignal): Promise<never> {
-  for (;;) {
-    await pause(TOKENS_MS, null, { signal })
-    if ((await confirmAccess(access)) !== access.confinesApps)
-      throw new Error('the setting `access` has changed')
   }
 }
 

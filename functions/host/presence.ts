@@ -33,7 +33,7 @@ export interface FunctionStatus {
 }
 
 /** The leading dot keeps this prefix apart from function names. */
-const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
+export const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 
 /** Writes this host's key. Resolves with its revision. */
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {

@@ -3,20 +3,11 @@
  * port, or on the port that all functions share, by host name or by the path `/fn/NAME/`.
  */
 
-import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { AddressInfo, Socket } from 'node:net'
-import { hostname } from 'node:os'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
-import {
-  inNetworks,
-  isLoopback,
-  isWildcard,
-  LOOPBACK,
-  reachableHosts,
-  urlOf,
-} from '../../discovery/addresses.ts'
+import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
 import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { Admission } from '../admission.ts'
@@ -28,6 +19,7 @@ import { OwnPort } from './own-port.ts'
 import { refuse } from './pass-back.ts'
 import type { FunctionStatus } from './presence.ts'
 import type { Running } from './running.ts'
+import { listenShared, type SharedAddress } from './shared-port.ts'
 
 export interface RouterParts {
   readonly functions: ReadonlyMap<string, DeployedFunction>
@@ -43,7 +35,6 @@ export interface RouterParts {
   readonly mayCall: (user: string, name: string) => Promise<boolean>
 }
 
-const PORT_DEFAULT = 7790
 /**
  * On Node, connections to a dedicated port are handed to the function's process. On Bun and Deno
  * that might lose bytes, so requests are proxied.
@@ -89,22 +80,12 @@ export class Router {
     return origin
   }
 
-  /**
-   * Resolves with the URL of the shared port. A null port means the default port, or any free one
-   * if that is in use.
-   */
-  async listen(host: string, port: number | null): Promise<string> {
-    const { server } = this.#http
-    const listen = (at: number) =>
-      once(server.listen({ port: at, host, exclusive: true }), 'listening')
-    await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
-    // A connection that cannot be accepted, for lack of descriptors, must not end the host.
-    server.on('error', () => {})
-    this.#host = host
-    // On a machine with only IPv6, its name does not lead to a listener on IPv4.
-    const isOnlyLocal = host === '0.0.0.0' && reachableHosts('::')[0]?.includes(':')
-    this.#shownHost = isOnlyLocal ? LOOPBACK : isWildcard(host) ? hostname() : host
-    this.#port = (server.address() as AddressInfo).port
+  /** Resolves with the URL of the shared port. */
+  async listen(address: SharedAddress): Promise<string> {
+    const shown = await listenShared(this.#http.server, address)
+    this.#host = address.host
+    this.#shownHost = shown.host
+    this.#port = shown.port
     return this.#urlOf(this.#port)
   }
 

@@ -5,10 +5,12 @@
 
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
 import { Shares } from '../../base/pure/shares.ts'
 import { splice, takeHead } from '../../base/streams.ts'
 import { domainMark, type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
+import { ANY_APP } from '../../protocol/proxy.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
 import { VISITOR_PROTOCOL, VISITORS_MAX } from '../transport/member-streams.ts'
 
@@ -16,6 +18,8 @@ export interface AppConnectionsParts {
   readonly node: StreamingNode & { readonly members: readonly MemberStatus[] }
   /** Returns the entrance of the host beside this node, if one runs. */
   readonly entrance: () => Entrance | undefined
+  /** Starts that host if it waits for its first work, and returns whether it did. */
+  readonly wakeHost: () => boolean
   /** Called when a visitor finds no room, with the origin that has the most connections. */
   readonly crowded: (place: string, origin: string) => void
 }
@@ -30,10 +34,13 @@ const ANSWER_MS_MAX = 3000
 /** The secret of the entrance and a space come before the words. */
 const WORDS_CHARS_MAX = VISITOR_HEAD_BYTES - 37
 const ACCEPTED = '+'
+const HOST_START_MS_MAX = 10_000
+const HOST_POLL_MS = 50
 
 export class AppConnections {
   readonly #parts: AppConnectionsParts
   readonly #slots = new Map<number, Shares<Slot>>()
+  #hostStarting: Promise<void> | undefined
 
   constructor(parts: AppConnectionsParts) {
     this.#parts = parts
@@ -90,10 +97,22 @@ export class AppConnections {
   }
 
   async #toOwnHost(head: string): Promise<Duplex | null> {
+    // A host answers a proxy's visitors even while there is no app. Those of a domain it would
+    // refuse.
+    if (head.startsWith(`${ANY_APP} `)) {
+      if (this.#parts.wakeHost()) this.#hostStarting = this.#untilHostReports()
+      await this.#hostStarting
+    }
     const entrance = this.#parts.entrance()
     if (entrance === undefined) return null
     const { port, secret, proof } = entrance
     return greeted(connect({ host: '127.0.0.1', port, noDelay: true }), `${secret} ${head}`, proof)
+  }
+
+  async #untilHostReports(): Promise<void> {
+    const endMs = performance.now() + HOST_START_MS_MAX
+    while (this.#parts.entrance() === undefined && performance.now() < endMs)
+      await pause(HOST_POLL_MS, null, { ref: false })
   }
 }
 

@@ -1,0 +1,116 @@
+/**
+ * Takes the place of the host inside the node while the cluster has no function, which saves the
+ * memory of a process. It publishes what a host without functions would, so that `deploy` knows
+ * this machine's engines and waits for its host. It never runs a function or reads a request.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Client } from '../../client/node.ts'
+import { linkedSignal, onAbort } from '../../client/signals.ts'
+import { decodeRecordText, FUNCTIONS_PREFIX } from '../store/record.ts'
+import { functionNames } from '../store/versions.ts'
+import { findWorkerd } from '../workerd/binary.ts'
+import { type Access, accessOf, confirmAlways, keepLease } from './access.ts'
+import { leaseOnceServed } from './majority.ts'
+import { announce, HOSTS_PREFIX } from './presence.ts'
+import { reportToNode } from './problems.ts'
+
+export interface PlaceholderParts {
+  /** Connects as an administrator. */
+  readonly connect: () => Promise<Client>
+  /** The URL of the shared port. */
+  readonly url: string
+  /** It is called when there is work for a host, and must call `retire`. */
+  readonly needed: () => void
+}
+
+const RECONNECT_MS = 500
+const CLOSE_MS_MAX = 2000
+
+export class Placeholder {
+  readonly #parts: PlaceholderParts
+  readonly #retired = new AbortController()
+  #lease: number | null = null
+
+  constructor(parts: PlaceholderParts) {
+    this.#parts = parts
+    void this.#followAlways()
+  }
+
+  /**
+   * Ends all writes. The published key stays until the host overwrites it, or a `deploy` in between
+   * would not wait for this machine.
+   */
+  retire(): void {
+    this.#retired.abort()
+  }
+
+  /** Also removes the published key, unless a host has taken it over. */
+  async close(): Promise<void> {
+    this.retire()
+    const lease = this.#lease
+    if (lease === null) return
+    const revoked = this.#parts
+      .connect()
+      .then((client) => client.revokeLease(lease).finally(() => client.close()))
+    await Promise.race([revoked.catch(() => {}), pause(CLOSE_MS_MAX)])
+  }
+
+  async #followAlways(): Promise<void> {
+    while (!this.#retired.signal.aborted) {
+      const round = linkedSignal(this.#retired.signal)
+      // A round ends with a rotation of the tokens, or with the lease. The next one publishes anew.
+      await this.#follow(round.signal).catch(() => {})
+      round.abort()
+      await pause(RECONNECT_MS)
+    }
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const client = await this.#parts.connect()
+    if (signal.aborted) return client.close()
+    onAbort(signal, () => client.close())
+    const access = await accessOf(client)
+    const [published, searching] = [this.#publish(access, signal), linkedSignal(signal)]
+    this.#searchOwnState(access, searching.signal).catch(() => {})
+    await Promise.all([
+      published.then(async ({ lease, revision }) => {
+        if ((await functionNames(access)).length > 0) return this.#parts.needed()
+        searching.abort()
+        await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
+      }),
+      confirmAlways(access, signal),
+      reportToNode(access, () => ({ problem: null, functions: [] }), signal),
+    ])
+  }
+
+  /**
+   * Sites need no majority, so stale reads look for them until a majority answers. The reads are
+   * repeated, because a node that has just started may still be applying its log.
+   */
+  async #searchOwnState(access: Access, signal: AbortSignal): Promise<void> {
+    for (; ; await pause(RECONNECT_MS, null, { signal })) {
+      const names = await functionNames(access, { consistency: 'stale' }).catch(() => [])
+      if (names.length > 0) return this.#parts.needed()
+    }
+  }
+
+  async #publish(
+    access: Access,
+    signal: AbortSignal,
+  ): Promise<{ lease: number; revision: number }> {
+    const lease = await leaseOnceServed(access, async () => {}, signal)
+    this.#lease = lease
+    const { name: node } = await access.client.status()
+    const hasWorkerd = typeof findWorkerd() === 'string'
+    const presence = { node, url: this.#parts.url, hasWorkerd, functions: {} }
+    return { lease, revision: await announce(access, presence, lease) }
+  }
+
+  /** Any other key than that of a host is part of a function, or a request to the hosts. */
+  async #watch(client: Client, revision: number, signal: AbortSignal): Promise<void> {
+    for await (const { key } of client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal })) {
+      if (!decodeRecordText(key).startsWith(HOSTS_PREFIX)) return this.#parts.needed()
+    }
+  }
+}

@@ -50,6 +50,7 @@ export class NodeSearch implements NodeFinder {
   readonly #patienceEndMs: number
   /** The node key for each address, in the order of discovery. */
   readonly #hints = new Map<string, string | null>()
+  readonly #listeners = new Set<(url: string) => void>()
   #hasHeardLan = false
   #isTokenRefused = false
   #holders = 1
@@ -71,7 +72,10 @@ export class NodeSearch implements NodeFinder {
     }
     this.#timer = setTimeout(giveUp, SEARCH_MS_MAX)
     const nothing = (): void => {}
-    const events = { offer: nothing, withdraw: nothing, accept: nothing }
+    const offer = (nodeKey: string): void => {
+      if (this.#punches) for (const listener of this.#listeners) listener(punchedUrlOf({ nodeKey }))
+    }
+    const events = { offer, withdraw: nothing, accept: nothing }
     this.#discovery = discover(where, punches ? events : undefined)
     const self = { discoveryKey, keyPair: newKeyPair(), port: 0, host: '::', urls: [] }
     this.#discovery.announce(self, {
@@ -116,6 +120,11 @@ export class NodeSearch implements NodeFinder {
     const node = view.seen.find((one) => one.nodeKey === nodeKey)
     if (node === undefined || !node.punches || !this.#punches || !this.#isHidden(node)) return null
     return isRandom(view) || isRandom(node) ? null : punchedUrlOf(node)
+  }
+
+  onAppeared(listener: (url: string) => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
   }
 
   punch(url: string): object | null {
@@ -192,6 +201,6 @@ function isRandom({ nat }: Pick<SeenNode, 'nat'>): boolean {
   return nat.kind === 'random-ports'
 }
 
-function punchedUrlOf({ nodeKey }: SeenNode): string {
+function punchedUrlOf({ nodeKey }: Pick<SeenNode, 'nodeKey'>): string {
   return `ws://${nodeKey}.punched.invalid`
 }

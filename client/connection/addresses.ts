@@ -54,6 +54,11 @@ export interface AddressSource {
   urls(): readonly string[]
   /** Returns the address to dial for this node, or null to use the one that the cluster reports. */
   urlOfNode(nodeKey: string): string | null
+  /**
+   * Calls `listener` with the address of each node that appears or is back after an absence.
+   * Returns a function that cancels.
+   */
+  onAppeared(listener: (url: string) => void): () => void
 }
 
 export class Addresses {
@@ -105,6 +110,11 @@ export class Addresses {
       this.#learned.add(url)
     }
     return url
+  }
+
+  /** Returns a function that cancels, or undefined if the addresses are fixed. */
+  onAppeared(listener: (url: string) => void): (() => void) | undefined {
+    return this.#source?.onAppeared((url) => listener(clientUrl(url)))
   }
 
   noteMembers(nodeKeys: ReadonlyMap<unknown, unknown>): void {

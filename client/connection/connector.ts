@@ -91,7 +91,10 @@ export class Connector implements ConnectionOwner {
    */
   readonly #dials = new Set<Connection>()
   #round: string[] = []
-  /** Dials of earlier rounds that may still be waiting for a name server. */
+  /**
+   * Dials that no round waits for: those of earlier rounds that may still be waiting for a name
+   * server, and those of nodes that have just appeared.
+   */
   readonly #overdue = new Set<Connection>()
   #failures: ConnectionFailure[] = []
   #rounds = 0
@@ -109,6 +112,7 @@ export class Connector implements ConnectionOwner {
   #ledTerm = 0
   #problem: ConnectionFailure | null = null
   #closed = false
+  #stopListening: (() => void) | undefined
 
   constructor(options: ConnectorOptions, events: ConnectorEvents) {
     this.#options = options
@@ -143,6 +147,7 @@ export class Connector implements ConnectionOwner {
   }
 
   start(): void {
+    this.#stopListening = this.#options.addresses.onAppeared((url) => this.#appeared(url))
     this.#startRound(this.#options.firstUrl)
   }
 
@@ -164,6 +169,7 @@ export class Connector implements ConnectionOwner {
   close(last?: (connection: Connection) => void): ClientCall[] {
     if (this.#closed) return []
     this.#closed = true
+    this.#stopListening?.()
     this.#stopReturnTimer()
     clearTimeout(this.#timer)
     clearTimeout(this.#drainTimer)
@@ -321,6 +327,17 @@ export class Connector implements ConnectionOwner {
     const connection = this.#dial(url)
     if (connection !== null) this.#dials.add(connection)
     this.#timer = setTimeout(() => this.#dialNext(), connection === null ? 0 : STAGGER_MS)
+  }
+
+  /**
+   * A punch to an absent node fails at once, but the round lasts until the dial of its private
+   * address has timed out. So a client that has lost its connection does not wait for the next
+   * round.
+   */
+  #appeared(url: string): void {
+    if (this.#current !== null || this.#lastUrl === null || this.#returnTimer !== null) return
+    const connection = this.#dial(url)
+    if (connection !== null) this.#overdue.add(connection)
   }
 
   #closeDials(): void {

@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
 import { type Client, connect as connectInBrowser } from '../../../client/client.ts'
+import { type AddressSource, clientUrl } from '../../../client/connection/addresses.ts'
 import { connect } from '../../../client/node.ts'
 import { failure, plain, StandInCluster, within } from '../../support/stand-in-cluster.ts'
 import { useTurnClock } from '../../support/turn-clock.ts'
@@ -199,5 +200,48 @@ connecting(
     }
   },
 )
+
+connecting('a client without a connection dials a node as soon as discovery sees it', async () => {
+  const cluster = await StandInCluster.start(2)
+  const [first, second] = [cluster.node(1), cluster.node(2)]
+  const listeners = new Set<(url: string) => void>()
+  const dialled: string[] = []
+  // No round has the second address, so only the notice leads there.
+  class Searching extends WebSocket {
+    static readonly source: AddressSource = {
+      urls: () => [first.url],
+      urlOfNode: () => null,
+      onAppeared(listener) {
+        listeners.add(listener)
+        return () => void listeners.delete(listener)
+      },
+    }
+    constructor(url: string, protocols: string[]) {
+      super(url, protocols)
+      dialled.push(url)
+    }
+  }
+  const appear = (): void => {
+    for (const listener of listeners) listener(second.url)
+  }
+  const db = await within(
+    connectInBrowser(first.url, { WebSocket: Searching, followLeader: false }),
+  )
+  try {
+    appear()
+    assert.is(dialled.length, 1)
+    await first.stop()
+    const put = db.put('k', 'v')
+    await eventually('a new round', () => dialled.length > 1)
+    appear()
+    assert.is(dialled.at(-1), clientUrl(second.url))
+    cluster.lead(2)
+    await within(put)
+  } finally {
+    db.close()
+    await cluster.stop()
+  }
+  await eventually('the end of the subscription', () => listeners.size === 0)
+})
 
 connecting.run()

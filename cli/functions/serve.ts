@@ -13,8 +13,8 @@ import { EXIT, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import { tuneV8ForServer } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
+import { takeHandover } from './handover.ts'
 import { hostSettings } from './host-settings.ts'
-import { takeInherited } from './inherited-sockets.ts'
 import { menderOf } from './mender.ts'
 
 export const serve: Run = async (invocation) => {
@@ -28,7 +28,7 @@ export const serve: Run = async (invocation) => {
   const hasPort = /(^|:)\d+$/.test(text)
   const listen = parseHostPort(hasPort ? text : `${text}:0`, null)
   if (listen === null) throw new UsageError(`--listen takes HOST or HOST:PORT, not "${text}"`)
-  const { listener, caller } = takeInherited()
+  const { listener, caller, wasEmpty } = takeHandover()
   tuneV8ForServer()
   const { FunctionHost } = await import('../../functions/host/host.ts')
   const { urls, tls = {} } = await findCluster(invocation)
@@ -41,7 +41,16 @@ export const serve: Run = async (invocation) => {
   const spareFolder = join(dataRoot(io.env), APPLICATION_FOLDER, FUNCTIONS_FOLDER)
   const data = textFlag(invocation, 'data')
   const mend = menderOf(data === null ? [] : ['--data', data], log)
-  const host = new FunctionHost({ connect, mend, spareFolder, urls, tls, log, ...settings })
+  const host = new FunctionHost({
+    connect,
+    mend,
+    spareFolder,
+    urls,
+    tls,
+    log,
+    wasEmpty,
+    ...settings,
+  })
   try {
     // The end of the node that has started this process closes the IPC channel, even by kill -9.
     const orphaned = new Promise<void>((resolve) => {

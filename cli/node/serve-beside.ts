@@ -12,8 +12,8 @@ import { SOCKET_SETTINGS } from '../../functions/http-server.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import type { Log } from '../../options/log.ts'
+import { HANDOVER_ENV, type Handover } from '../functions/handover.ts'
 import { hostSettings } from '../functions/host-settings.ts'
-import { INHERITED_SOCKETS } from '../functions/inherited-sockets.ts'
 import { ownCommand } from '../own-command.ts'
 
 const RESTART_MS = 1000
@@ -60,7 +60,7 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
   const wake = (caller?: Socket): boolean => {
     if (!server.listening) return false
     placeholder.retire()
-    host.start(caller === undefined ? [server] : [server, caller])
+    host.start(caller === undefined ? [server] : [server, caller], placeholder.wasEmpty)
     server.close()
     caller?.destroy()
     return true
@@ -72,6 +72,11 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
     server.close()
     await Promise.all([placeholder.close(), host.stop()])
   }
+}
+
+/** Node has no public way to get this number, and `spawn` does not take a server. */
+function descriptorOf(socket: Server | Socket): number {
+  return (socket as unknown as { _handle: { fd: number } })._handle.fd
 }
 
 /** Runs `serve`, and restarts it whenever it exits. */
@@ -89,23 +94,23 @@ class HostProcess {
   }
 
   /** A failed start must not end the node. The next attempt opens the port by itself. */
-  start(sockets: readonly (Server | Socket)[] = []): void {
+  start(sockets: readonly (Server | Socket)[] = [], wasEmpty = false): void {
     if (this.#isOver) return
     const again = (): void => void setTimeout(() => this.start(), RESTART_MS)
     try {
-      this.#spawn(sockets).once('close', again)
+      this.#spawn(sockets, wasEmpty).once('close', again)
     } catch (error) {
       this.#log('warn', 'functions', { text: (error as Error).message })
       again()
     }
   }
 
-  #spawn(sockets: readonly (Server | Socket)[]): ChildProcess {
+  #spawn(sockets: readonly (Server | Socket)[], wasEmpty: boolean): ChildProcess {
+    const handover: Handover = { sockets: sockets.length, wasEmpty }
     const log = this.#log
     const child = spawn(...this.#command, {
-      // Node takes a server as it takes a socket, although the types do not say so.
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...(sockets as readonly Socket[])],
-      env: { ...process.env, [INHERITED_SOCKETS]: `${sockets.length}` },
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc', ...sockets.map(descriptorOf)],
+      env: { ...process.env, [HANDOVER_ENV]: JSON.stringify(handover) },
     })
     const closed = new Promise<void>((resolve) => child.once('close', () => resolve()))
     for (const output of [child.stdout, child.stderr]) {

@@ -50,6 +50,11 @@ export interface HostParts extends FunctionSettings {
   readonly connect: () => Promise<Client>
   /** Where working files go if this process may not write to its node's data directory. */
   readonly spareFolder: string
+  /**
+   * Whether a placeholder has seen the cluster without functions. Those of the first load are then
+   * new, and `deploy` waits to learn whether they start.
+   */
+  readonly wasEmpty?: boolean
   /** It is called whenever an object of a function cannot open because its log has a gap. */
   readonly mend?: (name: string, id: string) => void
 }
@@ -392,7 +397,8 @@ export class FunctionHost {
         adopt: this.#router.adopt.bind(this.#router),
         changed: () => this.#changed(),
       }
-      this.#functions.set(name, new DeployedFunction(deployment, this.#isLoaded, parts))
+      const isNew = this.#isLoaded || (this.#parts.wasEmpty === true && !this.#isLastKnown)
+      this.#functions.set(name, new DeployedFunction(deployment, isNew, parts))
     }
     this.#changed()
   }

@@ -28,6 +28,8 @@ const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
 
 export class Placeholder {
+  /** Whether a majority has confirmed that there is no function. */
+  wasEmpty = false
   readonly #parts: PlaceholderParts
   readonly #retired = new AbortController()
   #lease: number | null = null
@@ -71,14 +73,10 @@ export class Placeholder {
     if (signal.aborted) return client.close()
     onAbort(signal, () => client.close())
     const access = await accessOf(client)
-    const [published, searching] = [this.#publish(access, signal), linkedSignal(signal)]
+    const searching = linkedSignal(signal)
     this.#searchOwnState(access, searching.signal).catch(() => {})
     await Promise.all([
-      published.then(async ({ lease, revision }) => {
-        if ((await functionNames(access)).length > 0) return this.#parts.needed()
-        searching.abort()
-        await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
-      }),
+      this.#standIn(access, searching, signal),
       confirmAlways(access, signal),
       reportToNode(access, () => ({ problem: null, functions: [] }), signal),
     ])
@@ -95,16 +93,20 @@ export class Placeholder {
     }
   }
 
-  async #publish(
-    access: Access,
-    signal: AbortSignal,
-  ): Promise<{ lease: number; revision: number }> {
+  async #standIn(access: Access, searching: AbortController, signal: AbortSignal): Promise<void> {
+    const { client } = access
     const lease = await leaseOnceServed(access, async () => {}, signal)
     this.#lease = lease
-    const { name: node } = await access.client.status()
+    if ((await functionNames(access)).length > 0) return this.#parts.needed()
+    this.wasEmpty = true
+    searching.abort()
+    const { name: node } = await client.status()
     const hasWorkerd = typeof findWorkerd() === 'string'
     const presence = { node, url: this.#parts.url, hasWorkerd, functions: {} }
-    return { lease, revision: await announce(access, presence, lease) }
+    const revision = await announce(access, presence, lease)
+    // The watch would miss a function that was stored between the first look and that revision.
+    if ((await functionNames(access)).length > 0) return this.#parts.needed()
+    await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
   }
 
   /** Any other key than that of a host is part of a function, or a request to the hosts. */

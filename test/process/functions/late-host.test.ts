@@ -59,7 +59,15 @@ onLinux('the first deploy starts all hosts, and waits for them', async () => {
   for (const app of [n1, n2]) {
     assert.match(output, `${app.url}/fn/app/`)
     assert.is(await app.ask('', 'app'), 'here')
-    assert.is(app.log.match(/served at/g)?.length, 1)
+    await eventually(
+      () => app.log,
+      () => app.log.includes('is ready'),
+    )
+    assert.equal(app.log.split('\n').slice(0, 2), [
+      `functions are served at ${app.url}/fn/<name>/`,
+      'app: version 1 is ready',
+    ])
+    assert.is(childrenOf(app.node.pid).length, 1)
   }
   assert.equal(await published(), before)
 
@@ -71,6 +79,15 @@ onLinux('the first deploy starts all hosts, and waits for them', async () => {
   n3.node.restart()
   await eventually('the host of the member that was away', () => childrenOf(n3.node.pid).length > 0)
   assert.is(await n3.until('', undefined, 'app'), 'here')
+})
+
+test('the first version is started as a check, also if it is stored before the host runs', async () => {
+  const host = await new FunctionNode().ready()
+  await eventually('the published key', async () => (await hostsOf(host.access)).length === 1)
+  const { version, failed } = await host.deploy('app', "throw new Error('broken')")
+  await host.stop()
+  assert.is(version, null)
+  assert.match(`${failed?.reason}`, 'broken')
 })
 
 onLinux('callers get the answer of the host, and none is refused while it starts', async () => {

@@ -54,6 +54,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   SUDO_USER: 'The default of `service install --run-as`.',
   XDG_CONFIG_HOME:
     "The folder for the unit and the topic of a user's service. Default: `~/.config`.",
+  RAFT_P2P_HANDOVER: null,
   RAFT_P2P_IN_SHELL: null,
 }
 

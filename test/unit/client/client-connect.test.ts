@@ -216,7 +216,7 @@ connecting('a client without a connection dials a node as soon as discovery sees
         return () => void listeners.delete(listener)
       },
     }
-    constructor(url: string, protocols: string[]) {
+    constructor(url: string, protocols?: string[]) {
       super(url, protocols)
       dialled.push(url)
     }

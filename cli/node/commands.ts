@@ -69,6 +69,7 @@ export const START: CommandSpec = {
     new: 'begin a new cluster with a new secret, although this machine knows another',
     'without FLAG,...': 'drop these flags of the last start',
     ...JOIN.flags,
+    'expect N': 'nodes that found the cluster together (default: 1, or 3 if a topic is given)',
   },
   flagHeadings: { 'Beginning anew': ['new', 'without'], ...JOIN_HEADINGS },
   notes: [

@@ -104,7 +104,8 @@ const alone = story(inDebian)
 alone("the README's three commands serve a stateful app, without root or Node", async () => {
   const n0 = await machine('n0')
   assert.is(await n0.run('id -u; ! command -v node'), '1000\n')
-  const [lines = []] = blocksIn(readFileSync(join(ROOT, 'README.md'), 'utf8'))
+  const blocks = blocksIn(readFileSync(join(ROOT, 'README.md'), 'utf8'))
+  const lines = blocks.find(([first]) => first?.startsWith('sh install.sh')) ?? []
   const [install = '', start = '', deploy = ''] = lines
   assert.is(lines.length, 3)
   await n0.run(install.replace('x64', process.arch))

@@ -98,12 +98,17 @@ async function url(): Promise<string> {
   return String(event?.url).replace(/^ws/, 'http').replace(/\/$/, '')
 }
 
-async function demo(line: string): Promise<void> {
+/** Types the lines behind the transcript's prompts. Any of the nodes may be the leader. */
+async function demo(transcript: string): Promise<void> {
+  const [command = '', , ...lines] = transcript.trimEnd().split('\n')
+  const prompt = /^demo \S+> /
+  const typed = lines.filter((line) => prompt.test(line)).map((line) => line.replace(prompt, ''))
+  const shown = lines.filter((line) => !prompt.test(line))
   // npx keeps a link to each folder in its cache.
   const inClone = `cd '${clone}' && npm_config_cache='${temporaryDirectory()}' `
-  const installed = line.replace(/^npm ci && /, inClone)
-  const output = await shell(installed, 'PUT greeting hello\n.kill leader\nGET greeting\n')
-  assert.match(output, /Success! Set "greeting" to: "hello".*hello/s)
+  const output = await shell(command.replace(/^\$ npm ci && /, inClone), `${typed.join('\n')}\n`)
+  assert.is(typed.length, 3)
+  assert.match(output.replaceAll(/\bn[23]\b/g, 'n1'), `${shown.join('\n')}\n`)
 }
 
 async function makeTopic(line: string): Promise<void> {
@@ -204,7 +209,6 @@ async function putFile(line: string): Promise<string> {
 
 /** What a line prints, or null where it is enough that it succeeds. */
 const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegExp | null])[] = [
-  [/^npm ci && npx raft-p2p demo$/, demo, null],
   [/^raft-p2p simulate$/, shell, /^file:.*simulator\.html\n$/],
   [/^npm pack$/, pack, null],
   [/^npm install -g \.\/raft-p2p-.*\.tgz$/, installCommand, null],
@@ -250,6 +254,8 @@ readme.after(async () => {
   for (const node of [...applications, ...nodes]) await node.stop()
   await cleanUp()
 })
+
+step('the demo prints what its transcript shows', () => demo(blocks('console')[0] ?? ''))
 
 for (const line of blocks('sh').flatMap((block) => block.trimEnd().split('\n'))) {
   if (line === TEST_COMMAND || OF_THE_ARCHIVE.test(line)) continue

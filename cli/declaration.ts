@@ -52,6 +52,10 @@ export interface CommandSpec extends Described {
   readonly isOffline?: (invocation: Invocation) => boolean
   /** The headings under which `--help` lists many flags, each with the names of its flags. */
   readonly flagHeadings?: Readonly<Record<string, readonly string[]>>
+  /** The only flags that `--help` lists, if there are too many. `--help-all` lists the rest too. */
+  readonly usualFlags?: readonly string[]
+  /** Whole command lines, without the program's name. */
+  readonly examples?: readonly string[]
   /**
    * Imports the command's code. `table` is the whole command table, which shell completion
    * needs.

@@ -8,22 +8,26 @@ import { EXIT, type Invocation, type Io } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
 import { type CommandSpec, commandsOf, type Entry, nameOf, wordOf } from './declaration.ts'
 import { flagName, flagSections } from './flags.ts'
-import { helpBelow } from './help/help-text.ts'
+import { exampleLines, helpBelow, shortHelpEnd } from './help/help-text.ts'
 import { missingAction, unknownAction, unknownCommand } from './help/unknown.ts'
 import { type Route, routeOf } from './route.ts'
-import { HELP_SECTIONS, TABLE } from './table.ts'
+import { HELP_SECTIONS, TABLE, USUAL_COMMANDS } from './table.ts'
 
 const DESCRIPTION =
   'Strongly consistent keys, locks, S3 files and Workers apps, on a few machines that share one secret'
+const EXAMPLES: readonly string[] = ['start', 'put greeting hello', 'deploy ./my-app']
 
 /**
  * Throws UsageError, or CommanderError. The latter means that the help, the version or, without
  * `--json`, an error has been printed.
  */
 export async function parseCommandLine(
-  argv: readonly string[],
+  typed: readonly string[],
   io: Io,
 ): Promise<{ readonly spec: CommandSpec; readonly invocation: Invocation }> {
+  const fullHelpAt = typed.findIndex((word) => word === '--help-all' || word === '--')
+  const isFullHelp = typed[fullHelpAt] === '--help-all'
+  const argv = isFullHelp ? typed.with(fullHelpAt, '--help') : typed
   const json = argv.includes('--json')
   const program = new Command('raft-p2p')
     .description(DESCRIPTION)
@@ -35,10 +39,13 @@ export async function parseCommandLine(
       outputError: (text, write) => json || write(text),
     })
   const route = routeOf(argv, TABLE)
-  if (route === undefined) return withoutCommand(program, argv)
+  if (route === undefined) return withoutCommand(program, argv, isFullHelp)
   const { entry, spec, words } = route
-  if (spec === undefined) return withoutAction(program, route, json)
+  if (spec === undefined) return withoutAction(program, route, argv)
   const command = addCommand(program, spec)
+  // Commander suggests only visible flags, so none is hidden unless the line asks for the help.
+  if (route.asksHelp && !isFullHelp && spec.usualFlags) shortenHelp(command, spec)
+  else command.addHelpText('after', () => helpBelow(spec))
   // The flags of the other actions are parsed too, so that an error can say where they belong.
   for (const flag of commandsOf(entry).flatMap(({ flags }) => Object.keys(flags))) {
     if (!command.options.some(({ long }) => long === `--${flagName(flag)}`))
@@ -55,7 +62,6 @@ function addCommand(program: Command, spec: CommandSpec): Command {
     .name(name)
     .description(spec.help)
     .showHelpAfterError(`See: raft-p2p ${name} --help`)
-    .addHelpText('after', () => helpBelow(spec))
     .action(() => {})
   if (spec.alias !== undefined) command.alias(spec.alias)
   for (const [heading, flags] of flagSections(spec)) {
@@ -63,6 +69,15 @@ function addCommand(program: Command, spec: CommandSpec): Command {
       command.addOption(optionOf(flag, help).helpGroup(`${heading}:`))
   }
   return command
+}
+
+function shortenHelp(command: Command, spec: CommandSpec): void {
+  const isUsual = (flag: string): boolean => spec.usualFlags?.includes(flagName(flag)) === true
+  const usual = command.options.filter((option) => isUsual(option.name()))
+  for (const option of usual) option.helpGroup('Usual flags:')
+  command
+    .configureHelp({ visibleOptions: () => usual })
+    .addHelpText('after', () => `${helpBelow(spec, isUsual)}\n${shortHelpEnd(nameOf(spec))}`)
 }
 
 function optionOf(flag: string, help: string): Option {
@@ -73,11 +88,14 @@ function optionOf(flag: string, help: string): Option {
 }
 
 /** Prints the version or the list of commands, or refuses the first word. */
-function withoutCommand(program: Command, argv: readonly string[]): never {
-  for (const [heading, names] of Object.entries(HELP_SECTIONS)) {
+function withoutCommand(program: Command, argv: readonly string[], isFullHelp: boolean): never {
+  const sections = isFullHelp ? HELP_SECTIONS : { 'Usual commands:': USUAL_COMMANDS }
+  for (const [heading, names] of Object.entries(sections)) {
     for (const entry of names.flatMap((name) => TABLE.filter((one) => wordOf(one) === name)))
       addListed(program, entry).helpGroup(heading)
   }
+  if (!isFullHelp)
+    program.addHelpText('after', () => [...exampleLines(EXAMPLES), shortHelpEnd()].join('\n'))
   const help = new Command('help').usage('help [command] [action]')
   program.commandsGroup('More:').addHelpCommand(help.description('print the help of a command'))
   program.on('command:*', ([word = '']: readonly string[]) => {
@@ -89,17 +107,19 @@ function withoutCommand(program: Command, argv: readonly string[]): never {
     program.outputHelp()
     throw new CommanderError(EXIT.usage, 'usage', 'no command was given')
   }
-  program.parse(argv, { from: 'user' })
+  program.parse(first === 'version' ? ['--version'] : argv, { from: 'user' })
   return program.help({ error: true })
 }
 
 /** Prints the version or the list of a command's actions, or refuses the action. */
-function withoutAction(program: Command, route: Route, json: boolean): never {
+function withoutAction(program: Command, route: Route, argv: readonly string[]): never {
   const { entry, words, action, asksHelp } = route
   // This prints the version, if the line asks for it.
   program.parseOptions([...words])
-  if (action !== undefined && !asksHelp) throw unknownAction(action, entry)
-  if (json && !asksHelp) throw missingAction(entry)
+  // `members x --help` prints the help, but `help members x` asks for that of x.
+  if (action !== undefined && (!asksHelp || argv.includes('help')))
+    throw unknownAction(action, entry)
+  if (argv.includes('--json') && !asksHelp) throw missingAction(entry)
   const { actions = [] } = entry
   const group = program
     .command(wordOf(entry))

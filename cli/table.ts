@@ -51,7 +51,14 @@ export const TABLE: readonly Entry[] = [
   ...HELP_COMMANDS,
 ]
 
-/** The headings of `--help` in their order, each with the first words of its commands. */
+/** The first words of the commands that `--help` lists. */
+export const USUAL_COMMANDS: readonly string[] = [
+  ...['start', 'demo', 'join', 'status', 'repl', 'cheat', 'put', 'get', 'del', 'list', 'lock'],
+  ...['bucket', 'files', 'deploy', 'functions', 'members', 'invite', 'service', 'stop'],
+  ...['undo', 'backup', 'help'],
+]
+
+/** The headings of `--help-all` in their order, each with the first words of its commands. */
 export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'First steps:': ['start', 'demo', 'topic', 'join', 'status', 'repl', 'cheat'],
   'Keys:': [

@@ -150,7 +150,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'config set <name=value...>',
-        help: 'change settings; `join --help` describes them',
+        help: 'change settings; `join --help-all` describes them',
         flags: { ...CHANGE, ...YES, ...CLIENT },
         load: async () => (await import('./cluster.ts')).setConfig,
       },

@@ -54,6 +54,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
   },
   {
     usage: 'functions',
+    alias: 'apps',
     help: 'list the deployed functions, or change one',
     actions: [
       {

@@ -1,18 +1,43 @@
 /** The part of `--help` that follows the flags or the actions. */
+import { existsSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { type Entry, wordOf } from '../declaration.ts'
+import { lasting } from '../installation.ts'
 
 const UNITS: Readonly<Record<string, string>> = {
   D: 'D is a duration such as 250ms, 2s, 10m or 1h; a bare number is milliseconds.',
   BYTES: 'BYTES is a size such as 1048576, 512KiB, 64MiB or 1GiB.',
 }
 
-export function helpBelow(entry: Entry): string {
+/** Ends a short help. `command` is the name of its command, and is omitted for the program's. */
+export function shortHelpEnd(command?: string): string {
+  const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
+  const manual = fileURLToPath(new URL(`${root}/docs/README.md`, import.meta.url))
+  return [
+    '',
+    command ? `All flags: raft-p2p ${command} --help-all` : 'All commands: raft-p2p --help-all',
+    // The container image has no manual.
+    ...(existsSync(manual) ? [`The manual: ${lasting(manual)}`] : []),
+  ].join('\n')
+}
+
+export function exampleLines(examples: readonly string[] = []): string[] {
+  const lines = examples.map((line) => `  raft-p2p ${line}`)
+  return lines.length === 0 ? [] : ['', 'Examples:', ...lines]
+}
+
+/** `isListed` tells which flags the help has listed, because only their units are explained. */
+export function helpBelow(entry: Entry, isListed: (flag: string) => boolean = () => true): string {
   const { usage, actions = [], notes = [] } = entry
   if (!('load' in entry)) {
     const more = `The flags of an action: raft-p2p ${wordOf(entry)} <action> --help`
     return ['', ...notes, more].join('\n')
   }
-  const taken = new Set(Object.keys(entry.flags).map((flag) => flag.split(' ')[1] ?? ''))
+  const taken = new Set(
+    Object.keys(entry.flags)
+      .filter(isListed)
+      .map((flag) => flag.split(' ')[1] ?? ''),
+  )
   const lines = [
     ...[...taken].flatMap((takes) => UNITS[takes] ?? []),
     ...(/[<[]ids?\b/.test(usage)
@@ -26,6 +51,7 @@ export function helpBelow(entry: Entry): string {
       'Actions:',
       actions.map((one) => [one.usage, one.help]),
     ),
+    ...exampleLines(entry.examples),
     ...(lines.length === 0 ? [] : ['', ...lines]),
   ].join('\n')
 }

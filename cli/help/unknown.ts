@@ -2,7 +2,7 @@
 
 import { UsageError } from '../../base/command-error.ts'
 import { distance } from '../../base/options/nearest.ts'
-import { advice, locally } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { type Entry, nameOf, wordOf } from '../declaration.ts'
 
 /**
@@ -15,12 +15,31 @@ export const NEVER_SUGGESTED = new Set([
   ...['purge', 'salvage', 'mend', 'unshare'],
 ])
 
+/**
+ * Hints for the words that other tools have as commands. Where the right command destroys
+ * something, the hint names only its help.
+ */
+const FOREIGN_WORDS: ReadonlyMap<string, Text> = new Map([
+  [
+    'logs',
+    advice`An app's log: ${onCluster('functions logs <name>')}\nA node logs to its stderr, and a service to the journal.`,
+  ],
+  [
+    'restore',
+    advice`To take back a mistake, see: ${locally('undo --help')}\nTo begin a new cluster from a backup, see: ${locally('backup restore --help')}`,
+  ],
+  [
+    'rm',
+    advice`For a key, see: ${locally('del --help')}\nFor a file, see: ${locally('files rm --help')}\nFor an app, see: ${locally('functions remove --help')}`,
+  ],
+])
+
 export function unknownCommand(word: string, table: readonly Entry[]): UsageError {
   // The nearest word to `keys` is `key`, which is about the node's key pair.
   const meant = word === 'keys' ? 'list' : word
   return new UsageError(
     `there is no command ${word}${suggestion(meant, table)}`,
-    advice`See: ${locally('--help')}`,
+    FOREIGN_WORDS.get(word) ?? advice`See: ${locally('--help-all')}`,
   )
 }
 

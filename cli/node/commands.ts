@@ -45,6 +45,11 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
   Output: ['log', 'log-level', 'json'],
 }
 
+const USUAL_FLAGS: readonly string[] = [
+  ...['topic-file', 'name', 'data', 'listen', 'dht', 'peer'],
+  ...['s3', 'objects-dir', 'https', 'functions'],
+]
+
 export const JOIN: CommandSpec = {
   usage: 'join [topic]',
   help: "run a node: join the topic's cluster, or help to found it",
@@ -55,6 +60,8 @@ export const JOIN: CommandSpec = {
     json: 'the same as --log json',
   },
   flagHeadings: JOIN_HEADINGS,
+  usualFlags: [...USUAL_FLAGS, 'expect'],
+  examples: ['join --topic-file topic.txt --s3 --functions'],
   notes: [
     'Each flag is also an environment variable: --max-voters is RAFT_P2P_MAX_VOTERS.',
     'A flag wins over the environment, and the environment over --config.',
@@ -72,6 +79,8 @@ export const START: CommandSpec = {
     'expect N': 'nodes that found the cluster together (default: 1, or 3 if a topic is given)',
   },
   flagHeadings: { 'Beginning anew': ['new', 'without'], ...JOIN_HEADINGS },
+  usualFlags: [...USUAL_FLAGS, 'without', 'away'],
+  examples: ['start', 'start <invitation> --name cellar --objects-dir /mnt/disk/raft-p2p'],
   notes: [
     'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the secret.',
     '--s3=false and --functions=false turn those off. A later start keeps the flags that it omits.',

@@ -93,7 +93,7 @@ export function commandsPage(source: Source): Page {
   return {
     title: 'Command reference',
     blocks: [
-      '`raft-p2p <command> [action] --help` prints the same text. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
+      '`raft-p2p <command> [action] --help-all` prints the same text. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
       linkTable('command', TABLE),
       '## Common flags',
       flagTable([...common]),

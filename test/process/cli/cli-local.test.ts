@@ -40,10 +40,10 @@ cli('--version is the one of package.json', async () => {
   assert.is((await raft(['--version'])).stdout, `${VERSION}\n`)
 })
 
-cli('--help names every command of the table and no other', async () => {
-  const help = await raft(['--help'])
+cli('--help-all names every command of the table and no other', async () => {
+  const help = await raft(['--help-all'])
   assert.is(help.code, 0)
-  const names = [...help.stdout.matchAll(/^ {2}([a-z0-9]+)(\|client)?( |$)/gm)].map(
+  const names = [...help.stdout.matchAll(/^ {2}([a-z0-9]+)(\|client|\|apps)?( |$)/gm)].map(
     (match) => match[1],
   )
   const first = TABLE.map(({ usage }) => usage.split(' ')[0])
@@ -63,7 +63,7 @@ cli(
     const remove = (await raft(['members', 'remove', '--help'])).stdout
     assert.match(remove, /--timeout <D> +give up after this time \(default: 10s\)/)
     assert.match(remove, /^D is a duration/m)
-    const join = (await raft(['join', '--help'])).stdout
+    const join = (await raft(['join', '--help-all'])).stdout
     for (const { flag, default: shown } of JOIN_FLAGS) {
       const at = join.indexOf(`--${flag} `)
       const text = join.slice(at, join.indexOf(' --', at + 4)).replaceAll(/\s+/g, ' ')
@@ -93,7 +93,7 @@ cli('what destroys is never suggested', async () => {
   for (const typo of ['leavee', 'laeve', 'rejion', 'recovr', 'dell', 'stpo']) {
     const { code, stderr } = await raft([typo])
     assert.is(code, 2)
-    assert.is(stderr, `raft-p2p: there is no command ${typo}\n  See: raft-p2p --help\n`)
+    assert.is(stderr, `raft-p2p: there is no command ${typo}\n  See: raft-p2p --help-all\n`)
   }
   assert.not.match((await raft(['snapshot', 'restor'])).stderr, /Did you mean/)
 })
@@ -136,7 +136,7 @@ cli('a stack trace comes only with --log-level debug', async () => {
 cli('every line of an advice is indented, and each command is described', async () => {
   const ended = await raft(['status'], { env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() } })
   assert.match(ended.stderr, /^raft-p2p: .*\n( {2}\S.*\n)+$/)
-  const help = (await raft(['--help'])).stdout
+  const help = (await raft(['--help-all'])).stdout
   assert.not.match(help, /^ {2}[a-z]+ +([a-z]+ commands)?$/m)
 })
 

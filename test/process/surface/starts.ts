@@ -37,7 +37,7 @@ export const STARTS: Part = {
   },
 
   async 'join has its flags: flag over environment over file, with the topic masked'() {
-    const help = await run('join --help')
+    const help = await run('join --help-all')
     for (const flag of JOIN_FLAGS.split(/\s+/)) assert.match(help, `  --${flag} `)
     writeFileSync(
       join(folder, 'options.json'),

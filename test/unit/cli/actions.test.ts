@@ -22,7 +22,7 @@ test("a command's help lists its actions, and each action has its own", async ()
 })
 
 test('the flags of join stand under headings', async () => {
-  assert.match((await parsed('join --help')).stdout, /^Files and S3:\n {2}--s3 /m)
+  assert.match((await parsed('join --help-all')).stdout, /^Files and S3:\n {2}--s3 /m)
 })
 
 test('ls, rm, singular and plural are accepted where the word is free', async () => {

@@ -48,6 +48,8 @@ export interface CommandSpec extends Described {
    */
   readonly forms?: Readonly<Record<string, string>>
   readonly flags: Flags
+  /** What to warn of when the line has this word in the place of the action, and no `--`. */
+  readonly warnings?: Readonly<Record<string, string>>
   /** Whether this line needs no cluster. A broken config file or context then cannot stop it. */
   readonly isOffline?: (invocation: Invocation) => boolean
   /** The headings under which `--help` lists many flags, each with the names of its flags. */

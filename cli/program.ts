@@ -4,7 +4,7 @@
  */
 import { Command, CommanderError, Option } from 'commander'
 import { VERSION } from '../options/version.ts'
-import { EXIT, type Invocation, type Io } from './command.ts'
+import { EXIT, type Invocation, type Io, warn } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
 import { type CommandSpec, commandsOf, type Entry, nameOf, wordOf } from './declaration.ts'
 import { flagName, flagSections } from './flags.ts'
@@ -52,6 +52,8 @@ export async function parseCommandLine(
       command.addOption(optionOf(flag, '').hideHelp())
   }
   program.parse([command.name(), ...words], { from: 'user' })
+  for (const [word, warning] of Object.entries(spec.warnings ?? {}))
+    if (word === route.action && !words.includes('--')) warn(io, warning)
   return { spec, invocation: { ...(await invocationOf({ entry, spec }, command, io)), argv } }
 }
 

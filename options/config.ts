@@ -681,7 +681,14 @@ function fileEntries(file: ConfigFile | null): Record<string, unknown> {
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
     throw new UsageError(`--config ${file.path} must hold one JSON object with flag names as keys`)
   }
-  return parsed as Record<string, unknown>
+  const all = parsed as Record<string, unknown>
+  const { defaults, ...entries } = all
+  if (typeof defaults !== 'object' || defaults === null) return all
+  // The file is the output of `--print-config`, in which the user may have changed values.
+  if (/^(a phrase|.{7}\.\.\.)$/.test(`${entries.topic}`)) delete entries.topic
+  for (const [flag, value] of Object.entries(defaults))
+    if (entries[flag] === value) delete entries[flag]
+  return entries
 }
 
 /**
@@ -836,7 +843,26 @@ export function overruledFlags(
   })
 }
 
-/** What `--print-config` shows: every option by its flag's name, the topic masked. */
+/**
+ * Giving one of these options differs from leaving it out, even with the default value. For
+ * example, `--listen 0.0.0.0:7700` turns IPv6 off, and `--max-state 1GiB` ends the automatic limit.
+ */
+const UNLIKE_THEIR_DEFAULTS: readonly string[] = ['listen', 'max-state', 'log', 'log-level']
+
+/**
+ * Returns the output of `--print-config`. Its `defaults` repeats the values that count as not given
+ * when `--config` reads it.
+ */
+export function configFileOf(options: NodeOptions, maskedTopic: string): Record<string, unknown> {
+  const shown = printableConfig(options, maskedTopic)
+  // `--listen PORT` also listens on IPv6, which a host in front of the port would end.
+  if (options.explicit.has('listen') && !options.hasListenHost)
+    shown.listen = `${options.listen.port}`
+  const omitted = UNLIKE_THEIR_DEFAULTS.filter((flag) => !options.explicit.has(flag))
+  return { ...shown, defaults: Object.fromEntries(omitted.map((flag) => [flag, shown[flag]])) }
+}
+
+/** Returns every option by its flag's name, with the topic masked. */
 export function printableConfig(
   options: NodeOptions,
   maskedTopic: string,

@@ -80,6 +80,7 @@ const ACTIONS: readonly CommandSpec[] = [
   {
     usage: 'backup files [target] [path]',
     alias: 'ls',
+    warnings: { ls: 'this lists the files in one backup. The backups are listed by `backup list`' },
     help: "list a backup's files, or those at BUCKET or BUCKET/PREFIX, without a cluster",
     flags: { ...KEY, ...AT, ...CLIENT },
     isOffline: ({ args, flags }) =>

@@ -11,16 +11,19 @@ import {
   onMember,
   type Text,
 } from '../../base/pure/advice.ts'
+import { sizeText } from '../../base/pure/amounts.ts'
 import { retentionWarning } from '../../base/retention.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import { type ChangeOptions, getConfig, transferLeadership } from '../../client/admin/members.ts'
 import type { ChangeResult, Loss } from '../../client/client.ts'
 import { pick } from '../../node/members/membership.ts'
+import { hasChosenMaxState } from '../../node/state/state-limits.ts'
+import { flagOf, REPLICATED_SETTINGS } from '../../options/config.ts'
 import { SETTING_FLAGS, settingOf } from '../../options/settings.ts'
 import { linesOf } from '../../protocol/admin/plans.ts'
 import { jsonLine } from '../keys/keys.ts'
-import type { Action, View } from '../output/types.ts'
+import type { Action, ShellClient, View } from '../output/types.ts'
 import { printLeader } from './status.ts'
 import { leaderName } from './status-screen.ts'
 
@@ -170,9 +173,12 @@ type Setting = { readonly name: string; readonly flag: string }
 /** Prints one setting, or all of them if `setting` is null. */
 export const showSettings: Action<Setting | null> = async (client, setting, view) => {
   const config = await withHint(getConfig(client, { signal: view.signal }), 'settings')
+  const isAuto = 'maxStateBytes' in config.settings && !hasChosenMaxState(config.settings)
   if (setting === null) {
-    const lines = Object.entries(config.settings).map(([name, value]) => `${name} = ${value}\n`)
-    await view.print(view.json ? jsonLine(config) : escapeControls(lines.join(''), 'layout'))
+    const lines = Object.entries(config.settings).map(([name, value]) => `${name} = ${value}`)
+    const maxState = isAuto && !view.json ? await autoText(client) : config.settings.maxStateBytes
+    const text = withFlagNames(lines, `${maxState}`).map((line) => `${line}\n`)
+    await view.print(view.json ? jsonLine(config) : escapeControls(text.join(''), 'layout'))
     return EXIT.ok
   }
   const { name, flag } = setting
@@ -185,7 +191,30 @@ export const showSettings: Action<Setting | null> = async (client, setting, view
   }
   const { configIndex } = config
   await view.print(view.json ? jsonLine({ [name]: value, configIndex }) : `${value}\n`)
+  // Scripts read a number here, so the limit in force is only a remark.
+  if (name === 'maxStateBytes' && isAuto && !view.json)
+    view.remark(`max-state is ${escapeControls(await autoText(client))}`)
   return EXIT.ok
+}
+
+async function autoText(client: ShellClient): Promise<string> {
+  const { state, members } = await client.status()
+  if (!state) return 'auto'
+  const voter = members.find(({ memberId }) => memberId === state.limitedBy)
+  return `auto (room for ${sizeText(state.bytesMax)}${voter ? `, from the memory of ${voter.name}` : ''})`
+}
+
+/**
+ * Turns lines such as `maxVoters = 5` into `max-voters = 5`. `max-state` is stored as two settings,
+ * which become one line with the value `maxState`.
+ */
+function withFlagNames(lines: readonly string[], maxState: string): string[] {
+  const renamed = lines.map((line) => {
+    if (/^(maxStateBytes|isMaxStateChosen) = /.test(line)) return `max-state = ${maxState}`
+    const name = REPLICATED_SETTINGS.find((one) => line.startsWith(`${one} = `))
+    return name === undefined ? line : line.replace(name, flagOf(name))
+  })
+  return [...new Set(renamed)]
 }
 
 interface SettingsArguments {
@@ -216,7 +245,8 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
       (await withHint(callAdmin(client, 'config.set', args, call), 'settings'))),
     ...(ofPoints.length > 0 && { removedPoints: removedPoints(plan?.losses ?? []) }),
   }
-  await printChange(result, view)
+  const changes = withFlagNames(result.changes, settings['max-state'] ?? '')
+  await printChange(view.json ? result : { ...result, changes }, view)
   const late = Object.keys(settings).filter((name) => /^(heartbeat|election)(Ms)?$/.test(name))
   if (late.length > 0 && !view.json && !result.dryRun) {
     await view.print(`Each node takes ${late.join(' and ')} at its next start.\n`)

@@ -79,7 +79,11 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions rollback <name>',
         help: 'deploy the previous version again',
-        flags: { ...DRY_RUN, ...CLIENT },
+        flags: {
+          'to VERSION': "deploy this version's code; unlike a plain rollback, it is safe to repeat",
+          ...DRY_RUN,
+          ...CLIENT,
+        },
         load: async () => (await import('./functions.ts')).rollback,
       },
       {

@@ -3,13 +3,12 @@
  * (functions/).
  */
 
-import { advice, joined, type Text } from '../../base/pure/advice.ts'
+import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
 import { checkName } from '../../functions/build/names.ts'
 import {
   planRemoval,
   removeApp,
   requireApp,
-  rollBackApp,
   rolledBack,
   startApp,
 } from '../../functions/deploy/changes.ts'
@@ -24,6 +23,7 @@ import { type Access, accessOf } from '../../functions/host/access.ts'
 import { type FunctionRecord, stoppedText } from '../../functions/store/record.ts'
 import {
   addVersion,
+  earlierCode,
   functionNames,
   presentOf,
   recordAt,
@@ -39,10 +39,12 @@ import {
   type Run,
   report,
   switchFlag,
+  textFlag,
   warn,
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
+import { wholeNumber } from '../output/words.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
@@ -111,20 +113,52 @@ export function withAccess<T>(
 // --- actions -------------------------------------------------------------------------------------
 
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const given = textFlag(invocation, 'to')
+  const to = given === null ? null : wholeNumber(given, '--to')
+  const before = await presentOf(access, name)
+  const planned = (present: FunctionRecord): Promise<FunctionRecord> =>
+    to === null ? rolledBack(access, present) : rolledBackTo(access, present, to)
   if (switchFlag(invocation, 'dry-run')) {
-    const { codeOf } = await rolledBack(access, await presentOf(access, name))
+    const { codeOf } = await planned(before)
     reportsDryRun(invocation, {
       what: [`This deploys the code of version ${codeOf} of ${name} again.`],
       value: { name, codeOf },
     })
     return EXIT.ok
   }
-  const record = await rollBackApp(access, name)
+  if (before.codeOf === to)
+    return reportVersion(invocation, before, await rollout(access, before), [
+      `${name} has the code of version ${to} already, as version ${before.version}`,
+    ])
+  const newest = await earlierCode(access, name, Number.POSITIVE_INFINITY)
+  const record = await addVersion(access, name, planned)
+  if (to === null && before.codeOf > 0 && (newest?.codeOf ?? 0) > before.codeOf)
+    warn(
+      invocation.io,
+      advice`${name} was rolled back before, so this went further back, to the code of version ${record.codeOf}. To take that back: ${onCluster(`functions rollback ${name} --to ${before.codeOf}`)}`,
+    )
   const lines = [`${name} is as it was, now version ${record.version}`]
   return served(invocation, access, record, lines).catch((error) => {
-    const hint = 'Do not repeat the rollback, which would go one more version back'
+    if (to !== null) throw error
+    const hint = `Repeat the rollback only with --to ${record.codeOf}, or it goes one more version back`
     throw Object.assign(error, { hint, retriable: false })
   })
+}
+
+async function rolledBackTo(
+  access: Access,
+  present: FunctionRecord,
+  version: number,
+): Promise<FunctionRecord> {
+  const kept = await earlierCode(access, present.name, version + 1)
+  if (kept?.codeOf !== version)
+    throw new CommandError(
+      'not-found',
+      `--to must name a kept version of ${present.name} that has brought new code, but version ${version} is none`,
+      kept === null ? null : `The nearest before it is version ${kept.codeOf}`,
+    )
+  // A rollback takes the newest code before `codeOf`.
+  return rolledBack(access, { ...present, codeOf: version + 1 })
 }
 
 /** A repetition only waits for the hosts. */

@@ -19,6 +19,7 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
       'lock <name>': 'print the token, and hold the lock until this process ends',
     },
     notes: ['To hold a lock that is named list or break, write -- after the name.'],
+    warnings: { ls: 'this holds a lock named ls. The locks are listed by `lock list`' },
     flags: { ...HOLDING, ...CLIENT },
     operations: ['claim'],
     load: async () => (await import('./lock.ts')).lock,

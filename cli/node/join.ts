@@ -15,10 +15,10 @@ import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/name
 import { topicFrom } from '../../locate/named-topic.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import {
+  configFileOf,
   type GivenOptions,
   LIMITS,
   type NodeOptions,
-  printableConfig,
   resolveOptions,
   UsageError,
 } from '../../options/config.ts'
@@ -80,7 +80,7 @@ export async function launch(invocation: Invocation, wanted: Launch): Promise<nu
   if (switchFlag(invocation, 'print-config')) {
     if (settled.reading === 'former') warn(io, FORMER_WARNING)
     const masked = parsed.isPhrase ? 'a phrase' : `${parsed.text.slice(0, 7)}...`
-    printJson(io, printableConfig(options, masked))
+    printJson(io, configFileOf(options, masked))
     return EXIT.ok
   }
   if (!PLATFORMS.includes(process.platform)) {

@@ -95,7 +95,7 @@ export function configurationPage(source: Source): Page {
     blocks: [
       '## Node options',
       'A flag of `raft-p2p join` wins over its environment variable, and the variable over the JSON file of `--config FILE`. ' +
-        'An empty variable counts as unset. `--print-config` prints the result and exits.',
+        'An empty variable counts as unset. `--print-config` prints the result and exits. Its output is a valid config file: the masked `topic` is ignored, and a value that `defaults` repeats counts as not given.',
       'A duration `D` is `250ms`, `2s`, `10m`, `1h30m` or `7d`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`; ' +
         '`64M` and `64Mi` are `64MiB`, and `64MB` is 64,000,000.',
       table(['flag', 'meaning', 'default', 'range'], meaningRows()),

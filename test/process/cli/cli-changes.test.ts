@@ -123,7 +123,7 @@ cli('config get prints all settings, or one', async () => {
   const lab = await openLab()
   const config = { configIndex: 9, settings: { maxVoters: 5, replaceAfterMs: 600_000 } }
   lab.service.onAdmin = () => config
-  assert.is((await run(lab, ['config', 'get'])).stdout, 'maxVoters = 5\nreplaceAfterMs = 600000\n')
+  assert.is((await run(lab, ['config', 'get'])).stdout, 'max-voters = 5\nreplace-after = 600000\n')
   assert.is((await run(lab, ['config', 'get', 'max-voters'])).stdout, '5\n')
   assert.equal(JSON.parse((await run(lab, ['config', '--json'])).stdout), config)
   const unset = await run(lab, ['config', 'get', 'admit'])

@@ -281,7 +281,7 @@ cli('settings and leadership of a real node; the last voter cannot leave', async
   const here = ['--topic', 'only one']
   const set = await raft(['config', 'set', 'max-voters=7', 'replace-after=1m', ...here], { env })
   assert.is(set.code, 0, set.stderr)
-  assert.match(set.stdout, /^maxVoters = 7\nreplaceAfterMs = 60000\nNow 1 voter, 0 stand-bys/)
+  assert.match(set.stdout, /^max-voters = 7\nreplace-after = 60000\nNow 1 voter, 0 stand-bys/)
   await prints(['config', 'get', 'replace-after', ...here], '60000\n')
   const shown = await json(['config', 'get', ...here])
   assert.is((shown.settings as Record<string, unknown>).maxVoters, 7)

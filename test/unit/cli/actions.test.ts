@@ -53,6 +53,13 @@ test('ls, rm, singular and plural are accepted where the word is free', async ()
     assert.is((await parsed(line)).meaning, meaning, line)
 })
 
+test('lock ls and backup ls keep their meanings, and warn that they list no locks or backups', async () => {
+  assert.match((await parsed('lock ls')).stderr, /holds a lock named ls.*`lock list`/)
+  assert.match((await parsed('backup ls t')).stderr, /lists the files.*`backup list`/)
+  for (const line of ['lock ls -- make', 'locks ls', 'lock job', 'backup files t', 'backup list'])
+    assert.is((await parsed(line)).stderr, '', line)
+})
+
 test('an unknown action gets a suggestion, unless that destroys something', async () => {
   assert.match((await parsed('members promot 3')).stderr, 'members promot. Did you mean promote?')
   assert.match((await parsed('help bukcet')).stderr, 'bukcet. Did you mean bucket?')

@@ -137,7 +137,7 @@ shell('what was done is said, in a sentence or as JSON', async () => {
   assert.equal(JSON.parse(json.out), { ...RESULT, losses: [] })
   lab.service.onAdmin = () => ({ configIndex: 3, settings: { maxVoters: 5, admit: 'auto' } })
   for (const line of ['config\n', 'config get\n'])
-    assert.is((await batch(lab, line)).out, 'maxVoters = 5\nadmit = auto\n')
+    assert.is((await batch(lab, line)).out, 'max-voters = 5\nadmit = auto\n')
   lab.close()
 })
 

@@ -8,6 +8,7 @@ import { plain } from '../../../base/pure/advice.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'
 import { parseHostPort, parseNodeUrl } from '../../../options/addresses.ts'
 import {
+  configFileOf,
   envNameOf,
   gatherOptions,
   JOIN_FLAGS,
@@ -214,6 +215,20 @@ test('a printed configuration can be used as a file, and shows no topic', () => 
   assert.is(topic, 'rp1abcd...')
   const second = options({ file: JSON.parse(JSON.stringify(file)) })
   assert.equal({ ...second, explicit: null }, { ...first, explicit: null })
+})
+
+test('the output of --print-config reads back unchanged, and a default stays no choice', () => {
+  for (const flags of [{}, { listen: '0.0.0.0:7700', 'max-state': '1GiB' }, { listen: '80' }]) {
+    const first = options({ flags })
+    const second = options({ file: configFileOf(first, 'rp1abcd...') })
+    assert.equal({ ...second, explicit: null }, { ...first, explicit: null })
+    for (const flag of ['listen', 'max-state', 'log', 'log-level'])
+      assert.is(second.explicit.has(flag), first.explicit.has(flag), flag)
+  }
+  const printed = configFileOf(options(), 'a phrase')
+  const edited = options({ file: { ...printed, listen: '10.0.0.1:80' } })
+  assert.equal(edited.listen, { host: '10.0.0.1', port: 80 })
+  assert.match(refusal({ file: { ...printed, topic: 'secret-topic' } }), 'is not an option')
 })
 
 test('an empty variable counts as not set', () => {

@@ -139,7 +139,7 @@ function askApp(container: string, path: string): Promise<unknown> {
   return eventually(() => `an answer from ${url}: ${last}`, attempt).then(JSON.parse)
 }
 
-/** The lines of docs/operating/deploy.md that deploy a folder of the host. */
+/** The lines of docs/guide/docker.md that deploy a folder of the host. */
 function deployApp(): void {
   for (const command of [['deploy'], ['d1', 'migrate']]) {
     const container = ['compose', 'run', '--rm', '-v', `${APP}:/project`, 'node']
@@ -197,7 +197,7 @@ async function assertSecret(containers: readonly string[]): Promise<void> {
   }
 }
 
-/** The lines of docs/operating/deploy.md for a program on the host. */
+/** The lines of docs/guide/docker.md for a program on the host. */
 function assertAddressAndToken(container: string): void {
   assert.match(docker('compose', 'port', 'node', '7700'), /^127\.0\.0\.1:770\d$/m)
   const token = docker('compose', 'exec', 'node', 'raft-p2p', 'token').trim()

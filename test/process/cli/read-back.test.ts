@@ -1,3 +1,4 @@
+// long
 /** What commands print can be given back to them: a configuration, settings and versions. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,6 @@
 /** The part of `--help` that follows the flags or the actions. */
 import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type Entry, wordOf } from '../declaration.ts'
 import { lasting } from '../installation.ts'
@@ -12,7 +13,7 @@ const UNITS: Readonly<Record<string, string>> = {
 /** Ends a short help. `command` is the name of its command, and is omitted for the program's. */
 export function shortHelpEnd(command?: string): string {
   const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
-  const manual = fileURLToPath(new URL(`${root}/docs/README.md`, import.meta.url))
+  const manual = join(dirname(fileURLToPath(import.meta.url)), root, 'docs/README.md')
   return [
     '',
     command ? `All flags: raft-p2p ${command} --help-all` : 'All commands: raft-p2p --help-all',

@@ -22,12 +22,21 @@ const CIPHER = 'aes-256-gcm'
 const NONCE = Buffer.alloc(12)
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 
-export function masterKeyOf(secret: string, salt: string): Promise<Buffer> {
-  return new Promise((resolve, reject) =>
+/**
+ * A derivation takes a third of a second, and a command or a node opens its target several times.
+ * So the last result is kept.
+ */
+let derived: { readonly secret: string; readonly salt: string; readonly master: Buffer } | undefined
+
+export async function masterKeyOf(secret: string, salt: string): Promise<Buffer> {
+  if (derived?.secret === secret && derived.salt === salt) return derived.master
+  const master = await new Promise<Buffer>((resolve, reject) =>
     scrypt(secret.normalize(), salt, 32, SCRYPT, (error, key) =>
       error ? reject(error) : resolve(key),
     ),
   )
+  derived = { secret, salt, master }
+  return master
 }
 
 export function seal(master: Buffer | null, path: string, content: Uint8Array): Uint8Array[] {

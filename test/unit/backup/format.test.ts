@@ -9,7 +9,7 @@ import { planPrune, prune } from '../../../backup/prune.ts'
 import { readBack } from '../../../backup/read-back.ts'
 import { PATHS, Repository } from '../../../backup/repository.ts'
 import type { ReadBack } from '../../../backup/schedule.ts'
-import { seal, unseal } from '../../../backup/sealing.ts'
+import { masterKeyOf, seal, unseal } from '../../../backup/sealing.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
 import { CONFIG_FILES } from '../../../backup/target.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
@@ -79,6 +79,14 @@ test('Web Crypto opens a file by docs/internals/backups.md', async () => {
     file.subarray(16),
   )
   assert.is(JSON.parse(`${Buffer.from(plain)}`).chunkBytes, 18_000)
+})
+
+test('a master key is derived once, and never serves another key or salt', async () => {
+  const first = await masterKeyOf('key', 'salt')
+  assert.is(await masterKeyOf('key', 'salt'), first)
+  const ofOtherSalt = await masterKeyOf('key', 'other salt')
+  assert.not.ok(ofOtherSalt.equals(first))
+  assert.not.ok((await masterKeyOf('other key', 'other salt')).equals(ofOtherSalt))
 })
 
 test('a file that is changed, cut off or moved does not open', () => {

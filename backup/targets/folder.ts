@@ -1,13 +1,24 @@
 /** Backups in a folder, which may be the mount point of a disk that comes and goes. */
 import { randomUUID } from 'node:crypto'
-import { lchown, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import fs from 'node:fs'
+import { lchown, mkdir, readdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
 import { CommandError } from '../../base/command-error.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
+import { writeAll } from '../../objects/chunks/file-parts.ts'
 import { CONFIG_FILE, CONFIG_FILES, type Target } from '../target.ts'
+
+// A target may have many small files, for which `node:fs/promises` takes more CPU time than these.
+const open = promisify(fs.open)
+const close = promisify(fs.close)
+const fsync = promisify(fs.fsync)
+const readFile = promisify(fs.readFile)
+const rename = promisify(fs.rename)
+const stat = promisify(fs.stat)
 
 export class FolderTarget implements Target {
   readonly #root: string
@@ -33,21 +44,25 @@ export class FolderTarget implements Target {
       const owner = await this.#requireMounted()
       const target = join(this.#root, path)
       const temporary = `${target}.${randomUUID()}.tmp`
-      const made = await mkdir(dirname(target), { recursive: true, mode: 0o700 })
-      const file = await open(temporary, 'wx', 0o600)
+      let made: string | undefined
+      const file = await open(temporary, 'wx', 0o600).catch(async (error) => {
+        if (error.code !== 'ENOENT') throw error
+        made = await mkdir(dirname(target), { recursive: true, mode: 0o700 })
+        return open(temporary, 'wx', 0o600)
+      })
       try {
         // Under sudo, the user who has prepared the target must own what is made in it.
         if (owner?.uid && process.geteuid?.() === 0)
           for (let one = temporary; one.length >= (made ?? temporary).length; one = dirname(one))
             await lchown(one, owner.uid, owner.gid).catch(() => {})
-        for (const part of parts) await file.writeFile(part)
-        await file.sync().catch(unlessUnsupported)
+        await writeAll(file, parts, 0)
+        await fsync(file).catch(unlessUnsupported)
         await rename(temporary, target)
       } catch (error) {
         await rm(temporary, { force: true })
         throw error
       } finally {
-        await file.close()
+        await close(file)
       }
       for (let synced = target; synced.length >= (made ?? target).length; synced = dirname(synced))
         await syncFolder(dirname(synced)).catch(unlessUnsupported)

@@ -44,7 +44,7 @@ export function sizeOf(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0)
 }
 
-async function writeAll(file: number, pieces: Pieces, start: number): Promise<void> {
+export async function writeAll(file: number, pieces: Pieces, start: number): Promise<void> {
   const left = pieces.filter(({ length }) => length > 0)
   for (let at = start; left.length > 0; ) {
     const some = left.splice(0, PIECES_MAX)

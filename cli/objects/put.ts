@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises'
 import { basename, extname } from 'node:path'
 import { lookup } from 'mime-types'
 import { sizeText } from '../../diagnosis/finding.ts'
+import type { ObjectPath } from '../../options/object-paths.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
 import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
@@ -12,7 +13,7 @@ import { putFolder } from './folders/put-folder.ts'
 import { asFolder, isFolder, pathOf, pathText } from './paths.ts'
 import { withFiles } from './requests.ts'
 import { send, stallMsOf } from './transfer.ts'
-import { openSource } from './upload-source.ts'
+import { openSource, type Source } from './upload-source.ts'
 
 export const put: Run = async (invocation) => {
   const [file = '', destination] = invocation.args
@@ -31,6 +32,15 @@ export const put: Run = async (invocation) => {
     )
   }
   const source = await openSource(invocation.io, file)
+  return putOne(invocation, given, file, source).finally(source.close)
+}
+
+async function putOne(
+  invocation: Invocation,
+  given: ObjectPath,
+  file: string,
+  source: Source,
+): Promise<number> {
   refuseFolderFlags(invocation, `${source.name} is one file`)
   if (isFolder(given) && !source.isRepeatable) {
     throw new UsageError(

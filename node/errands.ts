@@ -59,7 +59,7 @@ async function planRollback(access: Access, name: string) {
 async function rollBack(access: Access, name: string, ifVersion: number | undefined) {
   const { rollBackApp } = await import('../functions/deploy/changes.ts')
   const { rollout } = await import('../functions/deploy/rollout.ts')
-  const record = await rollBackApp(access, name, ifVersion)
+  const record = await rollBackApp(access, name, { ifVersion })
   // The version is stored by now. An error would invite a repetition, which goes further back.
   const warnings = await rollout(access, record).then(
     (hosts) =>

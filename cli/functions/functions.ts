@@ -6,9 +6,12 @@
 import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
 import { checkName } from '../../functions/build/names.ts'
 import {
+  hasCodeOf,
+  isRolledBack,
   planRemoval,
   removeApp,
   requireApp,
+  rollBackApp,
   rolledBack,
   startApp,
 } from '../../functions/deploy/changes.ts'
@@ -23,7 +26,6 @@ import { type Access, accessOf } from '../../functions/host/access.ts'
 import { type FunctionRecord, stoppedText } from '../../functions/store/record.ts'
 import {
   addVersion,
-  earlierCode,
   functionNames,
   presentOf,
   recordAt,
@@ -114,51 +116,33 @@ export function withAccess<T>(
 
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const given = textFlag(invocation, 'to')
-  const to = given === null ? null : wholeNumber(given, '--to')
+  const to = given === null ? undefined : wholeNumber(given, '--to')
   const before = await presentOf(access, name)
-  const planned = (present: FunctionRecord): Promise<FunctionRecord> =>
-    to === null ? rolledBack(access, present) : rolledBackTo(access, present, to)
   if (switchFlag(invocation, 'dry-run')) {
-    const { codeOf } = await planned(before)
+    const { codeOf } = await rolledBack(access, before, to)
     reportsDryRun(invocation, {
       what: [`This deploys the code of version ${codeOf} of ${name} again.`],
       value: { name, codeOf },
     })
     return EXIT.ok
   }
-  if (before.codeOf === to)
+  if (hasCodeOf(before, to))
     return reportVersion(invocation, before, await rollout(access, before), [
       `${name} has the code of version ${to} already, as version ${before.version}`,
     ])
-  const newest = await earlierCode(access, name, Number.POSITIVE_INFINITY)
-  const record = await addVersion(access, name, planned)
-  if (to === null && before.codeOf > 0 && (newest?.codeOf ?? 0) > before.codeOf)
+  const goesFurther = to === undefined && (await isRolledBack(access, before))
+  const record = await rollBackApp(access, name, { to })
+  if (goesFurther)
     warn(
       invocation.io,
       advice`${name} was rolled back before, so this went further back, to the code of version ${record.codeOf}. To take that back: ${onCluster(`functions rollback ${name} --to ${before.codeOf}`)}`,
     )
   const lines = [`${name} is as it was, now version ${record.version}`]
   return served(invocation, access, record, lines).catch((error) => {
-    if (to !== null) throw error
+    if (to !== undefined) throw error
     const hint = `Repeat the rollback only with --to ${record.codeOf}, or it goes one more version back`
     throw Object.assign(error, { hint, retriable: false })
   })
-}
-
-async function rolledBackTo(
-  access: Access,
-  present: FunctionRecord,
-  version: number,
-): Promise<FunctionRecord> {
-  const kept = await earlierCode(access, present.name, version + 1)
-  if (kept?.codeOf !== version)
-    throw new CommandError(
-      'not-found',
-      `--to must name a kept version of ${present.name} that has brought new code, but version ${version} is none`,
-      kept === null ? null : `The nearest before it is version ${kept.codeOf}`,
-    )
-  // A rollback takes the newest code before `codeOf`.
-  return rolledBack(access, { ...present, codeOf: version + 1 })
 }
 
 /** A repetition only waits for the hosts. */

@@ -11,6 +11,11 @@ export interface AppChangeOptions extends AppOptions {
   readonly dryRun?: boolean | undefined
 }
 
+export interface RollbackOptions extends AppChangeOptions {
+  /** The kept version whose code is deployed again. With it, a repetition changes nothing. */
+  readonly to?: number | undefined
+}
+
 /**
  * The flags of `deploy`. An omitted setting comes from the wrangler file, or else stays as it is.
  * Null or an empty list clears one.

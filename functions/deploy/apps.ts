@@ -28,8 +28,17 @@ import type {
   AppInfo,
   AppOptions,
   DeployOptions,
+  RollbackOptions,
 } from './app-types.ts'
-import { planRemoval, removeApp, requireApp, rollBackApp, rolledBack, startApp } from './changes.ts'
+import {
+  hasCodeOf,
+  planRemoval,
+  removeApp,
+  requireApp,
+  rollBackApp,
+  rolledBack,
+  startApp,
+} from './changes.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from './deploy.ts'
 import type { Choices } from './release.ts'
 import { rollout } from './rollout.ts'
@@ -47,6 +56,10 @@ const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }
 const STRINGS: Kind = { wanted: 'a list of strings', fits: listOf(text(Infinity), Infinity) }
 const CALL: Rules<AppOptions> = { signal: SIGNAL }
 const CHANGE: Rules<AppChangeOptions> = { ...CALL, dryRun: BOOLEAN }
+const ROLLBACK: Rules<RollbackOptions> = {
+  ...CHANGE,
+  to: { wanted: 'an integer of at least 1', fits: integer(1, Number.MAX_SAFE_INTEGER) },
+}
 const DEPLOY: Rules<DeployOptions> = {
   ...CHANGE,
   name: STRING,
@@ -106,11 +119,16 @@ export class Apps {
     return { ...changeOf(record, warnings), urls: workingUrls(built.plan, urls), problems, losses }
   }
 
-  /** Deploys the previous code again. Each further rollback goes one more version back. */
-  async rollback(name: string, options: AppChangeOptions = {}): Promise<AppChange> {
-    const { access, present, warnings } = await this.#find('rollback', name, options, CHANGE)
-    if (options.dryRun) return rolledBack(access, present).then(() => changeOf(present, warnings))
-    return served(access, await rollBackApp(access, name, present.version), options, warnings)
+  /** Deploys the previous code again. Without `to`, each further call goes one more version back. */
+  async rollback(name: string, options: RollbackOptions = {}): Promise<AppChange> {
+    const { access, present, warnings } = await this.#find('rollback', name, options, ROLLBACK)
+    const to = options.to ?? undefined
+    if (options.dryRun)
+      return rolledBack(access, present, to).then(() => changeOf(present, warnings))
+    const record = hasCodeOf(present, to)
+      ? present
+      : await rollBackApp(access, name, { to, ifVersion: present.version })
+    return served(access, record, options, warnings)
   }
 
   /** Starts a copy that an undo has made, or ends a pause. */

@@ -41,10 +41,24 @@ export async function requireApp(access: Access, name: string): Promise<void> {
     throw new CommandError('not-found', `there is no function ${name}`)
 }
 
-/** Returns the version that a rollback of `present` would store. Its `codeOf` names the code. */
-export async function rolledBack(access: Access, present: FunctionRecord): Promise<FunctionRecord> {
+/**
+ * Returns the version that a rollback of `present` would store. Its `codeOf` names the code: that
+ * of version `to`, or else the previous one.
+ */
+export async function rolledBack(
+  access: Access,
+  present: FunctionRecord,
+  to?: number,
+): Promise<FunctionRecord> {
   const { name } = present
-  const earlier = await earlierCode(access, name, present.codeOf || Number.POSITIVE_INFINITY)
+  const before = to === undefined ? present.codeOf || Number.POSITIVE_INFINITY : to + 1
+  const earlier = await earlierCode(access, name, before)
+  if (to !== undefined && earlier?.codeOf !== to)
+    throw new CommandError(
+      'not-found',
+      `a rollback must name a kept version of ${name} that has brought new code, but version ${to} is none`,
+      earlier === null ? null : `The nearest before it is version ${earlier.codeOf}`,
+    )
   const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
   if (earlier === null)
     throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
@@ -71,17 +85,31 @@ export async function rolledBack(access: Access, present: FunctionRecord): Promi
   }
 }
 
+/** Whether a rollback to version `to` has nothing to do. */
+export function hasCodeOf({ codeOf }: FunctionRecord, to: number | undefined): boolean {
+  return codeOf > 0 && codeOf === to
+}
+
+/** Whether an earlier rollback has brought the code, so that the next one goes further back. */
+export async function isRolledBack(
+  access: Access,
+  { name, codeOf }: FunctionRecord,
+): Promise<boolean> {
+  const newest = await earlierCode(access, name, Number.POSITIVE_INFINITY)
+  return codeOf > 0 && (newest?.codeOf ?? 0) > codeOf
+}
+
 /**
- * Deploys the previous code again. Each further rollback goes one more version back, so only one
- * with `ifVersion` is safe to repeat.
+ * Deploys the previous code again, or that of version `to`. Each further rollback goes one more
+ * version back, so only one with `to` or `ifVersion` is safe to repeat.
  */
 export function rollBackApp(
   access: Access,
   name: string,
-  ifVersion?: number,
+  { to, ifVersion }: Readonly<Partial<Record<'to' | 'ifVersion', number | undefined>>>,
 ): Promise<FunctionRecord> {
   return addVersion(access, name, (present) => {
-    if ((ifVersion ?? present.version) === present.version) return rolledBack(access, present)
+    if ((ifVersion ?? present.version) === present.version) return rolledBack(access, present, to)
     throw new CommandError(
       'compare-failed',
       `${name} must be at version ${ifVersion}, but is at ${present.version}, so nothing was changed`,

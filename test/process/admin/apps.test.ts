@@ -73,6 +73,18 @@ test('an app is deployed, changed, rolled back and removed, and a dry run does n
   assert.equal(await apps.list(), [])
 })
 
+test('a rollback with `to` can be repeated', async () => {
+  for (const word of ['one', 'two', 'three']) {
+    writeFiles(cwd, { 'again.js': saying(word) })
+    await apps.deploy(join(cwd, 'again.js'), { name: 'again' })
+  }
+  assert.is(await visit(await apps.rollback('again', { to: 1 })), 'one,,')
+  assert.is((await apps.rollback('again', { to: 1 })).version, 4)
+  assert.match(await failure(apps.rollback('again', { to: 4 })), 'version 4 is none')
+  assert.match(await failure(apps.rollback('again', { to: '2' } as never)), /TypeError.*to/)
+  await apps.remove('again')
+})
+
 test('bad input and an aborted signal store nothing', async () => {
   assert.match(await failure(apps.deploy(shop, { dryrun: true } as never)), /TypeError.*dryrun/)
   assert.match(await failure(apps.deploy(shop, { port: 0 })), /TypeError.*port/)

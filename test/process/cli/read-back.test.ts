@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { keyOf } from '../../../functions/store/record.ts'
 import {
   cleanUp,
   eventually,
@@ -11,6 +12,7 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
+import { writeFiles } from '../../support/project-files.ts'
 
 const [data, cwd] = [temporaryDirectory(), temporaryDirectory()]
 const env = { RAFT_P2P_DATA: data, RAFT_P2P_DATA_ROOT: temporaryDirectory() }
@@ -73,6 +75,22 @@ test('a rollback with --to can be repeated, and one without warns that it goes f
   assert.match((await run('functions rollback shop --to 9', 3)).stderr, 'version 9')
   assert.is(await present(), '6')
   assert.match((await run('functions rollback shop --dry-run')).stdout, 'code of version 2')
+})
+
+test('--to brings back a deleted app that has Durable Object classes', async () => {
+  writeFiles(cwd, {
+    'rooms/main.js': 'export class Room {}\nexport default { fetch: () => new Response() }',
+    'rooms/wrangler.json': JSON.stringify({
+      name: 'rooms',
+      main: 'main.js',
+      compatibility_date: '2025-01-01',
+      durable_objects: { bindings: [{ name: 'ROOM', class_name: 'Room' }] },
+      migrations: [{ tag: 'v1', new_sqlite_classes: ['Room'] }],
+    }),
+  })
+  await run('deploy rooms')
+  await run(`del ${keyOf('rooms')}`)
+  assert.match((await run('functions rollback rooms --to 1')).stdout, 'now version 2')
 })
 
 test.run()

@@ -9,7 +9,7 @@ import { makeInvitation } from '../../client/admin/members.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { isLoopback } from '../../discovery/addresses.ts'
+import { bareHost, isLoopback } from '../../discovery/addresses.ts'
 import { flagsToReach } from '../../locate/find-cluster.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import type { GivenOptions, NodeOptions } from '../../options/config.ts'
@@ -91,11 +91,17 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
     `The cluster's secret is in ${pastablePath(secretFile, io.env)}. Keep a copy elsewhere.`,
     'Next steps, in another terminal:',
     ...steps.flatMap(({ text, command }) => [`  ${text}:`, `    ${command}`]),
-    ...(isLoopback(options.listen.host) && options.advertise.length === 0
-      ? ['  Other machines cannot reach this node while --listen is a loopback address.']
-      : []),
+    ...loopbackNote(started),
     '',
   ])
+}
+
+function loopbackNote({ node, options }: Started): string[] {
+  if (options.advertise.length > 0) return []
+  if (isLoopback(options.listen.host))
+    return ['  Other machines cannot reach this node while --listen is a loopback address.']
+  if (options.dht === 'public' || !isLoopback(bareHost(node.url))) return []
+  return ['  This machine has no network address yet. In that line, put it in place of 127.0.0.1.']
 }
 
 /**

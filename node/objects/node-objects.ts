@@ -71,7 +71,8 @@ export class NodeObjects implements Feature {
   #port: S3Port | null = null
   #loopbackPort: S3Port | null = null
   #proxiesPort: S3Port | null = null
-  #url: string | undefined
+  /** It reads the machine's addresses at each call, because the network may come up late. */
+  #url: () => string = () => ''
   #upkeep: Promise<void> | null = null
 
   constructor(parts: NodeObjectsParts) {
@@ -103,7 +104,7 @@ export class NodeObjects implements Feature {
     this.#keys = new AccessKeys(parts.runtime, parts.topicKey)
     this.#calls.handle(CHUNKS_PROTOCOL, (question) => this.#store.copies.answer([question]))
     parts.posts.handler = (question) => this.#store.copies.answer(question)
-    this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url ?? '')
+    this.#calls.handle(ENDPOINT_PROTOCOL, () => this.#url())
   }
 
   /**
@@ -122,13 +123,12 @@ export class NodeObjects implements Feature {
       s3 === true ? Array.from({ length: 10 }, (_, at) => S3_PORT + at) : [s3.port],
       '--s3 HOST:PORT',
     )
-    const [own = ''] = reachableUrls({
-      host,
-      port,
-      advertise: host === listen.host ? advertise : [],
-    })
-    this.#url = `${tls === null ? 'http' : 'https'}://${new URL(own).hostname}:${port}`
-    this.#parts.log('info', 's3.listening', { url: this.#url })
+    const listener = { host, port, advertise: host === listen.host ? advertise : [] }
+    this.#url = () => {
+      const [own = ''] = reachableUrls(listener)
+      return `${tls === null ? 'http' : 'https'}://${new URL(own).hostname}:${port}`
+    }
+    this.#parts.log('info', 's3.listening', { url: this.#url() })
   }
 
   /** Opens a further port, without TLS, for the functions of this machine. */
@@ -208,11 +208,11 @@ export class NodeObjects implements Feature {
   }
 
   status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {
-    const catalog = this.#catalog
+    const [catalog, s3Url] = [this.#catalog, this.#url()]
     return {
       ...(catalog && healthOf(this.#host, catalog, sight, this.#progress.status)),
       ...(catalog && pointsStatusOf(this.#host, catalog)),
-      ...(this.#url && { s3Url: this.#url }),
+      ...(s3Url && { s3Url }),
     }
   }
 
@@ -309,7 +309,7 @@ export class NodeObjects implements Feature {
     return {
       accessKey,
       secretKey: key.secret,
-      endpoints: [this.#url ?? '', ...urls].filter(Boolean),
+      endpoints: [this.#url(), ...urls].filter(Boolean),
     }
   }
 }

@@ -152,7 +152,7 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
     async load() {
       const { withClient } = await import('./connect/with-client.ts')
       const { mayProceed, needsPlan } = await import('./output/confirm.ts')
-      return async (invocation) => {
+      const onCommandLine: Run = async (invocation) => {
         const given = await read(invocation)
         return withClient(invocation, role, async (client, view) => {
           const planned = needsPlan(invocation) ? await plan?.(client, given) : undefined
@@ -160,6 +160,8 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
           return planned?.run ? planned.run(client, view) : run(client, given, view)
         })
       }
+      if (flags?.stale === undefined) return onCommandLine
+      return (await import('./connect/stale-hint.ts')).suggestingStale(onCommandLine)
     },
     shell: { ...shell, load: async () => (line) => inShell(shell.read(line)) },
   }

@@ -37,6 +37,10 @@ export async function printLogs(
   const { stderr } = invocation.io
   const wanted = wantedOf(invocation, name)
   if ((await hostsOf(access)).length === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
+  // A host's key ends with its lease, so only the membership tells of a machine that is down.
+  const down = (await access.client.status()).members.filter(({ link }) => link === 'down')
+  for (const member of down)
+    stderr.write(`${escapeControls(member.name)} is down, so any lines that it has are missing\n`)
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
   const { lines, silent } = await storedLogs(access, wanted, { waitMs: timeoutOf(invocation) })
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)

@@ -19,6 +19,7 @@ import {
   UsageError,
 } from '../command.ts'
 import { mayRun } from '../connect/operation.ts'
+import { suggestingStale } from '../connect/stale-hint.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 import { bucketOf, type ObjectPath, pathOf, pathText } from './paths.ts'
@@ -40,7 +41,7 @@ export const create: Run = async (invocation) => {
   })
 }
 
-export const list: Run = (invocation) =>
+export const list: Run = suggestingStale((invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets.list', {})
     const isLimited = buckets.some((one) => limitsText(one) !== 'none')
@@ -70,7 +71,8 @@ export const list: Run = (invocation) =>
             rows,
           ),
     )
-  })
+  }),
+)
 
 export function setPublic(isPublic: boolean): Run {
   return async (invocation) => {

@@ -46,7 +46,7 @@ export const BUCKET: CommandGroup = {
     {
       usage: 'bucket list',
       help: 'list the buckets with their sizes',
-      flags: CLIENT,
+      flags: { ...STALE, ...CLIENT },
       load: async () => (await import('./bucket.ts')).list,
     },
     {

@@ -18,13 +18,13 @@ import {
   switchFlag,
   UsageError,
 } from '../command.ts'
+import { suggestingStale } from '../connect/stale-hint.ts'
 import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, pagesOf, withFiles } from './requests.ts'
-import { suggestingStale } from './stale.ts'
 
 const RECURSIVE = 'Remove all objects of a bucket or folder with --recursive'
 

@@ -1,9 +1,8 @@
-/** `--stale` of `files get` and `files ls`. It holds for each read on the command's connections. */
-import { messageIn } from '../../base/pure/advice.ts'
+/** `--stale` of the commands for files. It holds for each read on the command's connections. */
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import type { Staleness } from '../../protocol/objects.ts'
-import { CommandError, failureOf, type Invocation, type Run, switchFlag, warn } from '../command.ts'
+import { type Invocation, switchFlag, warn } from '../command.ts'
 
 /** A member that follows a leader lags by less than this, which is not worth a warning. */
 const CURRENT_MS = 2000
@@ -32,17 +31,4 @@ export async function withStaleReads<Answer>(
     ageMs === null ? 'recent changes' : `the changes of the last ${durationText(ageMs)}`
   warn(invocation.io, `this member is not up to date, so ${changes} may be missing`)
   return answer
-}
-
-/** Makes a command name `--stale` when it fails for lack of a majority. */
-export function suggestingStale(run: Run): Run {
-  return async (invocation) => {
-    try {
-      return await run(invocation)
-    } catch (error) {
-      const { code } = failureOf(error)
-      if (code !== 'no-leader' || switchFlag(invocation, 'stale')) throw error
-      throw new CommandError(code, messageIn(error), 'To read what this member has, add --stale')
-    }
-  }
 }

@@ -25,6 +25,9 @@ import { requireRoom } from './room.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
 import type { Wanted, When } from './wanted.ts'
 
+const IN_BACKUPS =
+  'A backup may have what no point has: add --from TARGET, or --from backup for the scheduled target.'
+
 export interface Outcome {
   readonly summary: Omit<UndoResult, 'plan' | 'planId' | 'warnings'>
   readonly plan: readonly Text[]
@@ -145,7 +148,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
     throw new CommandError(
       'not-found',
       `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
-      joined(['Check the spelling.', ...remedy], '\n'),
+      joined(['Check the spelling.', ...remedy, ...(noun === 'point' ? [IN_BACKUPS] : [])], '\n'),
     )
   const plan = [
     `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,

@@ -2,10 +2,20 @@
 import { stat } from 'node:fs/promises'
 import { basename, extname } from 'node:path'
 import { lookup } from 'mime-types'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
+import { pastable } from '../../options/data-flag.ts'
 import type { ObjectPath } from '../../options/object-paths.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
-import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
+import {
+  CommandError,
+  failureOf,
+  type Invocation,
+  type Run,
+  report,
+  textFlag,
+  UsageError,
+} from '../command.ts'
 import { withProgress } from '../output/progress.ts'
 import { folderCopyOf } from './folders/copy-all.ts'
 import { exclusionOf, refuseFolderFlags } from './folders/exclusions.ts'
@@ -15,7 +25,17 @@ import { withFiles } from './requests.ts'
 import { send, stallMsOf } from './transfer.ts'
 import { openSource, type Source } from './upload-source.ts'
 
-export const put: Run = async (invocation) => {
+export const put: Run = (invocation) =>
+  store(invocation).catch((error) => {
+    // The node's message also serves S3 clients, and does not name the bucket.
+    const { code, message } = failureOf(error)
+    if (code !== 'not-found' || !message.includes('the bucket does not exist')) throw error
+    const { bucket } = pathOf(invocation.args[1])
+    const hint = advice`Create it with: ${onCluster(`bucket create ${pastable(bucket)}`)}`
+    throw new CommandError(code, `the bucket ${bucket} does not exist`, hint)
+  })
+
+async function store(invocation: Invocation): Promise<number> {
   const [file = '', destination] = invocation.args
   const given = pathOf(destination)
   if (file !== '-' && (await stat(file).catch(() => null))?.isDirectory()) {

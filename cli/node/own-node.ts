@@ -29,10 +29,11 @@ import {
 } from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
-import { drainBeforeLeaving } from '../objects/drain.ts'
+import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { serviceCommand } from '../service/systemd.ts'
+import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
 import { votesAfterLeaving } from './one-voter.ts'
+import { whatStays } from './remains.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
@@ -102,12 +103,16 @@ async function waitUntilStopped(
 export const leave: Run = async (invocation) => {
   const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
-  const votes = await votesAfterLeaving(invocation, await statusOf(node, timeoutOf(invocation)))
+  const { status, chunks } = await stateOf(invocation, node)
+  const votes = await votesAfterLeaving(invocation, status)
+  if (switchFlag(invocation, 'dry-run')) await tryLeaving(invocation, node, status, votes.oneVoter)
+  const remains = whatStays(path, serviceTopicPath(invocation.io.env, path))
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
     advice`To stop it and keep it a member: ${locally(`stop ${dataFlag(path)}`)}`,
     ...votes.lines,
-    ...(switchFlag(invocation, 'dry-run') ? await tryLeaving(invocation, node) : []),
+    ...chunks,
+    ...remains,
   ]
   if (!(await mayProceed(invocation, { what, value: { data: path } }))) return EXIT.ok
   const client = await openNode(node, timeoutOf(invocation))
@@ -121,30 +126,45 @@ export const leave: Run = async (invocation) => {
     `The node of ${path} has left${clusterId === null ? '' : ` ${clusterId}`}.`,
     `Its data now lies in ${archived}; the same join starts blank.`,
     ...votes.lines,
+    ...remains,
   ])
 }
 
-async function statusOf(node: NodeDirectory, timeoutMs: number): Promise<NodeStatus> {
-  const client = await openNode(node, timeoutMs)
-  return client.status().finally(() => client.close())
-}
-
-/** Throws if the cluster would refuse the removal. Returns what becomes of the node's chunks. */
-async function tryLeaving(invocation: Invocation, node: NodeDirectory): Promise<string[]> {
+async function stateOf(
+  invocation: Invocation,
+  node: NodeDirectory,
+): Promise<{ status: NodeStatus; chunks: string[] }> {
   const client = await openNode(node, timeoutOf(invocation))
   try {
-    const [status, isDrained] = [await client.status(), switchFlag(invocation, 'drain')]
-    const id = status.memberId ?? 0
-    // A drain moves the last copies away first, so they are no obstacle.
-    const removal = { id, loseData: isDrained }
-    const { losses } = await withHint(dryRun(client, 'members.remove', removal), 'leader')
-    const chunks = losses.filter(({ kind }) => kind === 'copies')
-    return chunks.map(({ text }) =>
-      isDrained ? 'Its chunks move to the other members first.' : text,
-    )
+    const status = await client.status()
+    return { status, chunks: await chunksOnLeaving(invocation, client, status) }
   } finally {
     client.close()
   }
+}
+
+/** Throws if the cluster would refuse the removal. */
+async function tryLeaving(
+  invocation: Invocation,
+  node: NodeDirectory,
+  { memberId, members }: NodeStatus,
+  oneVoter: boolean,
+): Promise<void> {
+  const client = await openNode(node, timeoutOf(invocation))
+  // A drain moves the last copies away first, so they are no obstacle.
+  const removal = { id: memberId ?? 0, loseData: switchFlag(invocation, 'drain') }
+  const attempt = async (): Promise<void> => {
+    const { voters } = await dryRun(client, 'members.remove', removal)
+    // Only a real change waits for the answers of the voters that stay (rule 34).
+    const off = members.filter((one) => voters.includes(one.memberId) && one.link === 'down')
+    const needed = oneVoter ? 1 : Math.floor(voters.length / 2) + 1
+    if (voters.length - off.length >= needed) return
+    throw new CommandError(
+      'unsafe',
+      `a majority of the voters that stay must answer, but this node does not reach ${off.map(({ name }) => name).join(', ')}`,
+    )
+  }
+  await withHint(attempt(), 'leader').finally(() => client.close())
 }
 
 async function askToLeave(

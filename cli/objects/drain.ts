@@ -76,18 +76,35 @@ function requireWayOut(
   )
 }
 
+/** Says what becomes of the chunks of a node that leaves. Throws if `--drain` cannot move them. */
+export async function chunksOnLeaving(
+  invocation: Invocation,
+  client: Client,
+  status: NodeStatus,
+): Promise<string[]> {
+  const members = [status.memberId ?? 0]
+  const warnings = copyLosses(status, members).map(({ text }) => text)
+  if (warnings.length === 0 || !switchFlag(invocation, 'drain')) return warnings
+  await checkDrain(client, members)
+  return ['Its chunks move to the other members first.']
+}
+
+function drainOf(members: readonly number[]): LayoutChange {
+  return { members: members.map(String), settings: { isDraining: true } }
+}
+
+function checkDrain(client: Client, members: readonly number[]): Promise<unknown> {
+  return callAdmin(client, 'layout.plan', { ...drainOf(members), after: '~' })
+}
+
 /** Drains the client's node if `--drain` or the user says so, and otherwise warns of its chunks. */
 export async function drainBeforeLeaving(invocation: Invocation, client: Client): Promise<void> {
   const status = await client.status()
   const members = [status.memberId ?? 0]
   const warning = copyLosses(status, members)[0]?.text
   if (warning === undefined) return
-  const change = { members: members.map(String), settings: { isDraining: true } }
   if (!switchFlag(invocation, 'drain')) {
-    const refusal = await callAdmin(client, 'layout.plan', { ...change, after: '~' }).then(
-      () => null,
-      failureOf,
-    )
+    const refusal = await checkDrain(client, members).then(() => null, failureOf)
     if (refusal !== null)
       return warn(
         invocation.io,
@@ -100,7 +117,7 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
       )
     if (!(await offer(invocation, warning, 'Move them to the other members first?'))) return
   }
-  await callAdmin(client, 'layout.set', change)
+  await callAdmin(client, 'layout.set', drainOf(members))
   markDone(invocation, 'the member is set to drain')
   await untilDrained(invocation, client, members)
 }

@@ -19,6 +19,7 @@ import {
   switchFlag,
   warn,
 } from '../command.ts'
+import { whatStays } from '../node/remains.ts'
 import { markIn } from '../node/stay-left.ts'
 import { mayProceed, reportsDryRun } from '../output/confirm.ts'
 import { droppedFrom, OWN_FLAGS, settingsOf } from './kept.ts'
@@ -113,8 +114,10 @@ export const uninstall: Run = async (invocation) => {
       ' ',
     )
   const again = advice`To install it again: ${systemd.isSystem ? advice`sudo ${commandOf('service install')} --run-as ${pastable(user)}` : commandOf('service install')}`
+  const remains = whatStays(data, systemd.topicPath)
   const what = [
     `This stops the node of ${data}, and removes ${systemd.unitPath}. The data stays.`,
+    ...remains,
     again,
   ]
   if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
@@ -122,9 +125,13 @@ export const uninstall: Run = async (invocation) => {
   rmSync(systemd.unitPath)
   systemd.control('daemon-reload')
   if (existsSync(markIn(data)))
-    return report(invocation, { data }, ['The service is removed. Its node had left the cluster.'])
+    return report(invocation, { data }, [
+      'The service is removed. Its node had left the cluster.',
+      ...remains,
+    ])
   return report(invocation, { data }, [
     'The service is removed. The node has stopped, and keeps its data and its membership.',
+    ...remains,
     advice`To start it by hand as ${user}: ${commandOf('join')}`,
     again,
   ])

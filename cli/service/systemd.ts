@@ -52,6 +52,16 @@ export function serviceCommand(env: Io['env'], data: string): Text | null {
   return unit === undefined ? null : commandFor(unit)
 }
 
+/** Returns the copy of the secret that the service of this data directory has, or null. */
+export function serviceTopicPath(env: Io['env'], data: string): string | null {
+  const unit = installedServices(env).find((one) => one.data === data)
+  return unit === undefined ? null : topicPathOf(unit, env)
+}
+
+function topicPathOf({ isSystem }: { readonly isSystem: boolean }, env: Io['env']): string {
+  return join(isSystem ? '/etc' : configFolderOf(env), 'raft-p2p/topic')
+}
+
 /** Returns the program's output. Throws CommandError with its message. */
 export function runProgram(program: string, ...args: readonly string[]): string {
   const env = { XDG_RUNTIME_DIR: `/run/user/${process.getuid?.()}`, ...process.env }
@@ -72,7 +82,7 @@ export class Systemd {
 
   constructor(env: Io['env']) {
     this.unitPath = this.isSystem ? SYSTEM_UNIT : userUnitOf(env)
-    this.topicPath = join(this.isSystem ? '/etc' : configFolderOf(env), 'raft-p2p/topic')
+    this.topicPath = topicPathOf(this, env)
   }
 
   get logCommand(): string {

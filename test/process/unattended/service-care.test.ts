@@ -93,7 +93,10 @@ withSystemd('a second install keeps each setting, or names it', async () => {
     await attic.run('sudo', `! ${INSTALL} --tls-cert gone --tls-key gone`),
     'would not start',
   )
-  await attic.run('sudo', 'raft-p2p service uninstall --dry-run')
+  assert.match(
+    await attic.run('sudo', 'raft-p2p service uninstall --dry-run'),
+    /secret stays .*\/etc\/raft-p2p\/topic.*token rotate --revoke/s,
+  )
   assert.is(await unit(), first)
   await paste(attic, await attic.run('sudo', 'raft-p2p service uninstall'))
   assert.is(await unit(), first)

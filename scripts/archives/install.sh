@@ -13,6 +13,7 @@ unset CDPATH TAR_OPTIONS
 USAGE='usage: sh install.sh ARCHIVE [--prefix DIR] [--sha256 HEX]
   --prefix DIR   where to install (default: ~/.local, and for root /usr/local)
   --sha256 HEX   the checksum of the archive (default: from SHA256SUMS beside it)'
+NEEDS_64_BITS='a 64-bit operating system is required, but this one has 32 bits. Nothing was installed'
 
 fail() {
   printf 'install.sh: %s\n' "$1" >&2
@@ -70,9 +71,12 @@ check_sum() {
     source=$(dirname -- "$archive")/SHA256SUMS
     [ -f "$source" ] || fail "a checksum is required, but there is no $source. Copy it there, or give --sha256 HEX"
     # The names do not count, because a browser renames a second download.
-    wanted=$(cut -c 1-64 <"$source")
+    wanted=$(cat "$source")
   fi
-  printf '%s\n' "$wanted" | grep -qix "$found" ||
+  # A sum may stand after a BOM or `sha256:`, or at the end of a line in the BSD form.
+  sums=$(printf '%s\n' "$wanted" | LC_ALL=C grep -aoE '[0-9A-Fa-f]{64,}') ||
+    fail "$source must have a checksum of 64 hex digits, but has none"
+  printf '%s\n' "$sums" | grep -qix "$found" ||
     fail "the checksum of $archive must be the one in $source, but is $found. The archive is damaged, or of another release: copy both again"
 }
 
@@ -106,8 +110,10 @@ unpack() {
   [ -f "$fresh/runtime/platform" ] || fail "an archive of raft-p2p for $platform is required, but $archive is none"
   built_for=$(cat "$fresh/runtime/platform")
   [ "$built_for" = "$platform" ] || fail "this machine needs the archive for $platform, but $archive is for $built_for"
-  version=$("$fresh/bin/raft-p2p" --version) ||
-    fail "the new version does not run here, so nothing was installed. It needs glibc 2.33 or later (not Alpine), and a file system without noexec"
+  version=$("$fresh/bin/raft-p2p" --version) && return
+  # A 32-bit Raspberry Pi OS may have a 64-bit kernel, so uname does not tell.
+  [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "$NEEDS_64_BITS"
+  fail "the new version does not run here, so nothing was installed. It needs glibc 2.33 or later (not Alpine), and a file system without noexec"
 }
 
 switch_over() {
@@ -139,8 +145,10 @@ main() {
   case $(uname -sm) in
     'Linux x86_64') platform=linux-x64 ;;
     'Linux aarch64' | 'Linux arm64') platform=linux-arm64 ;;
+    'Linux armv'* | 'Linux i'?86) fail "$NEEDS_64_BITS" ;;
     *) fail "the archives are for Linux on x64 or arm64, but this is $(uname -sm). Install the npm package" ;;
   esac
+  command -v flock >/dev/null || fail 'flock is required, but is not on the PATH. Install the package util-linux'
   check_sum
   for folder in "$prefix/bin" "$prefix/lib/raft-p2p/versions"; do
     if ! mkdir -p "$folder" || [ ! -w "$folder" ]; then fail "$folder must be writable. Name another place with --prefix DIR"; fi

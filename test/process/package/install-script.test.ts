@@ -105,6 +105,29 @@ onLinux(
   },
 )
 
+onLinux('it reads the usual forms of a checksum', () => {
+  const [prefix, archive] = [newPrefix(), archiveOf('echo 1')]
+  const sum = sha256Of(archive)
+  for (const line of [`\uFEFF${sum}  a.tar.gz\r\n`, `SHA256 (a.tar.gz) = ${sum}\r\n`]) {
+    writeFiles(dirname(archive), { SHA256SUMS: line })
+    assert.is(install(prefix, [archive]).stderr, '')
+  }
+  assert.is(install(prefix, [archive, '--sha256', `sha256:${sum}`]).stderr, '')
+  assert.match(install(prefix, [archive, '--sha256', sum.slice(1)]).stderr, '64 hex digits')
+  assert.match(install(prefix, [archive, '--sha256', '0'.repeat(64)]).stderr, 'is damaged')
+})
+
+onLinux('it names a missing program, and a 32-bit system on a 64-bit kernel', () => {
+  const [archive, tools] = [archiveOf('exit 1'), temporaryDirectory()]
+  for (const name of 'sh id uname sha256sum dirname cut grep mkdir readlink'.split(' '))
+    run('/', 'sh', '-c', `ln -s "$(command -v ${name})" ${tools}`)
+  assert.match(install(newPrefix(), [archive], { PATH: tools }).stderr, 'flock is required')
+  const shims = temporaryDirectory()
+  writeFileSync(join(shims, 'getconf'), '#!/bin/sh\necho 32\n', { mode: 0o755 })
+  const PATH = `${shims}:${process.env.PATH}`
+  assert.match(install(newPrefix(), [archive], { PATH }).stderr, 'this one has 32 bits')
+})
+
 onLinux('it leaves the command of another install alone', () => {
   const prefix = writeFiles(newPrefix(), { 'bin/raft-p2p': 'of npm' })
   assert.match(install(prefix, [archiveOf('echo 1')]).stderr, 'belongs to another install')

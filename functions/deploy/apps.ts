@@ -119,7 +119,7 @@ export class Apps {
     return { ...changeOf(record, warnings), urls: workingUrls(built.plan, urls), problems, losses }
   }
 
-  /** Deploys the previous code again. Without `to`, each further call goes one more version back. */
+  /** Deploys the previous code again. Without `to`, each call goes one more version back. */
   async rollback(name: string, options: RollbackOptions = {}): Promise<AppChange> {
     const { access, present, warnings } = await this.#find('rollback', name, options, ROLLBACK)
     const to = options.to ?? undefined

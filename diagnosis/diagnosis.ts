@@ -32,8 +32,8 @@ export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 export interface Diagnosis extends Outlook {
   /**
    * The verdict. `degraded` means that the cluster works despite a finding that is no notice.
-   * `waiting` means waiting for founders, for admission, for an election or for the replay of the log. `down` means that
-   * writes fail on this node.
+   * `waiting` means waiting for founders, for admission, for an election or for the replay of the
+   * log. `down` means that writes fail on this node.
    */
   readonly health: 'healthy' | 'degraded' | 'waiting' | 'down'
   /**

@@ -175,8 +175,8 @@ export interface ObjectsStatus {
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
   /**
-   * The size of the missing copies, and the rate at which they are made, which is 0 at first. Absent
-   * if none is missing, if none was made for two minutes, and on older nodes.
+   * The size of the missing copies, and the rate at which they are made, which is 0 at first.
+   * Absent if none is missing, if none was made for two minutes, and on older nodes.
    */
   readonly repair?: { readonly bytesLeft: number; readonly bytesPerSecond: number }
   /**

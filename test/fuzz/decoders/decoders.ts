@@ -98,6 +98,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'backup/targets/kinds.ts#findKind': 'compares a location with patterns',
   'backup/targets/kinds.ts#isShared': 'compares a location with patterns',
   'backup/calls/list.ts': 'a name that has matched a pattern',
+  'cli/functions/handover.ts': 'a variable that the node sets for its own child',
+  'functions/deploy/changes.ts#isRolledBack': 'compares two version numbers',
   'base/files/system-error.ts#isSystemError': 'looks at an error',
   'backup/export/sources.ts': 'a number that only goes into a message',
   'functions/workerd/data-paths.ts#isIdOf': 'compares two signatures',

@@ -140,24 +140,27 @@ access('every native request needs a grant or a role', async () => {
     ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },
     ...{ blob: 'a'.repeat(24), blobs: [], chunk: chunkName('a'.repeat(24), 0) },
     ...{ isDryRun: true, isMissingOnly: false, start: 0, origins: [], isAllowed: true },
+    table: 1,
   }
   const answered = async ({ token }: { token: string }) => {
     const client = await connect(await node.url(), { token })
     const types = []
+    const refusals = []
     for (const type of Object.keys(FILE_ROWS) as (keyof typeof FILE_ROWS)[]) {
       const error = await askFiles(client, type, args).then(
         () => null,
         (thrown) => thrown,
       )
       if (error === null) types.push(type)
-      else
-        assert.match(
-          `${error.code} ${error.message}`,
-          /^unauthorised|transfer has ended|exists already/,
-        )
+      else refusals.push(`${error.code} ${error.message} (${type})`)
     }
     const { objects } = await client.status()
     client.close()
+    const expected = /^unauthorised|transfer has ended|exists already/
+    assert.equal(
+      refusals.filter((text) => !expected.test(text)),
+      [],
+    )
     return [types, objects?.buckets]
   }
   assert.equal(await answered(await administer('users.add', { name: 'keys', write: ['bucket'] })), [

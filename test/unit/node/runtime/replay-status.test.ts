@@ -10,7 +10,7 @@ import type { NodeStatus } from '../../../../protocol/status.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const COMMANDS = 30
-const LOOK = { color: false, isTerminal: false, width: 100 }
+const LOOK = { color: false, isTerminal: false, width: () => 100 }
 
 test('a node that replays its log says only that, ends no alert, and logs no old configuration', async () => {
   let applied = 0

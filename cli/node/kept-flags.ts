@@ -1,6 +1,6 @@
 /**
- * The flags that `start` keeps for each data directory. Without them a bare `start` would turn the
- * public DHT on again, or open apps that were on loopback.
+ * The flags that `start` and `service install` keep for each data directory. Without them a bare
+ * `start` would turn the public DHT on again, and a bare `service install` would turn apps off.
  */
 import { join } from 'node:path'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
@@ -52,7 +52,7 @@ export function keptFlags(root: string, data: string | null, without: string | n
   )
 }
 
-/** Whether `start` has run the node of this directory, and so knows its flags. */
+/** Whether `start` knows the flags of this directory's node. */
 export function hasKeptFlags(root: string, data: string): boolean {
   try {
     return Object.hasOwn(storedIn(root), data)

@@ -3,7 +3,6 @@
  * secret, serves files and apps, and prints the next steps.
  */
 
-import { resolve } from 'node:path'
 import { advice, joined, locally, plainFields } from '../../base/pure/advice.ts'
 import {
   archive,
@@ -13,27 +12,20 @@ import {
   takeDirectory,
 } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { givenOptions } from '../../locate/named-cluster.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import type { GivenOptions } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
 import type { Log } from '../../options/log.ts'
 import { inviteOf, parseTopic } from '../../options/topic.ts'
-import {
-  CommandError,
-  dataFlag,
-  type Invocation,
-  type Run,
-  switchFlag,
-  textFlag,
-  UsageError,
-} from '../command.ts'
-import { wordsOf } from '../service/kept.ts'
+import { CommandError, dataFlag, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
+import { typedFlags, wordsOf } from '../service/kept.ts'
 import { givenOf, givenTopic, launch, optionsOf } from './join.ts'
 import { keepFlags, keptFlags } from './kept-flags.ts'
 import { keepInvitation } from './kept-invitation.ts'
 import { printNextSteps } from './next-steps.ts'
 import { anewHint, type Choice, chooseNode, type Wish } from './start-choice.ts'
+
+const SERVED = ['s3', 'functions']
 
 export const start: Run = async (invocation) => {
   const { env } = invocation.io
@@ -52,9 +44,15 @@ export const start: Run = async (invocation) => {
   const earlier = keptFlags(dataRoot(env), data, textFlag(invocation, 'without'))
   // A config file says all by itself, so a key that is deleted there must end.
   const isRepeated = (kind === 'member' || kind === 'former') && !invocation.config
-  const kept = new Map([...earlier].filter(([flag]) => isRepeated && !given.has(flag)))
+  const isDefault = (flag: string, text: string): boolean =>
+    SERVED.includes(flag) && text === 'true'
+  const kept = new Map(
+    [...earlier].filter(
+      ([flag, { text }]) => isRepeated && !given.has(flag) && !isDefault(flag, text),
+    ),
+  )
   for (const [flag, value] of kept) given.set(flag, value)
-  const [chosen, keptWords] = [new Map(given), wordsOf(kept).map(pastable)]
+  const keptWords = wordsOf(kept).map(pastable)
   const added = addedFlags(given)
   for (const flag of added) given.set(flag, { text: 'true', origin: `--${flag}` })
   // A topic from the caller may be that of a cluster whose members are off.
@@ -81,7 +79,7 @@ export const start: Run = async (invocation) => {
   const keep = (node: LocalNode, log: Log): void => {
     const clusterId = node.status().clusterId ?? invited
     try {
-      keepFlags(dataRoot(env), node.directory, chosen)
+      keepFlags(dataRoot(env), node.directory, given)
       if (clusterId !== null) keepInvitation(dataRoot(env), inviteOf(topic, clusterId, invitation))
     } catch (error) {
       const reason = (error as Error).message
@@ -113,15 +111,7 @@ export const start: Run = async (invocation) => {
 /** Files and apps need the key-value store. */
 function addedFlags(given: GivenOptions): string[] {
   if (given.has('machine') || given.has('machine-exec')) return []
-  return ['s3', 'functions'].filter((flag) => !given.has(flag))
-}
-
-/** Variables become flags, because another terminal may not have them. */
-function typedFlags({ flags, io, config }: Invocation): string[] {
-  return [
-    ...(config ? [`--config=${resolve(config.path)}`] : []),
-    ...wordsOf(givenOptions({ flags, io }, flags)),
-  ].map(pastable)
+  return SERVED.filter((flag) => !given.has(flag))
 }
 
 async function prepareDirectory({ kind, data }: Choice): Promise<void> {

@@ -17,7 +17,7 @@ export const SERVICE: CommandGroup = {
         print: 'print the unit, and change nothing',
         'run-as USER': "the user of the system's service (default: the one who called sudo)",
         'without NAME,...':
-          'remove these flags or variables from the service, such as s3 or NODE_EXTRA_CA_CERTS',
+          'remove these flags or variables from the node, such as s3 or NODE_EXTRA_CA_CERTS',
         ...DESTRUCTIVE,
         'config FILE': 'the node reads further options from this file at each start',
         json: COMMON.json as string,
@@ -27,7 +27,10 @@ export const SERVICE: CommandGroup = {
         'The service': ['print', 'run-as', 'without', 'dry-run', 'yes'],
         ...JOIN_HEADINGS,
       },
-      notes: [SCOPE, 'To change a flag, run it again with that flag. The others stay.'],
+      notes: [
+        SCOPE,
+        'It keeps the flags of `start` and of an earlier service, so name only what changes.',
+      ],
       load: async () => (await import('./install.ts')).install,
     },
     {

@@ -7,6 +7,9 @@ import { writeWhole } from '../../base/files/atomic-file.ts'
 import { advice, afterSudo, joined, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { holdsNode } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { parseTopic } from '../../options/topic.ts'
 import {
@@ -17,17 +20,19 @@ import {
   type Run,
   report,
   switchFlag,
+  textFlag,
   warn,
 } from '../command.ts'
+import { keepFlags } from '../node/kept-flags.ts'
 import { whatStays } from '../node/remains.ts'
 import { markIn } from '../node/stay-left.ts'
 import { mayProceed, reportsDryRun } from '../output/confirm.ts'
-import { droppedFrom, OWN_FLAGS, settingsOf } from './kept.ts'
+import { droppedFrom, OWN_FLAGS, settingsOf, typedFlags } from './kept.ts'
 import { lowestPortOf, type Plan, planOf } from './plan.ts'
 import { Service } from './restart.ts'
 import { missingFile } from './startable.ts'
-import { runProgram, Systemd, textAt, UNIT } from './systemd.ts'
-import { type Unit, unitIn, unitText } from './unit.ts'
+import { editedTextAt, runProgram, SYSTEM_UNIT, Systemd, textAt, UNIT } from './systemd.ts'
+import { installedIn, type Unit, unitIn, unitText } from './unit.ts'
 
 export const install: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
@@ -38,9 +43,8 @@ export const install: Run = async (invocation) => {
     return report(invocation, { unit }, [unit.trimEnd()])
   }
   systemd.find()
-  systemd.refuseOther(data, plan.account.env)
   if (systemd.isSystem) checkAccount(plan)
-  else checkPorts(plan)
+  else checkRights(invocation, plan)
   const missing = missingFile(plan.unit, systemd.topicPath)
   if (missing !== null)
     throw new CommandError(
@@ -52,7 +56,11 @@ export const install: Run = async (invocation) => {
   const settings = [...settingsOf(plan.unit).values()].join(' ') || 'no further flags'
   const dropped = await droppedBy(plan, systemd, service)
   const shown = {
-    what: [`The node of ${data} runs as a service of ${user}, with ${settings}.`, ...dropped],
+    what: [
+      `The node of ${data} runs as a service of ${user}, with ${settings}.`,
+      ...(plan.replaced ? [`That replaces ${plan.replaced.unitPath}.`] : []),
+      ...dropped,
+    ],
     value: { unit: systemd.unitPath, data, user },
     wasUnasked: true,
   }
@@ -64,6 +72,7 @@ export const install: Run = async (invocation) => {
   if (!systemd.isSystem) enableLinger(invocation, plan)
   const topic = `${plan.options.topic}\n`
   const isSame =
+    plan.replaced === null &&
     systemd.pid() === (await service.node()).endpoint?.pid &&
     textAt(systemd.unitPath) === unit &&
     textAt(systemd.topicPath) === topic
@@ -82,9 +91,14 @@ export const install: Run = async (invocation) => {
     rmSync(markIn(data), { force: true })
     systemd.control('daemon-reload')
     systemd.control('enable', UNIT)
+    if (plan.replaced) {
+      plan.replaced.remove()
+      rmSync(plan.replaced.topicPath, { force: true })
+    }
     await service.restart()
     if (isServing) await service.caughtUp()
   }
+  remember(invocation, plan)
   const { name, clusterId } = await service.ask((client) => client.status())
   return report(invocation, { name, unit: systemd.unitPath, data, user, changed: !isSame }, [
     `${escapeControls(name)} ${isSame ? 'already runs' : 'runs'} as a service, under the user ${user}.`,
@@ -121,9 +135,7 @@ export const uninstall: Run = async (invocation) => {
     again,
   ]
   if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
-  systemd.control('disable', '--now', UNIT)
-  rmSync(systemd.unitPath)
-  systemd.control('daemon-reload')
+  systemd.remove()
   if (existsSync(markIn(data)))
     return report(invocation, { data }, [
       'The service is removed. Its node had left the cluster.',
@@ -169,14 +181,50 @@ function checkAccount({ unit: { command, data }, account: { name, uid, gid } }: 
   )
 }
 
-function checkPorts({ options }: Plan): void {
+/** Refuses what only a service of the system can do. */
+function checkRights(invocation: Invocation, { options, unit }: Plan): void {
   const port = lowestPortOf(options)
+  if (installedIn(textAt(SYSTEM_UNIT) ?? '')?.data === unit.data)
+    throw new CommandError(
+      'service',
+      `${SYSTEM_UNIT} already runs this node`,
+      advice`To change that service: ${underSudo(invocation, unit)}`,
+    )
   if (port < Number(textAt('/proc/sys/net/ipv4/ip_unprivileged_port_start') ?? 1024))
     throw new CommandError(
       'not-permitted',
       `port ${port} needs a service of the system`,
-      'Run this with sudo',
+      advice`This makes one, with the node's data and flags: ${underSudo(invocation, unit)}`,
     )
+}
+
+/** Returns this command for sudo, which passes on neither the PATH nor other variables. */
+function underSudo(invocation: Invocation, { data }: Unit): Text {
+  const { env } = invocation.io
+  const given = givenOptions(invocation, invocation.flags)
+  const variables = ['NODE_EXTRA_CA_CERTS', 'RAFT_P2P_DATA_ROOT', 'XDG_DATA_HOME'].flatMap(
+    (name) => (env[name] ? `${name}=${pastable(env[name])} ` : []),
+  )
+  const source = topicOfFlags(invocation) ?? clusterOfSettings(invocation, given).topic
+  const without = textFlag(invocation, 'without')
+  const words = [
+    ...typedFlags(invocation),
+    ...(given.has('data') ? [dataFlag(data)] : []),
+    ...(without === null ? [] : [`--without ${pastable(without)}`]),
+    ...(source?.kind === 'file' ? [`--topic-file ${pastable(source.value)}`] : []),
+    // A secret is not printed. A shell refuses the placeholder, so it comes last.
+    ...(source && source.kind !== 'file' && !holdsNode(nodeDisk, data) ? ['<topic>'] : []),
+  ]
+  return advice`sudo ${variables.join('')}${afterSudo(['service install', ...words].join(' '))}`
+}
+
+/** After an uninstall, `start` and `service install` go on with these flags. */
+function remember({ io }: Invocation, { unit, given }: Plan): void {
+  try {
+    keepFlags(`${unit.env.RAFT_P2P_DATA_ROOT}`, unit.data, given)
+  } catch (error) {
+    warn(io, `only the unit has the node's flags: ${(error as Error).message}`)
+  }
 }
 
 function enableLinger({ io }: Invocation, { account }: Plan): void {
@@ -195,16 +243,18 @@ function enableLinger({ io }: Invocation, { account }: Plan): void {
  * Names the settings that end: those of the installed unit, or of a node that was started by hand.
  */
 async function droppedBy(
-  { options, unit }: Plan,
+  { options, unit, replaced }: Plan,
   systemd: Systemd,
   service: Service,
 ): Promise<string[]> {
-  const before = textAt(systemd.unitPath)
+  // The changes of `systemctl edit` stay in force only for the same service.
+  const before = replaced ? editedTextAt(replaced.unitPath) : textAt(systemd.unitPath)
   const ofUnit = droppedFrom(before ?? '', unit)
-  const wasInvited = before !== null && /\.[\da-f]{32}/.test(textAt(systemd.topicPath) ?? '')
+  const wasInvited =
+    before !== null && /\.[\da-f]{32}/.test(textAt((replaced ?? systemd).topicPath) ?? '')
   if (wasInvited && parseTopic(options.topic).clusterId === null)
     ofUnit.push('its invitation, which keeps a blank node from founding a cluster')
-  const isByHand = systemd.pid() !== (await service.node()).endpoint?.pid
+  const isByHand = !replaced && systemd.pid() !== (await service.node()).endpoint?.pid
   const flags = isByHand
     ? ((await service.ask((client) => callAdmin(client, 'flags', {})).catch(() => [])) as string[])
     : []

@@ -1,4 +1,4 @@
-/** What a repeated `service install` keeps of the installed unit, and what it drops. */
+/** What `service install` keeps of the node's earlier settings, and what it drops. */
 
 import { resolve } from 'node:path'
 import { givenOptions } from '../../locate/named-cluster.ts'
@@ -18,12 +18,10 @@ const RIVALS = [
 
 type Texts = Readonly<Record<string, string>>
 
-/** Returns the flags and variables of the unit that this command neither replaces nor removes. */
-export function keptOf(
-  invocation: Invocation,
-  before: Unit | null,
-): Record<'flags' | 'env', Texts> {
-  const [flags, env] = [before ? joinFlagsOf(before) : {}, { ...before?.env }]
+export type Settings = Readonly<Record<'flags' | 'env', Texts>>
+
+/** Returns the flags and variables that this command neither replaces nor removes. */
+export function keptOf(invocation: Invocation, { flags, env }: Settings): Settings {
   const without =
     textFlag(invocation, 'without')
       ?.split(',')
@@ -97,4 +95,12 @@ export function wordsOf(given: GivenOptions): string[] {
       return SWITCH.read(text) ? `--${flag}` : []
     return `--${flag}=${takes === 'FILE' || takes === 'DIR' ? resolve(text) : text}`
   })
+}
+
+/** Variables become flags, because another terminal, or sudo, may not have them. */
+export function typedFlags({ flags, io, config }: Invocation): string[] {
+  return [
+    ...(config ? [`--config=${resolve(config.path)}`] : []),
+    ...wordsOf(givenOptions({ flags, io }, flags)),
+  ].map(pastable)
 }

@@ -20,15 +20,17 @@ import { type GivenOptions, type NodeOptions, resolveOptions } from '../../optio
 import { loadConfigFile } from '../../options/given-options.ts'
 import { refuseGuessable } from '../../options/guessable.ts'
 import { deriveTopic, parseTopic } from '../../options/topic.ts'
+import type { WrittenTopic } from '../../protocol/secure/written-topic.ts'
 import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
 import { lasting } from '../installation.ts'
+import { keptFlags } from '../node/kept-flags.ts'
 import { storedTopic } from '../node/kept-invitation.ts'
 import { serveFlags } from '../node/serve-beside.ts'
 import { ownCommand } from '../own-command.ts'
-import { keptOf, wordsOf } from './kept.ts'
-import { runProgram, type Systemd, textAt } from './systemd.ts'
-import { type Installed, programOf, type Unit, unitIn } from './unit.ts'
+import { keptOf, type Settings, wordsOf } from './kept.ts'
+import { runProgram, Systemd, textAt, unitAt } from './systemd.ts'
+import { type Installed, installedIn, joinFlagsOf, programOf, type Unit, unitIn } from './unit.ts'
 
 export interface Account extends Owner {
   readonly name: string
@@ -38,17 +40,36 @@ export interface Account extends Owner {
 export interface Plan {
   readonly account: Account
   readonly options: NodeOptions
+  readonly given: GivenOptions
   readonly unit: Unit
+  /** The user's own service of this node, which one of the system takes over. */
+  readonly replaced: Systemd | null
+}
+
+/** What the command itself names. */
+interface Named {
+  readonly data: string | null
+  readonly topic: WrittenTopic | null
 }
 
 /** It changes nothing. Throws for flags that `join` would refuse. */
 export async function planOf(invocation: Invocation, systemd: Systemd): Promise<Plan> {
   const { io } = invocation
-  const before = unitIn(textAt(systemd.unitPath) ?? '')
-  const account = accountOf(invocation, systemd, before)
-  const kept = keptOf(invocation, before)
+  const own = unitIn(textAt(systemd.unitPath) ?? '')
+  const account = accountOf(invocation, systemd, own)
+  const named = namedNode(invocation)
+  const replaced = systemd.isSystem ? await usersService(account, named, own) : null
+  const before = own ?? (replaced && unitAt(replaced.unitPath))
+  const ofUnit = keptOf(invocation, {
+    flags: before ? joinFlagsOf(before) : {},
+    env: { ...before?.env },
+  })
   const isMoved = before?.user !== account.name || io.env.RAFT_P2P_DATA_ROOT
-  const root = (!isMoved && kept.env.RAFT_P2P_DATA_ROOT) || dataRoot(account.env)
+  const root = (!isMoved && ofUnit.env.RAFT_P2P_DATA_ROOT) || dataRoot(account.env)
+  const { topicPath } = (own === null && replaced) || systemd
+  const { data, topic } = await nodeOf(invocation, named, { root, before, topicPath })
+  // A config file says all by itself, so a key that is deleted there must end.
+  const kept = before || invocation.config ? ofUnit : keptOf(invocation, rememberedOf(root, data))
   const config = kept.flags.config ? await loadConfigFile(kept.flags.config) : invocation.config
   const flags = { ...invocation.flags, ...kept.flags }
   const given = new Map(givenOptions({ flags, io, ...(config && { config }) }, flags))
@@ -56,11 +77,6 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
     if (given.has(flag))
       given.set(flag, { text, origin: `the service's --${flag} (--without ${flag} removes it)` })
   }
-  const { data, topic } = await nodeOf(invocation, givenOptions(invocation, invocation.flags), {
-    root,
-    before,
-    topicPath: systemd.topicPath,
-  })
   const disk = isJustRestored(data) ? new DiskNotes(data).disk : undefined
   if (disk?.isApart && !given.has('objects-dir')) flags['objects-dir'] = disk.path
   const { isPhrase } = parseTopic(topic)
@@ -96,6 +112,8 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
   return {
     account,
     options,
+    given,
+    replaced,
     unit: {
       isSystem: systemd.isSystem,
       user: account.name,
@@ -106,6 +124,11 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
       hasLowPort,
     },
   }
+}
+
+function rememberedOf(root: string, data: string): Settings {
+  const flags = [...keptFlags(root, data, null)].map(([flag, { text }]) => [flag, text])
+  return { flags: Object.fromEntries(flags), env: {} }
 }
 
 export function lowestPortOf({ listen, s3, functions, https, httpPort }: NodeOptions): number {
@@ -150,22 +173,48 @@ export function accountOf(
   }
 }
 
+function namedNode(invocation: Invocation): Named {
+  const given = givenOptions(invocation, invocation.flags)
+  const source = topicOfFlags(invocation) ?? clusterOfSettings(invocation, given).topic
+  return { data: given.get('data')?.text ?? null, topic: source && topicFrom(source) }
+}
+
+/** Returns the user's own service, unless there is none or the command means another node. */
+async function usersService(
+  account: Account,
+  named: Named,
+  own: Installed | null,
+): Promise<Systemd | null> {
+  const systemd = new Systemd(account.env, account)
+  const data = installedIn(textAt(systemd.unitPath) ?? '')?.data
+  if (data === undefined) return null
+  const wanted = own?.data ?? named.data
+  if (wanted !== null) return resolve(wanted) === data ? systemd : null
+  if (named.topic === null) return systemd
+  const { topic } = await settleTopic(named.topic, { data, dataRoot: dataRoot(account.env) })
+  try {
+    checkTopic(data, topic)
+    return systemd
+  } catch {
+    return null
+  }
+}
+
 async function nodeOf(
   invocation: Invocation,
-  given: GivenOptions,
+  given: Named,
   {
     root,
     before,
     topicPath,
   }: Readonly<{ root: string; before: Installed | null; topicPath: string }>,
 ): Promise<Record<'data' | 'topic', string>> {
-  const named = given.get('data')?.text ?? before?.data ?? null
-  const source =
-    topicOfFlags(invocation) ??
-    clusterOfSettings(invocation, given).topic ??
-    (before && !isJustRestored(before.data) ? ({ kind: 'file', value: topicPath } as const) : null)
+  const named = given.data ?? before?.data ?? null
+  const written =
+    given.topic ??
+    (before && !isJustRestored(before.data) ? topicFrom({ kind: 'file', value: topicPath }) : null)
   const wanted =
-    source && (await settleTopic(topicFrom(source), { data: named, dataRoot: root })).topic
+    written === null ? null : (await settleTopic(written, { data: named, dataRoot: root })).topic
   const data =
     named === null
       ? await usualDirectory([root, dataRoot(invocation.io.env)], wanted)

@@ -1,15 +1,16 @@
 /** The service manager of the caller: the system's for root, and otherwise the user's own. */
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { homeFolder } from '../../base/files/home.ts'
+import type { Owner } from '../../base/files/owner.ts'
 import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
 import { CommandError, type Io } from '../command.ts'
 import { type Installed, installedIn, type Unit, unitIn } from './unit.ts'
 
 export const UNIT = 'raft-p2p.service'
-const SYSTEM_UNIT = `/etc/systemd/system/${UNIT}`
+export const SYSTEM_UNIT = `/etc/systemd/system/${UNIT}`
 
 export function userUnitOf(env: Io['env']): string {
   return join(configFolderOf(env), 'systemd/user', UNIT)
@@ -26,9 +27,13 @@ export function textAt(path: string): string | null {
 
 /** Returns the unit as systemd runs it, with the changes of `systemctl edit`. */
 export function unitAt(path: string): Unit | null {
+  return unitIn(editedTextAt(path))
+}
+
+export function editedTextAt(path: string): string {
   const names = existsSync(`${path}.d`) ? readdirSync(`${path}.d`).sort() : []
   const dropIns = names.filter((one) => one.endsWith('.conf')).map((one) => `${path}.d/${one}`)
-  return unitIn([path, ...dropIns].map(textAt).join('\n'))
+  return [path, ...dropIns].map(textAt).join('\n')
 }
 
 /** Returns the services of this user and of the system, as far as this user may read them. */
@@ -64,8 +69,14 @@ function topicPathOf({ isSystem }: { readonly isSystem: boolean }, env: Io['env'
 
 /** Returns the program's output. Throws CommandError with its message. */
 export function runProgram(program: string, ...args: readonly string[]): string {
-  const env = { XDG_RUNTIME_DIR: `/run/user/${process.getuid?.()}`, ...process.env }
-  const { status, stdout, stderr, error } = spawnSync(program, args, { encoding: 'utf8', env })
+  return runAs(null, program, args)
+}
+
+function runAs(user: Owner | null, program: string, args: readonly string[]): string {
+  const XDG_RUNTIME_DIR = `/run/user/${user?.uid ?? process.getuid?.()}`
+  const env = { XDG_RUNTIME_DIR, ...(user ? { PATH: process.env.PATH } : process.env) }
+  const options = { encoding: 'utf8', env, uid: user?.uid, gid: user?.gid } as const
+  const { status, stdout, stderr, error } = spawnSync(program, args, options)
   if (status === 0) return stdout.trim()
   throw new CommandError(
     'service',
@@ -74,13 +85,17 @@ export function runProgram(program: string, ...args: readonly string[]): string 
 }
 
 export class Systemd {
-  readonly isSystem = process.getuid?.() === 0
+  readonly isSystem: boolean
   readonly unitPath: string
   readonly topicPath: string
-  readonly #scope = this.isSystem ? [] : ['--user']
-  readonly #logs = [this.isSystem ? '--unit' : '--user-unit', 'raft-p2p']
+  readonly #logs: readonly string[]
+  readonly #user: Owner | null
 
-  constructor(env: Io['env']) {
+  /** With `user` and that user's `env`, root controls the manager of that user. */
+  constructor(env: Io['env'], user: Owner | null = null) {
+    this.#user = user
+    this.isSystem = user === null && process.getuid?.() === 0
+    this.#logs = [this.isSystem ? '--unit' : '--user-unit', 'raft-p2p']
     this.unitPath = this.isSystem ? SYSTEM_UNIT : userUnitOf(env)
     this.topicPath = topicPathOf(this, env)
   }
@@ -120,19 +135,17 @@ export class Systemd {
     throw new CommandError('not-found', `there is no service ${this.unitPath}`, hint)
   }
 
-  /** Refuses a second service for the same data. `env` is that of the node's user. */
-  refuseOther(data: string, env: Io['env']): void {
-    const path = this.isSystem ? userUnitOf(env) : SYSTEM_UNIT
-    if (installedIn(textAt(path) ?? '')?.data !== data) return
-    throw new CommandError(
-      'service',
-      `${path} already runs this node`,
-      advice`Remove that first: ${commandFor({ isSystem: !this.isSystem })} uninstall`,
-    )
+  control(...args: readonly string[]): string {
+    return runAs(this.#user, 'systemctl', [...(this.isSystem ? [] : ['--user']), ...args])
   }
 
-  control(...args: readonly string[]): string {
-    return runProgram('systemctl', ...this.#scope, ...args)
+  /** Stops the service, and removes its unit. */
+  remove(): void {
+    // The manager of a user who neither lingers nor is logged in does not run.
+    if (this.#user) runProgram('systemctl', 'start', `user@${this.#user.uid}`)
+    this.control('disable', '--now', UNIT)
+    rmSync(this.unitPath)
+    this.control('daemon-reload')
   }
 
   /** The pid of the service's process, or 0. */

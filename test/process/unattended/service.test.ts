@@ -53,10 +53,7 @@ withSystemd(
       'port 80 needs a service of the system',
     )
     await shed.run('user', `${INSTALL} ${flags(2)}`)
-    assert.match(
-      (await shed.attempt('sudo', `${INSTALL} ${flags(2)}`)).stderr,
-      'already runs this node',
-    )
+    assert.match(await shed.run('sudo', `${INSTALL} --dry-run`), /127.0.0.1:7703.*That replaces/s)
     await healthy(attic)
     await attic.run('user', 'raft-p2p put a kept')
     await cellar.run('user', `raft-p2p get a ${odd}`)

@@ -43,6 +43,17 @@ export function commandElsewhere(here: string): string {
   return ['npx raft-p2p', '~/.local/bin/raft-p2p'].includes(here) ? here : 'raft-p2p'
 }
 
+/** Returns the words before the invitation in the line that adds a machine. */
+export function addingCommand(env: Io['env']): string {
+  return ARCHIVE_ROOT === null
+    ? `${commandElsewhere(typedCommand(env))} start`
+    : 'sh install.sh --join'
+}
+
+/** Says where the line of `addingCommand` runs. */
+export const ADDING_PLACE =
+  ARCHIVE_ROOT === null ? 'on it' : 'on it, beside the archive, install.sh and SHA256SUMS'
+
 /** With `~`, the path also fits another machine on which the user has another name. */
 export function pastablePath(path: string, { HOME }: Io['env']): string {
   const isAtHome = HOME && path.startsWith(`${HOME}/`)

@@ -25,6 +25,9 @@ export interface Outlook {
   readonly nextStep: Step | null
 }
 
+/** Every hint names this file, or a user who follows two of them would have two keys. */
+export const BACKUP_KEY_FILE = '~/raft-p2p-backup.key'
+
 export function outlookOf(status: NodeStatus, toleratedFailures: number): Outlook {
   if (status.memberId === null || status.leaderId === null) return { loss: null, nextStep: null }
   return {
@@ -92,7 +95,7 @@ function nextStep(status: NodeStatus): Step | null {
   if (cron === undefined || (isBesideData && length === 1))
     return step(
       'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
-      onCluster('backup schedule <target> --key-file backup.key'),
+      onCluster(`backup schedule <target> --key-file ${BACKUP_KEY_FILE}`),
     )
   if (length === 1)
     return step(

@@ -46,7 +46,7 @@ import { mayRun } from '../connect/operation.ts'
 import { sharedFlagsOf } from '../connect/shared-flags.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
-import { commandElsewhere, typedCommand } from '../installation.ts'
+import { ADDING_PLACE, addingCommand } from '../installation.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
 
@@ -103,7 +103,7 @@ export const invite: Run = async (invocation) => {
     const words = [made, ...(flags ?? [])].map(pastable).join(' ')
     const more = flags === null ? ', with the discovery flags of the members' : ''
     io.stderr.write(
-      `\nTo add a machine, run this on it${more}:\n  ${commandElsewhere(typedCommand(io.env))} start ${escapeControls(words)}\n`,
+      `\nTo add a machine, run this ${ADDING_PLACE}${more}:\n  ${addingCommand(io.env)} ${escapeControls(words)}\n`,
     )
   }
   return EXIT.ok

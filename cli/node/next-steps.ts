@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { makeInvitation } from '../../client/admin/members.ts'
+import { BACKUP_KEY_FILE } from '../../diagnosis/outlook.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -18,7 +19,13 @@ import { sharedFlags } from '../../options/shared-flags.ts'
 import { inviteOf } from '../../options/topic.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { dataFlag, type Invocation, type Io, report } from '../command.ts'
-import { commandElsewhere, lasting, pastablePath, typedCommand } from '../installation.ts'
+import {
+  ADDING_PLACE,
+  addingCommand,
+  lasting,
+  pastablePath,
+  typedCommand,
+} from '../installation.ts'
 
 interface Started {
   readonly node: LocalNode
@@ -54,7 +61,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
     add(
       'Back up daily. Better name a folder on another disk, or an S3 bucket',
       program,
-      `backup schedule ~/raft-p2p-backups --key-file ~/raft-p2p-backup.key${data}`,
+      `backup schedule ~/raft-p2p-backups --key-file ${BACKUP_KEY_FILE}${data}`,
     )
   if (node.status().access?.open.length)
     add(
@@ -77,9 +84,8 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
   add(
     invitation === null
       ? 'Copy that file to the machine, and run there'
-      : 'To add a machine, run this on it. The line contains the secret',
-    commandElsewhere(program),
-    'start',
+      : `To add a machine, run this ${ADDING_PLACE}. The line contains the secret`,
+    addingCommand(io.env),
     invitation === null ? '--topic-file invitation.txt' : pastable(invitation),
     ...sharedFlags(options, node.url).map(pastable),
   )

@@ -10,9 +10,11 @@ set -eu
 umask 022
 unset CDPATH TAR_OPTIONS
 
-USAGE='usage: sh install.sh ARCHIVE [--prefix DIR] [--sha256 HEX]
+USAGE='usage: sh install.sh [ARCHIVE] [--prefix DIR] [--sha256 HEX] [--join INVITATION [FLAG...]]
+  ARCHIVE        default: the one for this machine beside this script
   --prefix DIR   where to install (default: ~/.local, and for root /usr/local)
-  --sha256 HEX   the checksum of the archive (default: from SHA256SUMS beside it)'
+  --sha256 HEX   the checksum of the archive (default: from SHA256SUMS beside it)
+  --join ...     then run a node of that cluster as a service; all further words are its flags'
 NEEDS_64_BITS='a 64-bit operating system is required, but this one has 32 bits. Nothing was installed'
 
 fail() {
@@ -32,8 +34,15 @@ quoted() {
   esac
 }
 
+add_archive() {
+  if [ ! -f "$1" ] || [ ! -r "$1" ]; then fail "there is no readable file $1"; fi
+  archives=${archives:+$archives
+}$1
+}
+
+# `node_words` counts the arguments after --join, and `archives` has one name in each line.
 read_arguments() {
-  archive='' prefix='' wanted=''
+  archives='' prefix='' wanted='' node_words=0
   while [ $# -gt 0 ]; do
     case $1 in
       -h | --help) printf '%s\n' "$USAGE" && exit ;;
@@ -44,16 +53,20 @@ read_arguments() {
         if [ "$1" = --prefix ]; then prefix=$2; else wanted=$2; fi
         shift
         ;;
-      -*) misused "unknown flag $1" ;;
-      *)
-        [ -z "$archive" ] || misused "one archive is required, but there are $archive and $1"
-        archive=$1
+      --join)
+        [ -n "${2:-}" ] || misused '--join needs an invitation'
+        node_words=$(($# - 1))
+        break
         ;;
+      -*) misused "unknown flag $1" ;;
+      *) add_archive "$1" ;;
     esac
     shift
   done
-  [ -n "$archive" ] || misused 'an archive is required'
-  if [ ! -f "$archive" ] || [ ! -r "$archive" ]; then fail "there is no readable file $archive"; fi
+  if [ -z "$archives" ]; then
+    for one in "$(dirname -- "$0")"/raft-p2p-*.tar.gz; do [ ! -f "$one" ] || add_archive "$one"; done
+    [ -n "$archives" ] || misused "an archive is required, but none is named or lies beside $0"
+  fi
   if [ -z "$prefix" ] && [ "$(id -u)" = 0 ]; then prefix=/usr/local; fi
   case $prefix in
     '') prefix=${HOME:?is not set, so give --prefix DIR}/.local ;;
@@ -78,6 +91,21 @@ check_sum() {
     fail "$source must have a checksum of 64 hex digits, but has none"
   printf '%s\n' "$sums" | grep -qix "$found" ||
     fail "the checksum of $archive must be the one in $source, but is $found. The archive is damaged, or of another release: copy both again"
+}
+
+# A folder of downloads may also have the archive of another architecture, or of an earlier release.
+choose_archive() {
+  archive=$archives
+  [ "$(printf '%s\n' "$archives" | wc -l)" -gt 1 ] || return 0
+  fitting=$(printf '%s\n' "$archives" | while IFS= read -r archive; do
+    case ${archive##*/} in *"-$platform"*) ! (check_sum) 2>/dev/null || printf '%s\n' "$archive" ;; esac
+  done)
+  if [ -z "$fitting" ] || [ "$(printf '%s\n' "$fitting" | wc -l)" -gt 1 ]; then
+    misused "one archive is required that is for $platform and has the checksum. Name it; there are:
+$archives"
+  fi
+  archive=$fitting
+  printf 'Of several archives, only %s is for %s and has the checksum.\n' "$archive" "$platform"
 }
 
 # A running node loads files and starts its apps from its own version, so that one stays.
@@ -132,12 +160,27 @@ tell() {
     typed=$(quoted "$link")
     printf '%s\n' "To call it by its name alone: export PATH=$(quoted "$prefix/bin"):\"\$PATH\""
   fi
+  [ "$node_words" = 0 ] || return 0
   if [ "$is_upgrade" = no ]; then
-    printf 'Next: %s start\n' "$typed"
+    printf 'For a new cluster: %s start\n' "$typed"
+    echo 'To add this machine to a cluster, paste the line that `raft-p2p invite` prints on a member.'
     return
   fi
   [ ! -e /etc/systemd/system/raft-p2p.service ] || typed="sudo $(quoted "$link")"
   printf 'A running node keeps its version until it restarts. For a service: %s service restart\n' "$typed"
+}
+
+# The node serves files and apps as one of `start` does, unless its flags say otherwise.
+run_node() {
+  exec 9>&-
+  if [ ! -d /run/systemd/system ]; then
+    echo 'This machine has no systemd, so the node runs in this terminal.'
+    exec "$link" start "$@"
+  fi
+  for flag in --s3 --functions; do
+    case " $* " in *" $flag"[\ =]*) ;; *) set -- "$@" "$flag" ;; esac
+  done
+  exec "$link" service install "$@"
 }
 
 main() {
@@ -149,6 +192,7 @@ main() {
     *) fail "the archives are for Linux on x64 or arm64, but this is $(uname -sm). Install the npm package" ;;
   esac
   command -v flock >/dev/null || fail 'flock is required, but is not on the PATH. Install the package util-linux'
+  choose_archive
   check_sum
   for folder in "$prefix/bin" "$prefix/lib/raft-p2p/versions"; do
     if ! mkdir -p "$folder" || [ ! -w "$folder" ]; then fail "$folder must be writable. Name another place with --prefix DIR"; fi
@@ -166,6 +210,8 @@ main() {
   unpack
   switch_over
   tell
+  shift $(($# - node_words))
+  [ $# = 0 ] || run_node "$@"
 }
 
 # This comes last, so that a truncated copy of the script does nothing.

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
   appendFileSync,
+  cpSync,
   existsSync,
   readdirSync,
   readFileSync,
@@ -58,7 +59,7 @@ const foldersAt = (prefix: string) => readdirSync(join(prefix, 'lib/raft-p2p/ver
 onLinux('its hints work as pasted, and upgrades keep only the previous version', () => {
   const prefix = newPrefix()
   const { stdout } = install(prefix, [archiveOf('echo 1 "$2"')])
-  assert.is(run('/', 'sh', '-c', printed(stdout, 'Next: ').slice(6)), '1 start')
+  assert.is(run('/', 'sh', '-c', printed(stdout, 'For a new cluster: ').slice(19)), '1 start')
   assert.is(run('/', 'sh', '-c', `${printed(stdout, 'export')}; raft-p2p`), '1')
   for (const version of ['2', '3']) {
     assert.match(install(prefix, [archiveOf(`echo ${version}`)]).stdout, 'service restart')
@@ -115,6 +116,37 @@ onLinux('it reads the usual forms of a checksum', () => {
   assert.is(install(prefix, [archive, '--sha256', `sha256:${sum}`]).stderr, '')
   assert.match(install(prefix, [archive, '--sha256', sum.slice(1)]).stderr, '64 hex digits')
   assert.match(install(prefix, [archive, '--sha256', '0'.repeat(64)]).stderr, 'is damaged')
+})
+
+onLinux('of the archives beside it, it takes the one for this machine with the checksum', () => {
+  const [prefix, wanted] = [newPrefix(), archiveOf('echo 2')]
+  const folder = dirname(wanted)
+  const add = (name: string, from: string) => cpSync(from, join(folder, `raft-p2p-${name}.tar.gz`))
+  const script = join(folder, 'install.sh')
+  const attempt = () => spawnSync('sh', [script, '--prefix', prefix], { encoding: 'utf8' })
+  cpSync(SCRIPT, script)
+  assert.match(attempt().stderr, 'an archive is required')
+  add(`1-linux-${process.arch}`, archiveOf('echo 1'))
+  add('2-linux-riscv', wanted)
+  assert.match(attempt().stderr, 'one archive is required')
+  add(`2-linux-${process.arch} (1)`, wanted)
+  assert.equal([attempt().status, versionAt(prefix)], [0, '2'])
+})
+
+onLinux('--join passes all further words to the node, which finds the lock free', () => {
+  const prefix = newPrefix()
+  const lock = join(prefix, 'lib/raft-p2p/lock')
+  const archive = archiveOf(`shift; [ $# = 1 ] || flock -n "$LOCK" printf '%s|' "$@"`)
+  const words = ['--join', 'rp1a', '--s3=false', '--name', 'a b']
+  const { stdout } = install(prefix, [archive, ...words], { LOCK: lock })
+  assert.is(
+    stdout.split('\n').at(-1),
+    existsSync('/run/systemd/system')
+      ? 'service|install|rp1a|--s3=false|--name|a b|--functions|'
+      : 'start|rp1a|--s3=false|--name|a b|',
+  )
+  assert.not.match(stdout, 'For a new cluster')
+  assert.match(install(prefix, [archive, '--join']).stderr, '--join needs an invitation')
 })
 
 onLinux('it names a missing program, and a 32-bit system on a 64-bit kernel', () => {

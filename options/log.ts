@@ -120,7 +120,7 @@ function prettyLine(line: Line, colors: Colors): string {
   // format.
   const fields = Object.entries(line.fields)
     .filter(([name, value]) => value !== undefined && name !== 'term')
-    .map(([name, value]) => `${colors.dim(`${name}=`)}${shown(plain(value))}`)
+    .map(([name, value]) => `${colors.dim(`${name}=`)}${fieldText(value)}`)
   const head = [
     colors.dim(line.time.toISOString().slice(11, 23)),
     colors.bold(line.context.node),
@@ -166,7 +166,8 @@ function plain(value: unknown): unknown {
  * Quotes any value that is not a plain word, so that untrusted text such as a peer's name cannot
  * forge a line or inject colours.
  */
-function shown(value: unknown): string {
+export function fieldText(field: unknown): string {
+  const value = plain(field)
   if (typeof value === 'string' && /^[\w.:/@[\]+-]+$/.test(value)) return value
   return safeJson(value)
 }

@@ -1,6 +1,7 @@
 /**
  * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and
- * then the changes of leader and members. It never drops a warning or an error.
+ * then the changes of leader and members. It never drops a warning or an error, and prints no line
+ * in the format of the log.
  */
 
 import pc from 'picocolors'
@@ -15,7 +16,7 @@ import {
 } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
-import { type Log, type LogFields, logInto } from '../../options/log.ts'
+import { fieldText, type Log, type LogFields, logInto } from '../../options/log.ts'
 import type { Aim } from '../output/types.ts'
 
 /**
@@ -24,12 +25,13 @@ import type { Aim } from '../output/types.ts'
  */
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
+const CLEAR_TEXT =
+  'Links between nodes are encrypted. Clients on other machines send their tokens in clear text, unless the node has --tls-cert and --tls-key.'
+
 export interface StoryParts {
   /** Prints one line, which includes its newline. */
   readonly write: (line: string) => void
   readonly color: boolean
-  /** The ordinary log. It receives the events that have no sentence and are not hidden. */
-  readonly log: Log
   readonly aim?: Aim | undefined
   /** The flags of this command that `start` needs too, quoted for a shell. */
   readonly startFlags?: readonly string[]
@@ -48,15 +50,17 @@ export class JoinStory {
   readonly #told = new Map<string, string>()
   /** The highest count of nodes ready to found the cluster since a peer last disconnected. */
   #mostFounders = 0
+  #isClearText = false
 
   constructor(parts: StoryParts) {
     this.#parts = parts
     this.#colors = pc.createColors(parts.color)
     this.log = logInto((level, event, fields, context) => {
-      if (level === 'info' ? this.#tell(event, fields, context.node) : this.#warn(level, fields))
-        return
-      parts.log.identify(() => context)
-      parts.log(level, event, fields)
+      if (this.#tell(event, level === 'info', fields, context.node)) return
+      const text = sentenceOf(event, fields)
+      if (level === 'error') this.#say(advice`Error: ${text}`, this.#colors.red)
+      else if (level === 'warn') this.#say(advice`Warning: ${text}`, this.#colors.yellow)
+      else this.#say(text)
     }, 'info')
   }
 
@@ -76,15 +80,19 @@ export class JoinStory {
     this.#say(advice`${now.name} is ready. ${next}`, this.#colors.green)
   }
 
-  /**
-   * Prints the sentence for an info event, if it has one. Returns false if the event should go to
-   * the ordinary log instead.
-   */
-  #tell(event: string, fields: LogFields, name: string): boolean {
+  /** Returns false for an event that has no sentence of its own, and is not hidden. */
+  #tell(event: string, isInfo: boolean, fields: LogFields, name: string): boolean {
+    // Every node with the default flags has this warning, and has it before it says anything else.
+    if (event === 'gateway.clear-text') {
+      this.#isClearText = true
+      return true
+    }
+    if (!isInfo) return false
     switch (event) {
       case 'node.listening':
         this.#say(`${name} listens on ${fields.url}. Ctrl-C stops it.`)
         this.#say(`Its data is in ${fields.data}`)
+        if (this.#isClearText) this.#say(CLEAR_TEXT)
         return true
       case 's3.listening':
         this.#say(`S3 clients connect to ${fields.url}`)
@@ -133,18 +141,6 @@ export class JoinStory {
     }
   }
 
-  /** Prints a warning or an error as a sentence. Returns false if the event has no text for one. */
-  #warn(level: string, fields: LogFields): boolean {
-    const [reason, detail, text = detail, remedy] = ['reason', 'detail', 'text', 'advice'].map(
-      (name) => textIn(fields, name),
-    )
-    if (!isText(text)) return false
-    const all = joined([reason, text, remedy].filter(isText), '; ')
-    if (level === 'error') this.#say(advice`Error: ${all}`, this.#colors.red)
-    else this.#say(advice`Warning: ${all}`, this.#colors.yellow)
-    return true
-  }
-
   #news(subject: string, sentence: string): true {
     if (this.#told.get(subject) !== sentence) this.#say(sentence)
     this.#told.set(subject, sentence)
@@ -161,6 +157,18 @@ export class JoinStory {
       `${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? plain(sentence)))}\n`,
     )
   }
+}
+
+/** Returns the event's own text, or else its name in words with its fields. */
+function sentenceOf(event: string, fields: LogFields): Text {
+  const [reason, detail, text = detail, remedy] = ['reason', 'detail', 'text', 'advice'].map(
+    (name) => textIn(fields, name),
+  )
+  if (isText(text)) return joined([reason, text, remedy].filter(isText), '; ')
+  const values = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined || name === 'term' ? [] : `${name} ${fieldText(value)}`,
+  )
+  return event.replace(/[.-]/g, ' ') + (values.length > 0 ? ` (${values.join(', ')})` : '')
 }
 
 function isText(value: unknown): value is Text {

@@ -101,7 +101,7 @@ export async function launch(invocation: Invocation, wanted: Launch): Promise<nu
   const startFlags = lastingWords(givenOf(invocation)).map(pastable)
   const story =
     io.stderr.isTTY === true && !wantsLog
-      ? new JoinStory({ ...output, log, aim: io.aim, startFlags })
+      ? new JoinStory({ ...output, aim: io.aim, startFlags })
       : null
   logReading(story?.log ?? log, settled)
   try {

@@ -11,7 +11,6 @@ import { nodeDisk } from '../../../directory/node-disk.ts'
 import { demoPathPrefix } from '../../../locate/demo-folders.ts'
 import { localNodes } from '../../../locate/find-cluster.ts'
 import { saveContexts, withContext } from '../../../locate/saved-contexts.ts'
-import { createLog } from '../../../options/log.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const parts = suite('parts of commands')
@@ -102,8 +101,7 @@ parts('percentiles are at most 1 % too high', () => {
 parts('the story repeats nothing, drops no warning, and shows no control character', () => {
   const lines: string[] = []
   const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
-  const pretty = createLog({ format: 'pretty', level: 'info', write })
-  const { log } = new JoinStory({ write, color: false, log: pretty })
+  const { log } = new JoinStory({ write, color: false })
   for (const have of [1, 1, 2, 1, 2]) log('info', 'cluster.waiting', { have, need: 3 })
   log('info', 's3.listening', { url: 'http://h:7780' })
   log('info', 'snapshot.saved', { index: 7 })
@@ -113,9 +111,22 @@ parts('the story repeats nothing, drops no warning, and shows no control charact
     '1 of 3 nodes are here. A new cluster needs 2 more with this topic.',
     '2 of 3 nodes are here. A new cluster needs 1 more with this topic.',
     'S3 clients connect to http://h:7780',
-    '- snapshot.unreadable index=7',
+    'Warning: snapshot unreadable (index 7)',
     'Error: n2\\x1b[2J is gone',
   ])
+})
+
+parts('the story begins with the address, and has no line in the format of the log', () => {
+  const lines: string[] = []
+  const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
+  const { log } = new JoinStory({ write, color: false })
+  log('warn', 'gateway.clear-text', { detail: 'tokens travel in clear' })
+  log('info', 'node.listening', { url: 'ws://h:7700', data: '/d' })
+  log('info', 'functions', { text: 'functions are served' })
+  log('info', 'access.changed', { term: 2, action: 'add', user: 'a b', roles: undefined })
+  assert.match(`${lines[0]}`, 'listens on ws://h:7700')
+  assert.match(`${lines[2]}`, 'send their tokens in clear text')
+  assert.equal(lines.slice(3), ['functions are served', 'access changed (action add, user "a b")'])
 })
 
 parts.run()

@@ -1,6 +1,7 @@
 /** `raft-p2p deploy`: builds a project or a module, and runs it on the machines of the cluster. */
 
 import { existsSync } from 'node:fs'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { checkName } from '../../functions/build/names.ts'
@@ -8,11 +9,15 @@ import { checkCron } from '../../functions/build/project/cron.ts'
 import { namesModule } from '../../functions/build/project/entry.ts'
 import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
+import { unclaimedPort } from '../../functions/deploy/addresses.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
+import type { Access } from '../../functions/host/access.ts'
+import { needsRoot } from '../../functions/store/page-urls.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
+import { pastable } from '../../options/data-flag.ts'
 import {
   aimed,
   EXIT,
@@ -50,7 +55,6 @@ const FOR_NEW_CODE = [
   'no-keep-running',
 ]
 
-const NO_ADDRESS = 'For other machines, deploy it again with --port 8080, or give it a domain.'
 const KEPT_ONCE = 'keeps running, once in the cluster'
 const KEPT_ON_EACH = 'keeps running on every machine. For work that must run once, use --cron.'
 
@@ -103,7 +107,8 @@ export const deploy: Run = async (invocation) => {
       plan,
       nodes.flatMap((one) => one.urls),
     )
-    const needsAddress = plan.recognised && record.port === null && record.hosts.length === 0
+    const needsAddress =
+      (plan.recognised || needsRoot(record)) && record.port === null && record.hosts.length === 0
     const lines = [
       `deployed ${record.name}, version ${record.version}`,
       ...(nodes.length === 0
@@ -118,7 +123,7 @@ export const deploy: Run = async (invocation) => {
       ...(record.keepsRunning
         ? [isServer(record.bindings.workerd) ? KEPT_ONCE : KEPT_ON_EACH]
         : []),
-      ...(needsAddress ? [NO_ADDRESS] : []),
+      ...(needsAddress ? await portAdvice(invocation, access, record.name) : []),
       ...(plan.config !== null && !plan.recognised && namesModule(path)
         ? [`configured by ${plan.config.file}`]
         : []),
@@ -131,6 +136,17 @@ export const deploy: Run = async (invocation) => {
     printWarnings(invocation, { warnings: unapplied })
     return exitCode
   })
+}
+
+/** The version is deployed, so a failure here only leaves the advice out. */
+async function portAdvice(invocation: Invocation, access: Access, name: string): Promise<Text[]> {
+  const known = Promise.all([unclaimedPort(access), access.client.status()])
+  const [port, status] = await known.catch(() => [])
+  if (!status || status.domains?.some(({ kind, to }) => kind === 'app' && to === name)) return []
+  const environment = textFlag(invocation, 'env')
+  const words = [...invocation.args, ...(environment === null ? [] : ['--env', environment])]
+  const command = onCluster(['deploy', ...words.map(pastable), `--port ${port}`].join(' '))
+  return [advice`For other machines, its pages need a domain or their own port: ${command}`]
 }
 
 export function recognisedNote({ recognised }: Plan): string[] {

@@ -19,6 +19,7 @@ import {
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
+import { pageUrls } from '../store/page-urls.ts'
 import {
   decodeRecordText,
   engineOf,
@@ -175,13 +176,12 @@ export class FunctionHost {
 
   #report(entrance: Entrance): HostReport {
     for (const one of this.#functions.values()) one.judge()
-    const functions = Array.from(this.#functions, ([name, { meter, restarts }]) => ({
+    const functions = Array.from(this.#functions, ([name, { meter, restarts, record }]) => ({
       name,
       restarts,
       work: meter.work,
-      urls: this.#router
-        .addressesOf(name)
-        .urls.filter((url) => url.length <= REPORTED_URL_CHARS_MAX)
+      urls: pageUrls(record, this.#router.addressesOf(name).urls)
+        .filter((url) => url.length <= REPORTED_URL_CHARS_MAX)
         .filter((_, at, all) => at === 0 || at === all.length - 1),
     }))
     const crowdedBy = this.#router.takeCrowding()

@@ -13,10 +13,22 @@ import {
 } from './finding.ts'
 import { counted, objectsOf } from './objects.ts'
 
-/** Example: "home (n1, n2): if it is lost, the data survives; the quorum does not". */
+/** Example: "home (n1, n2): if it is lost, the quorum does not survive; the data survives". */
 export function zoneText(status: NodeStatus, zone: ZoneStatus): string {
-  const quorum = zone.quorumSurvives ? 'the quorum survives' : 'the quorum does not survive'
-  return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorum}; ${dataText(zone)}`
+  return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorumText(status, zone)}; ${dataText(zone)}`
+}
+
+/** `quorumSurvives` counts no voter without a zone, because that may stand in the lost one. */
+function quorumText({ members, zones = [] }: NodeStatus, zone: ZoneStatus): string {
+  if (zone.quorumSurvives) return 'the quorum survives'
+  const voters = members.filter(({ role }) => role === 'voter')
+  const left = voters.filter((one) => one.link !== 'down' && !zone.memberIds.includes(one.memberId))
+  const unzoned = left.filter(
+    (one) => !zones.some(({ memberIds }) => memberIds.includes(one.memberId)),
+  )
+  if (unzoned.length === 0 || left.length <= voters.length / 2) return 'the quorum does not survive'
+  const names = listed(unzoned.map(({ name }) => name))
+  return `the quorum survives, provided that ${names} ${unzoned.length > 1 ? 'are' : 'is'} elsewhere`
 }
 
 function dataText({ waitingBytes, waitingEntries }: ZoneStatus): string {

@@ -153,6 +153,7 @@ async function changeMembers(
         running.filter((one) => ![...voters, ...learners].includes(one)),
       ),
       ...lost('member', 'A removed member stops for good and loses its vote.'),
+      ...dutyLosses(before, [...voters, ...learners]),
     )
     if (args.loseData)
       losses.push(...lost('files', 'Objects whose last copy is on this member become unreadable.'))
@@ -168,6 +169,36 @@ async function changeMembers(
       ),
     )
   return { ...result, losses }
+}
+
+/** Says what ends with the members that do not stay, because no other machine does it. */
+function dutyLosses(status: NodeStatus, staying: readonly number[]): Loss[] {
+  const { members, backup, zones = [], reports = [], domains = [] } = status
+  const leaves = (id: number | undefined): boolean =>
+    members.some(({ memberId }) => memberId === id && !staying.includes(memberId))
+  // A member that is down reports nothing, so only the others can be asked for HTTPS.
+  const hasHttps = reports.some(({ memberId, servesHttps }) => servesHttps && !leaves(memberId))
+  const names = domains.map(({ name }) => name).join(', ')
+  return [
+    ...lost(
+      'backup',
+      ...(leaves(backup?.memberId)
+        ? [`Scheduled backups end, because their folder ${backup?.target} is on that machine.`]
+        : []),
+    ),
+    ...lost(
+      'https',
+      ...(domains.length > 0 && !hasHttps
+        ? [`No running member then has --https, so nothing serves ${names}.`]
+        : []),
+    ),
+    ...lost(
+      'zone',
+      ...zones
+        .filter(({ memberIds }) => memberIds.every(leaves))
+        .map(({ name }) => `The zone ${name} ends. A new machine there needs --zone ${name}.`),
+    ),
+  ]
 }
 
 async function changeSettings(

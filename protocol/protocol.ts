@@ -396,7 +396,7 @@ export type Answer = Readonly<ReturnType<typeof readAnswer>>
 
 /**
  * `code`: the second byte of a command, never given to another kind. `level`: the feature level
- * (docs/operating/upgrades.md) from which every member can apply it.
+ * (docs/reference/compatibility.md) from which every member can apply it.
  */
 const COMMANDS = {
   openSession: { code: 1, level: 1 },

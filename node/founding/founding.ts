@@ -69,7 +69,10 @@ export interface FoundingOptions extends ModeOptions {
   /** The record recovered from disk, or blankRecord if there is none. */
   readonly record: FoundingRecord
   readonly settings: Settings
-  /** The highest feature level that this build supports (docs/operating/upgrades.md); default 1. */
+  /**
+   * The highest feature level that this build supports (docs/reference/compatibility.md);
+   * default 1.
+   */
   readonly featureLevel?: number
   /** A uniform integer from 0 to boundExclusive - 1. */
   readonly random: (boundExclusive: number) => number

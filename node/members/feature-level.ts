@@ -1,7 +1,7 @@
 /**
  * What the members of a cluster may use with each other while versions are mixed
- * (docs/operating/upgrades.md). Each build supports every level up to its own. The replicated level
- * says what is in use: the leader raises it once every member supports more. It never falls,
+ * (docs/reference/compatibility.md). Each build supports every level up to its own. The replicated
+ * level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
  * Levels 1 to 5 are released (0.1.0 to 0.5.0), and so frozen: whatever is new needs level 6. These

@@ -52,7 +52,7 @@ export type ConfChange =
   /** Marks a learner as often away, or ends that. */
   | { readonly type: 'away'; readonly memberId: MemberId; readonly isOftenAway: boolean }
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
-  /** Raises the feature level, which never decreases (docs/operating/upgrades.md). */
+  /** Raises the feature level, which never decreases (docs/reference/compatibility.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
   /**
    * Replaces the access record: the secret of the cluster and the invitations. Its epoch must not

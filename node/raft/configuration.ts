@@ -228,8 +228,8 @@ const isRecord = objectOf({
   /** Why this configuration was made; printable ASCII. */
   reason: optional(text(REASON_CHARS_MAX)),
   /**
-   * The feature level that all members support (docs/operating/upgrades.md). Defaults to 1, and
-   * never decreases.
+   * The feature level that all members support (docs/reference/compatibility.md). Defaults to 1,
+   * and never decreases.
    */
   featureLevel: optional(isFeatureLevel),
   /** Absent until the first leader creates it. Never shown, logged or dumped. */

@@ -144,8 +144,8 @@ export interface StateMachine {
    */
   extraWork?(operation: Uint8Array): number
   /**
-   * The feature level (docs/operating/upgrades.md) from which every member knows the operation.
-   * Nodes refuse it while the cluster uses a lower one. The default is level 1.
+   * The feature level (docs/reference/compatibility.md) from which every member knows the
+   * operation. Nodes refuse it while the cluster uses a lower one. The default is level 1.
    */
   levelOf?(operation: Uint8Array): number
   /**

@@ -1,5 +1,5 @@
 /**
- * The feature level of stored data (docs/operating/upgrades.md). It is the format number of
+ * The feature level of stored data (docs/reference/compatibility.md). It is the format number of
  * `identity.json`, of a snapshot file and of a configuration entry, so that every older build
  * refuses them. A build that replayed entries of a higher level would skip what it does not know,
  * and undo acknowledged writes.

@@ -10,9 +10,9 @@ interface Row {
    */
   readonly code: number
   /**
-   * The feature level (docs/operating/upgrades.md) from which this operation or query may be a step
-   * of a transaction, or null if never. Without this gate members would diverge: one that does not
-   * know a step would refuse the whole transaction, while newer members would run it.
+   * The feature level (docs/reference/compatibility.md) from which this operation or query may be a
+   * step of a transaction, or null if never. Without this gate members would diverge: one that does
+   * not know a step would refuse the whole transaction, while newer members would run it.
    */
   readonly stepLevel: number | null
 }

@@ -31,7 +31,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   locked: 'A running process holds the data directory.',
   machine: 'Your state machine crashed or hung. The message names the command.',
   'native-code':
-    'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or it was [bundled](../guide/install.md#bundlers). `connect` with a topic also rejects with this.',
+    'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or it was [bundled](bundlers.md#bundlers). `connect` with a topic also rejects with this.',
   'no-answer': 'A simulated request got no answer within its virtual time.',
   'no-bundler':
     '`deploy` or `dev` cannot run esbuild: the optional dependencies are not installed, or the system has no binary.',

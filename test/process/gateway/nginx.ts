@@ -90,9 +90,9 @@ export async function startNginx(options: {
 
 /** Returns the example under this heading of the docs, in front of the node at `to`. */
 export function exampleOf(heading: string, to: string): string {
-  const page = readFileSync(join(ROOT, 'docs/operating/proxies.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/operating/reverse-proxy.md'), 'utf8')
   const example = page.split(`\n## ${heading}\n`)[1]?.split(/^```.*\n/m)[1]
-  assert.ok(example, `proxies.md must have an example under "${heading}", but has none`)
+  assert.ok(example, `reverse-proxy.md must have an example under "${heading}", but has none`)
   return example.replace(/127\.0\.0\.1:\d+/, to)
 }
 

@@ -1,4 +1,4 @@
-/** Planted bugs of `defineMachine` (docs/guide/applications.md). */
+/** Planted bugs of `defineMachine` (docs/guide/embedding.md). */
 import type { PlantedBug } from './planted-bugs.ts'
 
 export const DEFINED_BUGS: readonly PlantedBug[] = [
@@ -7,7 +7,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/defined/defined-machine.ts',
     find: 'const isTree = level >= TREE_LEVEL',
     replace: 'const isTree = false',
-    breaks: 'docs/guide/applications.md',
+    breaks: 'docs/guide/embedding.md',
     check: 'defined',
     seed: 585,
   },
@@ -16,7 +16,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/defined/tree-state.ts',
     find: '    this.#placed.add(draft)\n',
     replace: '',
-    breaks: 'docs/guide/applications.md',
+    breaks: 'docs/guide/embedding.md',
     seed: 130,
   },
   {
@@ -33,7 +33,7 @@ export const DEFINED_BUGS: readonly PlantedBug[] = [
     file: 'node/state/applied-state.ts',
     find: '...(featureLevel > 1 && { featureLevel }),',
     replace: '',
-    breaks: 'docs/operating/upgrades.md',
+    breaks: 'docs/reference/compatibility.md',
     check: 'read-back',
     seed: 130,
   },

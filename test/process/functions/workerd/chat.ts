@@ -1,20 +1,18 @@
-/** The projects of the guide, as they are printed there, and the page of its chat. */
+/** The chat of the guide, as it is printed there, and its page. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
 import { eventually, ROOT, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
+import { partsOf } from '../../package/pages.ts'
 
-export const guide = readFileSync(join(ROOT, 'docs/guide/stateful.md'), 'utf8')
+export const guide = readFileSync(join(ROOT, 'docs/guide/durable-objects.md'), 'utf8')
 
-/** Writes the files that the guide prints below this heading into a new folder. */
-export function projectOfGuide(heading: string): string {
-  const section = guide.split(/^## /m).find((one) => one.startsWith(heading)) ?? ''
-  const files = [...section.matchAll(/Write `(.+)`:\n\n```\w+\n([\s\S]+?)```\n/g)]
-  return writeFiles(temporaryDirectory(), Object.fromEntries(files.map((match) => match.slice(1))))
+/** Writes the files that the guide prints into a new folder. */
+export function chatProject(): string {
+  const files = partsOf(guide).flatMap(({ file }) => (file ? [[file.name, file.text]] : []))
+  return writeFiles(temporaryDirectory(), Object.fromEntries(files))
 }
-
-export const chatProject = () => projectOfGuide('A chat')
 
 export const shows = (page: Page, text: string) =>
   eventually(text, async () => (await page.textContent('pre')) === text)

@@ -1,7 +1,7 @@
 /**
- * This version reads what earlier versions wrote (test/fixtures/v1, docs/operating/upgrades.md),
- * and writes whatever they could read with identical bytes. Breaking either would lock old nodes
- * out of the cluster, or users out of their data.
+ * This version reads what earlier versions wrote (test/fixtures/v1,
+ * docs/reference/compatibility.md), and writes whatever they could read with identical bytes.
+ * Breaking either would lock old nodes out of the cluster, or users out of their data.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,96 +1,128 @@
 /**
- * A machine with a minimal Debian and curl, but no Node. It has its own processes, host name and
- * home folder, and is on a lab's network, which has no route out. Commands run without privileges.
+ * A machine with a minimal Debian, systemd, sudo and curl, but no Node. It is on a lab's network,
+ * which has no route out. Commands run in a login session of an ordinary user.
  */
-import { chownSync, existsSync, mkdirSync, renameSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import * as assert from 'uvu/assert'
-import { eventually, ROOT, Running, temporaryDirectory } from '../../support/process/harness.ts'
-import { succeed } from '../../support/process/installed.ts'
-import type { LabHost } from '../../support/process/netns.ts'
+import { pastable } from '../../../options/data-flag.ts'
+import { VERSION } from '../../../options/version.ts'
+import { Container } from '../../support/process/container.ts'
+import {
+  DEADLINE_MS,
+  eventually,
+  ROOT,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+import { REGISTRY_TRUST, succeed } from '../../support/process/installed.ts'
 import { writeFiles } from '../../support/project-files.ts'
-import { childrenOf } from '../functions/function-node.ts'
 
-const CACHE = join(ROOT, 'node_modules/.cache/debian-bookworm.tar')
+export const RAFT = '~/.local/bin/raft-p2p'
+export const SLOW_MS = 2 * DEADLINE_MS
+/** `TEST_ARCHIVES` names a folder with archives that are built. */
+export const ARCHIVES = process.env.TEST_ARCHIVES ?? temporaryDirectory()
+
+const CACHE = join(ROOT, 'node_modules/.cache/debian-bookworm-systemd.tar')
+const PACKAGES = 'curl,systemd,systemd-sysv,dbus,libpam-systemd,polkitd,sudo'
 /** With the space, every printed path must be quoted. */
 const HOME = '/home/the ops'
+const BUILD_MS_MAX = 480_000
 
-/** Returns a root folder, which machines can share. */
-export async function bareDebian(): Promise<string> {
-  const root = join(temporaryDirectory(), 'debian')
-  mkdirSync(root)
-  if (existsSync(CACHE)) await succeed(root, ['tar', '-xf', CACHE])
-  else {
-    const making = new Running({
-      command: ['debootstrap', '--variant=minbase', '--include=curl', 'bookworm', root],
-    })
-    assert.is((await making.ended(900_000)).code, 0, making.tail())
-    mkdirSync(dirname(CACHE), { recursive: true })
-    await succeed(root, ['tar', '--exclude=*.deb', '-cf', `${CACHE}.part`, '.'])
-    renameSync(`${CACHE}.part`, CACHE)
-  }
-  mkdirSync(root + HOME)
-  return writeFiles(root, {
-    'etc/passwd': `ops:x:1000:1000::${HOME}:/bin/sh\n`,
-    'etc/hosts': '127.0.0.1 localhost\n',
-    'etc/resolv.conf': '',
-  })
+export const archiveOf = (arch: string) => `raft-p2p-${VERSION}-linux-${arch}.tar.gz`
+
+export function blocksIn(text: string): string[][] {
+  return [...text.matchAll(/^```sh\n(.*?)\n^```$/gms)].map(([, block = '']) => block.split('\n'))
 }
 
-export class BareMachine {
-  readonly home = temporaryDirectory()
-  readonly name: string
-  readonly #root: string
-  readonly #host: LabHost
-  #power: Running | null = null
+export async function buildArchives(...more: string[]): Promise<void> {
+  if (process.env.TEST_ARCHIVES) return
+  const flags = ['--fast', '--node-from', 'npm', '--out', ARCHIVES, ...more]
+  const command = [process.execPath, '--import', 'tsx', 'scripts/archives/build.ts', ...flags]
+  const build = new Running({ command, cwd: ROOT, env: REGISTRY_TRUST })
+  assert.is((await build.ended(BUILD_MS_MAX)).code, 0, build.tail())
+}
 
-  constructor(name: string, root: string, host: LabHost) {
-    this.name = name
-    this.#root = root
-    this.#host = host
-    chownSync(this.home, 1000, 1000)
-  }
+async function cacheDebian(): Promise<void> {
+  const root = temporaryDirectory()
+  const making = new Running({
+    command: ['debootstrap', '--variant=minbase', `--include=${PACKAGES}`, 'bookworm', root],
+  })
+  assert.is((await making.ended(900_000)).code, 0, making.tail())
+  mkdirSync(dirname(CACHE), { recursive: true })
+  const part = `${CACHE}.${process.pid}`
+  await succeed(root, ['tar', '--exclude=*.deb', '-cf', part, '.'])
+  renameSync(part, CACHE)
+}
 
-  async boot(): Promise<void> {
-    const script = `hostname ${this.name}; mount -t proc proc proc; mount -t tmpfs tmpfs tmp
-      mount -t devpts devpts dev/pts; mount --bind '${this.home}' '.${HOME}'
-      echo up; sleep infinity & wait`
-    const apart = ['unshare', '--mount', '--uts', '--pid', '--kill-child']
-    const power = new Running({
-      command: [...this.#host.prefix, ...apart, 'sh', '-ec', script],
-      cwd: this.#root,
-    })
-    this.#power = power
-    await eventually(
-      () => power.tail(),
-      () => power.stdout.includes('up'),
-    )
-  }
+/** Boots a machine that has the archive, install.sh and SHA256SUMS in its home folder. */
+export async function bareMachine(
+  name: string,
+  host: { readonly prefix: readonly string[] },
+  environment = '',
+): Promise<BareMachine> {
+  if (!existsSync(CACHE)) await cacheDebian()
+  const root = temporaryDirectory()
+  await succeed(root, ['tar', '--numeric-owner', '-xf', CACHE])
+  chmodSync(root, 0o755)
+  await succeed(root, ['chroot', '.', '/usr/sbin/useradd', '-u', '1000', '-d', HOME, 'ops'])
+  writeFiles(root, {
+    'etc/hosts': `127.0.0.1 localhost ${name}\n`,
+    'etc/hostname': `${name}\n`,
+    'etc/machine-id': `${randomBytes(16).toString('hex')}\n`,
+    'etc/resolv.conf': '',
+    'etc/environment': environment,
+    'etc/sudoers.d/ops': 'ops ALL=(ALL) NOPASSWD: ALL\n',
+  })
+  const made = new BareMachine(name, root, [
+    `--network-namespace-path=/run/netns/${host.prefix.at(-1)}`,
+  ])
+  mkdirSync(made.home)
+  chownSync(made.home, 1000, 1000)
+  for (const file of [archiveOf(process.arch), 'install.sh', 'SHA256SUMS'])
+    cpSync(join(ARCHIVES, file), join(made.home, file))
+  await made.boot()
+  return made
+}
 
-  /** The kernel kills all processes of the machine with its first one. */
-  async powerOff(): Promise<void> {
-    await this.#power?.kill()
+export class BareMachine extends Container {
+  get home(): string {
+    return this.root + HOME
   }
 
   start(line: string): Running {
-    const [first] = childrenOf((this.#power as Running).pid)
-    assert.ok(first, `${this.name} is off`)
-    const enter = [
-      'nsenter',
-      '--all',
-      `--target=${first}`,
-      'chroot',
-      '--userspec=1000:1000',
-      '--groups=',
-      this.#root,
-    ]
-    const env = ['env', '-i', `--chdir=${HOME}`, `HOME=${HOME}`, 'PATH=/usr/bin']
-    return new Running({ command: [...enter, ...env, 'sh', '-c', line], stdin: true })
+    return this.enter(['su', '--login', 'ops', '--command', line], true)
   }
 
+  /** Runs a line that a person types. Its stdout then has all that it prints. */
+  startOnTerminal(line: string): Running {
+    return this.start(`NO_COLOR=1 script -qec ${pastable(line)} /dev/null`)
+  }
+
+  /** Returns what the node has printed up to its next steps. */
+  async startNode(line: string): Promise<string> {
+    const node = this.startOnTerminal(line)
+    await eventually(
+      () => node.tail(),
+      () => / --join rp1.*\r/.test(node.stdout) || node.exit,
+      SLOW_MS,
+    )
+    assert.is(node.exit, null, node.tail())
+    return node.stdout.replaceAll('\r', '')
+  }
+
+  /** With a `code` of null, the line may end in any way. */
   async run(line: string, code: number | null = 0): Promise<string> {
-    const running = this.start(line)
-    const exit = await running.ended(120_000)
+    return this.#outputOf(line, this.start(line), code)
+  }
+
+  async type(line: string, code: number | null = 0): Promise<string> {
+    return (await this.#outputOf(line, this.startOnTerminal(line), code)).replaceAll('\r', '')
+  }
+
+  async #outputOf(line: string, running: Running, code: number | null): Promise<string> {
+    const exit = await running.ended(180_000)
     assert.is(exit.code, code ?? exit.code, `${line}: ${running.tail()}`)
     return running.stdout
   }

@@ -2,9 +2,9 @@
 // long
 // registry
 /**
- * Every command and program in README.md and in the first steps of the guides is run as it stands
- * there. npx and `npm pack` run in a copy of the checkout, because they would build dist/ again
- * while other files use it. managers.test.ts runs the real build under npm.
+ * Every command and program in README.md and in the guides that need a cluster of their own is run
+ * as it stands there. npx and `npm pack` run in a copy of the checkout, because they would build
+ * dist/ again while other files use it. managers.test.ts runs the real build under npm.
  */
 
 import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -35,14 +35,10 @@ const OF_THE_ARCHIVE = /^(sh install\.sh|~\/\.local\/bin\/raft-p2p) /
  * cluster.
  */
 const SECTIONS: readonly (readonly [string, string])[] = [
-  ['commands.md', 'Read and write keys'],
-  ['commands.md', 'Inspect the cluster'],
-  ['commands.md', 'Use curl'],
   ['client.md', 'Connect'],
-  ['applications.md', 'Test in a simulated cluster'],
+  ['embedding.md', 'Test in a simulated cluster'],
   ['simulator.md', 'Break a cluster in the simulator'],
   ['any-language.md', 'Try it'],
-  ['functions.md', 'A single module'],
   ['../../examples/files/README.md', 'Try it'],
 ]
 
@@ -147,17 +143,6 @@ async function joinThree(line: string): Promise<void> {
   assert.is((await statusOf(address)).members.length, 3)
 }
 
-async function curl(line: string): Promise<string> {
-  const output = await shell(
-    line.replace('curl ', 'curl -sS --fail ').replaceAll('http://127.0.0.1:7700', await url()),
-  )
-  return output
-}
-
-function save(line: string): Promise<string> {
-  return shell(line.replace('snapshot.raft', join(place, 'snapshot.raft')))
-}
-
 /** Apart from the cluster of the other commands, which name no topic. */
 const APART = `RAFT_P2P_DATA_ROOT='${join(place, 'applications')}'`
 const applications: Running[] = []
@@ -181,21 +166,6 @@ function apart(line: string): Promise<string> {
   return shell(`${APART} ${line}`)
 }
 
-async function deploy(line: string): Promise<string> {
-  await printedByApplication(/served at (\S+)\/fn\//)
-  return apart(line)
-}
-
-/** A machine takes a moment to start a new version. */
-async function callFunction(line: string): Promise<string> {
-  const host = await printedByApplication(/served at (\S+)\/fn\//)
-  const path = new URL(line.replace('curl ', '')).pathname
-  return eventually('an answer of the function', async () => {
-    const { status, text } = await http(host, path)
-    return status === 200 && text
-  })
-}
-
 async function files(line: string): Promise<string> {
   const store = await printedByApplication(/ready: (http\S+)/)
   return shell(`FILES_PORT=${new URL(store).port} ${line}`)
@@ -217,34 +187,12 @@ const RUN: readonly (readonly [RegExp, (line: string) => Promise<unknown>, RegEx
   [/^raft-p2p join --topic-file topic\.txt$/, joinThree, null],
   [/^raft-p2p put greeting /, shell, /^OK greeting = hello /],
   [/^raft-p2p get greeting$/, shell, /^hello$/],
-  [/^raft-p2p put /, shell, /^OK pizzatoppings = pepperoni cheddar {2}\(revision \d+\)\n$/],
-  [/^raft-p2p get /, shell, /^pepperoni cheddar$/],
-  [/^raft-p2p cas /, shell, /^OK /],
-  [/^raft-p2p list /, shell, /^pizzatoppings\tmushrooms\n$/],
-  [/^raft-p2p del /, shell, /^OK 1\n$/],
-  [/^raft-p2p increment /, shell, /^OK visitors = 1 /],
   [/^raft-p2p status$/, shell, /leader/i],
-  [/^raft-p2p dashboard$/, shell, /^http:\S+\/#token=\S+\n$/],
-  [/^raft-p2p members$/, shell, /leader/i],
-  [
-    /^raft-p2p snapshot save snapshot\.raft$/,
-    save,
-    /^OK \S+ {2}\(\d+ bytes, index \d+, sha256 [0-9a-f]{64}\)\n$/,
-  ],
-  [/^raft-p2p repl$/, shell, null],
-  [/^raft-p2p token --role write$/, shell, /^\S{20,}\n$/],
-  [/ join (counter|hello|films)\b/, startApplication, null],
+  [/ join (counter|films)\b/, startApplication, null],
   [/^raft-p2p call add 5 /, apart, /^5\n$/],
   [/^raft-p2p ask count /, apart, /^5\n$/],
-  [/^raft-p2p deploy /, deploy, /hello/],
-  [/^curl \S+\/fn\/hello\/$/, callFunction, /^hello number \d+\n$/],
   [/files\.js put README\.md$/, putFile, /# raft-p2p/],
   [/files\.js ls$/, files, /README\.md/],
-  [/^curl -X PUT .*\/v1\/kv\//, curl, /"revision":\s*\d+/],
-  [/^curl http:\S*\/v1\/kv\/pizzatoppings$/, curl, /^pepperoni cheddar$/],
-  [/^curl '.*\/v1\/kv\?prefix/, curl, /"key":\s*"pizzatoppings"/],
-  [/^curl .*\/v1\/status$/, curl, /"clusterId"/],
-  [/^curl .*\/readyz$/, curl, null],
 ]
 
 const readme = suite('README')
@@ -276,8 +224,7 @@ const PROGRAMS: readonly (readonly [string, RegExp])[] = [
   ['SimulatedCluster', /^votes for tea: 2\n$/],
 ]
 
-// A function is no program: `deploy` above runs the example that it shortens.
-for (const program of blocks('js').filter((block) => !block.startsWith('export default'))) {
+for (const program of blocks('js')) {
   const [name, expected] = PROGRAMS.find(([called]) => program.includes(called)) ?? [
     'nothing known',
   ]

@@ -3,39 +3,28 @@
  * and the network of the test, which must be the test's own.
  */
 
-import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { chmodSync, chownSync, copyFileSync, existsSync, mkdirSync, symlinkSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import * as assert from 'uvu/assert'
+import { Container } from '../../support/process/container.ts'
 import { BUILD } from '../../support/process/disk-cluster.ts'
-import {
-  CLI,
-  eventually,
-  ROOT,
-  Running,
-  temporaryDirectory,
-} from '../../support/process/harness.ts'
+import { CLI, ROOT, type Running, temporaryDirectory } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
-import { childrenOf } from '../functions/function-node.ts'
 
-const HIERARCHIES = ['', 'unified', 'systemd']
-  .map((name) => join('/sys/fs/cgroup', name))
-  .filter((path) => existsSync(join(path, 'cgroup.procs')))
 const AS = {
   user: ['setpriv', '--reuid=1000', '--regid=1000', '--clear-groups', 'env', 'HOME=/home/ops'],
   sudo: ['env', 'HOME=/root', 'SUDO_USER=ops'],
 }
 
-export class Machine {
-  readonly root = temporaryDirectory()
-  readonly #name: string
-  #groups: string[] = []
-  #running: Running | undefined
-  #pid = 0
-
+export class Machine extends Container {
   constructor(name: string) {
-    this.#name = name
+    const binds = ['/usr', `${ROOT}:/opt/raft-p2p`, `${process.execPath}:/opt/bin/node`]
+    super(
+      name,
+      temporaryDirectory(),
+      binds.map((one) => `--bind-ro=${one}`),
+    )
     const at = (path: string) => join(this.root, path)
     writeFiles(this.root, {
       'etc/passwd':
@@ -52,56 +41,9 @@ export class Machine {
     chmodSync(this.root, 0o755)
   }
 
-  async boot(): Promise<void> {
-    const group = `raft-p2p-${randomBytes(6).toString('hex')}`
-    this.#groups = HIERARCHIES.map((path) => join(path, group))
-    const enter = this.#groups
-      .map((path) => `mkdir ${path} && echo $$ >${path}/cgroup.procs && `)
-      .join('')
-    const binds = ['/usr', `${ROOT}:/opt/raft-p2p`, `${process.execPath}:/opt/bin/node`].map(
-      (one) => `--bind-ro=${one}`,
-    )
-    const flags =
-      '--boot --quiet --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off --console=pipe'
-    const running = new Running({
-      command: [
-        'sh',
-        '-c',
-        `${enter}exec systemd-nspawn ${flags} "$@"`,
-        'sh',
-        ...binds,
-        `--directory=${this.root}`,
-        `--machine=${group}`,
-        `--hostname=${this.#name}`,
-      ],
-    })
-    this.#running = running
-    await eventually(
-      () => `systemd: ${running.tail()}`,
-      async () => {
-        this.#pid = childrenOf(running.pid).at(-1) ?? 0
-        return (
-          this.#pid !== 0 &&
-          existsSync(`/proc/${this.#pid}/root/opt/raft-p2p`) &&
-          /^(running|degraded)/.test(
-            (await this.attempt('sudo', 'systemctl is-system-running --wait')).stdout,
-          )
-        )
-      },
-    )
-  }
-
-  async powerOff(): Promise<void> {
-    if (this.#running?.exit === null) process.kill(this.#pid || this.#running.pid, 'SIGKILL')
-    await this.#running?.ended()
-    for (const path of this.#groups.splice(0)) spawnSync('find', [path, '-type', 'd', '-delete'])
-  }
-
   start(as: keyof typeof AS, line: string): Running {
-    const env = ['env', '-i', '--chdir=/home/ops', 'PATH=/opt/bin:/usr/bin', 'RAFT_P2P_DHT=off']
-    return new Running({
-      command: ['nsenter', '--all', `--target=${this.#pid}`, ...env, ...AS[as], 'sh', '-c', line],
-    })
+    const env = ['env', '--chdir=/home/ops', 'PATH=/opt/bin:/usr/bin', 'RAFT_P2P_DHT=off']
+    return this.enter([...env, ...AS[as], 'sh', '-c', line])
   }
 
   async attempt(as: keyof typeof AS, line: string) {

@@ -11,7 +11,7 @@ import { areInstalled, fileWith } from '../etcd/programs.ts'
 import { closeLan, openLan, paste, start } from '../nat/lan.ts'
 
 const ADDRESS = '192.168.1.50'
-const guide = readFileSync(join(ROOT, 'docs/guide/proxy.md'), 'utf8')
+const guide = readFileSync(join(ROOT, 'docs/guide/remote-access.md'), 'utf8')
 const inLab = natLabAllowed() && areInstalled('keepalived') ? test : test.skip
 
 test.after(closeLan)

@@ -58,10 +58,15 @@ function lackOf(layout: Layout, { holders }: HolderSet): number {
   return Math.max(0, layout.copiesWanted() - holders.filter((one) => layout.counts(one)).length)
 }
 
-/** The size of the copies that repair has yet to make. */
-export function missingBytesOf(host: Host, catalog: Catalog): number {
-  const layout = layoutOf(catalog, host)
-  return sumOf(catalog.holderSets(), (set) => set.bytes * lackOf(layout, set))
+/** The size of the copies that repair has yet to make, and of the chunks that have only one. */
+export function missingBytesOf(host: Host, catalog: Catalog): [all: number, oneCopy: number] {
+  const [layout, sets] = [layoutOf(catalog, host), catalog.holderSets()]
+  const hasOne = ({ holders }: HolderSet): boolean =>
+    holders.filter((one) => layout.counts(one)).length === 1
+  return [
+    sumOf(sets, (set) => set.bytes * lackOf(layout, set)),
+    sumOf(sets.filter(hasOne), (set) => set.bytes),
+  ]
 }
 
 function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'> {

@@ -267,16 +267,16 @@ export class NodeObjects implements Feature {
     await this.#upkeep
   }
 
-  /** This node's catalog, even in the middle of a change. */
   #noteProgress(): void {
     const host = this.#host
     const noting = host.read((catalog) =>
-      this.#progress.note(host.nowMs(), missingBytesOf(host, catalog)),
+      this.#progress.note(host.nowMs(), ...missingBytesOf(host, catalog)),
     )
     // A node that stops, or is in quarantine, cannot read its catalog.
     noting.catch(() => {})
   }
 
+  /** This node's catalog, even in the middle of a change. */
   get #catalog(): Catalog | null {
     return this.#parts.runtime.replica?.keyHistory?.catalog ?? null
   }

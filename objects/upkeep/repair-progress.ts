@@ -7,18 +7,27 @@ import type { ObjectsStatus } from '../../protocol/status.ts'
  */
 const WINDOW_MS = 120_000
 
+interface Sample {
+  readonly atMs: number
+  /** By how much the missing bytes had fallen until then, in all. */
+  readonly doneBytes: number
+  readonly oneCopyBytes: number
+}
+
 export class RepairProgress {
-  /** Each has the time, and by how much the missing bytes had fallen until then, in all. */
-  #samples: { readonly atMs: number; readonly doneBytes: number }[] = []
+  #samples: Sample[] = []
   #bytesLeft = 0
 
-  /** Call it every few seconds, with the size of all copies that are missing. */
-  note(atMs: number, bytesLeft: number): void {
+  /**
+   * Call it every few seconds, with the size of all copies that are missing, and that of the chunks
+   * that have only one.
+   */
+  note(atMs: number, bytesLeft: number, oneCopyBytes = 0): void {
     const doneBytes =
       (this.#samples.at(-1)?.doneBytes ?? 0) + Math.max(0, this.#bytesLeft - bytesLeft)
     this.#bytesLeft = bytesLeft
     if (bytesLeft === 0) this.#samples = []
-    else this.#samples.push({ atMs, doneBytes })
+    else this.#samples.push({ atMs, doneBytes, oneCopyBytes })
     while (atMs - (this.#samples[1]?.atMs ?? atMs) >= WINDOW_MS) this.#samples.shift()
   }
 
@@ -27,7 +36,17 @@ export class RepairProgress {
     const [first, last] = [this.#samples[0], this.#samples.at(-1)]
     if (first === undefined || last === undefined) return undefined
     const [bytes, ms] = [last.doneBytes - first.doneBytes, last.atMs - first.atMs]
-    if (bytes === 0 && ms >= WINDOW_MS) return undefined
+    if (ms >= WINDOW_MS && (bytes === 0 || this.#leavesOneCopy)) return undefined
     return { bytesLeft: this.#bytesLeft, bytesPerSecond: bytes && Math.ceil((1000 * bytes) / ms) }
+  }
+
+  /**
+   * Each upload gets its third copy a moment late, so a busy cluster always makes some copies. That
+   * must not pass for progress while the chunks with one copy get no other.
+   */
+  get #leavesOneCopy(): boolean {
+    return this.#samples.every(
+      ({ oneCopyBytes }, at, all) => oneCopyBytes >= (all[at - 1]?.oneCopyBytes ?? 1),
+    )
   }
 }

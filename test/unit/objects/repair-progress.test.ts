@@ -30,4 +30,15 @@ test('there is none after two minutes without a copy, or when nothing is missing
   assert.is(noted(9000, 5), 5)
 })
 
+test('the copies of new uploads do not hide that repair has stalled', () => {
+  const progress = new RepairProgress()
+  // Each upload lacks its third copy for a moment, while 1 GB stays with one copy.
+  for (let second = 0; second <= 600; second += 3) {
+    progress.note(1000 * second, 1e9 + (second % 30 === 3 ? 1e6 : 0), 1e9)
+    if (second >= 150) assert.is(progress.status, undefined, `${second}`)
+  }
+  progress.note(603_000, 9e8, 9e8)
+  assert.is(progress.status?.bytesLeft, 9e8)
+})
+
 test.run()

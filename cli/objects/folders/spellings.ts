@@ -26,8 +26,9 @@ export function matchNames(
 ): (source: string) => string {
   const alike = spellingsAmong(sources)
   const match = (name: string): string => {
-    if (!NON_ASCII.test(name)) return name
     const composed = name.normalize()
+    // The Kelvin sign is composed as `K`, and `alike` does not know the sources in ASCII.
+    if (!NON_ASCII.test(composed)) return name
     const found = existing(composed)
     if (found.includes(name) || alike(composed).length > 1) return name
     if (found.length === 1) return found[0] as string

@@ -13,7 +13,11 @@ import { CacheFile } from '../../../cli/objects/folders/cache-file.ts'
 import { counterpartsOf } from '../../../cli/objects/folders/counterparts.ts'
 import { exclusionOf } from '../../../cli/objects/folders/exclusions.ts'
 import { KnownHashes, localFileOf } from '../../../cli/objects/folders/known-hashes.ts'
-import { matchNames, spellingsAmong } from '../../../cli/objects/folders/spellings.ts'
+import {
+  matchNames,
+  spellingsAmong,
+  spellingsOnDisk,
+} from '../../../cli/objects/folders/spellings.ts'
 import { isObjectKey } from '../../../protocol/object-names.ts'
 import '../../support/seed.ts'
 
@@ -202,6 +206,14 @@ test('no two sources share a destination, and an exact name wins', () =>
       }
     }),
   ))
+
+test('a name that is composed as ASCII does not take the file of that ASCII name', () => {
+  const root = fresh()
+  // The second name has the Kelvin sign.
+  const sources = ['5K', '5\u212a']
+  fs.writeFileSync(join(root, '5K'), '')
+  assert.equal(sources.map(matchNames(sources, spellingsOnDisk(root))), sources)
+})
 
 test('patterns match as in .gitignore, in either Unicode form, and slips are refused', () => {
   const excludes = exclusionOf({

@@ -41,7 +41,8 @@ const LEFT_OUT: readonly (readonly [RegExp, string])[] = [
   [/context/, 'needs a second cluster'],
   [/^npm install -g workerd/, 'the checkout has it'],
   [/^npm run build && raft-p2p deploy$/, 'servers/frameworks.test.ts builds these projects'],
-  [/example\.org|^mc |^export AWS_|\/mnt\//, 'needs a target of backups elsewhere'],
+  [/example\.org| store:|^mc |^export AWS_|\/mnt\//, 'needs a target of backups elsewhere'],
+  [/prune --keep|--at (2h|2027)|undo files photos$/, 'needs backups or points of earlier days'],
 ]
 
 const home = temporaryDirectory()

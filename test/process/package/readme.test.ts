@@ -28,7 +28,7 @@ import { story } from '../../support/story.ts'
 /** This file is part of it. */
 const TEST_COMMAND = 'npm ci && npm test'
 /** archive.test.ts runs these. */
-const OF_THE_ARCHIVE = /^(sh install\.sh|~\/\.local\/bin\/raft-p2p) /
+const OF_THE_ARCHIVE = /^(sh install\.sh|~\/\.local\/bin\/raft-p2p)( |$)/
 
 /**
  * A page and the heading of a section. They run in this order, after the README has started a

@@ -104,14 +104,20 @@ export class StateReader {
    */
   async *#pages(type: number, from = ''): AsyncGenerator<KvItem[]> {
     let earlier: Uint8Array | null = null
-    for await (const record of this.records()) {
-      // `blobs` must read to the end, whatever follows the catalog.
-      if (type === ITEMS && Number(record[0]) > type) break
-      if (record[0] !== type) continue
-      const isBefore = keyText(itemFrom(new ByteReader(record, 1)).key) <= from
-      if (earlier !== null && !isBefore) yield itemsOfRecord(earlier)
-      earlier = isBefore ? record : null
-      if (!isBefore) yield itemsOfRecord(record)
+    try {
+      for await (const record of this.records()) {
+        // `blobs` must read to the end, whatever follows the catalog.
+        if (type === ITEMS && Number(record[0]) > type) break
+        if (record[0] !== type) continue
+        const isBefore = keyText(itemFrom(new ByteReader(record, 1)).key) <= from
+        if (earlier !== null && !isBefore) yield itemsOfRecord(earlier)
+        earlier = isBefore ? record : null
+        if (!isBefore) yield itemsOfRecord(record)
+      }
+    } catch (error) {
+      // The record before the damage is intact, and may have all that the caller wants.
+      if (earlier !== null) yield itemsOfRecord(earlier)
+      throw error
     }
     if (earlier !== null) yield itemsOfRecord(earlier)
   }

@@ -233,6 +233,19 @@ test('without both files of a segment, a salvage keeps all that is in the others
   }
 })
 
+test('a look-up finds each key that a scan reaches before the damage', async () => {
+  const folder = copyOfTarget()
+  const [, backup, paths] = await lastBackup(folder)
+  lose(folder, `${paths.find((path) => readFileSync(join(folder, path)).includes('key/200'))}`)
+  const state = (await Repository.open({ location: folder, key: null })).stateOf(backup)
+  const keys: string[] = []
+  const scan = async () => {
+    for await (const { key } of state.items('keys', '')) keys.push(`${Buffer.from(key)}`)
+  }
+  assert.instance(await scan().catch((error) => error), Error)
+  assert.ok(await state.value('keys', keys.at(-1) as string), `${keys.length} keys`)
+})
+
 test('the commands give the intact files, and `restore --salvage` a cluster that works', async () => {
   const [, , paths] = await lastBackup(lab.folder)
   const holding = (text: string) =>

@@ -92,7 +92,7 @@ function jsonPart(name: string, value: object): Part {
 }
 
 function settingsOf(record: FunctionRecord): object {
-  const { code: _code, bundle: _bundle, secrets, crons, ...rest } = record
+  const { code: _code, bundle: _bundle, replaces: _replaces, secrets, crons, ...rest } = record
   return {
     ...rest,
     engine: engineOf(record),

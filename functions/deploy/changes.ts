@@ -15,10 +15,11 @@ import {
   keyOfPending,
   keyOfVersion,
   NO_BINDINGS,
+  replacedBy,
   stoppedText,
 } from '../store/record.ts'
 import { whileHeld } from '../store/uploads.ts'
-import { addVersion, earlierCode, exclusively, presentOf } from '../store/versions.ts'
+import { addVersion, exclusively, keptRecords, presentOf, previousCode } from '../store/versions.ts'
 import { keepClasses } from './kept-classes.ts'
 import { requireAsPlanned } from './losses.ts'
 import { checkConsumers, checkStillKept, counterpartIn, othersOf, withEnv } from './shared-data.ts'
@@ -51,16 +52,22 @@ export async function rolledBack(
   to?: number,
 ): Promise<FunctionRecord> {
   const { name } = present
-  const before = to === undefined ? present.codeOf || Number.POSITIVE_INFINITY : to + 1
-  const earlier = await earlierCode(access, name, before)
-  if (to !== undefined && earlier?.codeOf !== to)
+  const kept = await keptRecords(access, name)
+  // A version that a rollback or a setting has made is known if it is current, or a deploy
+  // followed.
+  const known = [...kept, present, ...kept.map(replacedBy)].find((one) => one?.version === to)
+  const earlier =
+    to === undefined
+      ? previousCode(kept, present)
+      : kept.find((one) => one.codeOf === known?.codeOf)
+  if (to !== undefined && earlier === undefined)
     throw new CommandError(
       'not-found',
-      `a rollback must name a kept version of ${name} that has brought new code, but version ${to} is none`,
-      earlier === null ? null : `The nearest before it is version ${earlier.codeOf}`,
+      `a rollback must name a kept version of ${name}, but version ${to} is none`,
+      kept.map((one) => `Version ${one.version} is of ${one.deployedAt}`).join('\n') || null,
     )
   const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
-  if (earlier === null)
+  if (earlier === undefined)
     throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
   if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
     throw new UsageError(
@@ -86,8 +93,8 @@ export async function rolledBack(
 }
 
 /** Whether a rollback to version `to` has nothing to do. */
-export function hasCodeOf({ codeOf }: FunctionRecord, to: number | undefined): boolean {
-  return codeOf > 0 && codeOf === to
+export function hasCodeOf({ codeOf, version }: FunctionRecord, to: number | undefined): boolean {
+  return codeOf > 0 && (codeOf === to || version === to)
 }
 
 /** Whether an earlier rollback has brought the code, so that the next one goes further back. */
@@ -95,7 +102,7 @@ export async function isRolledBack(
   access: Access,
   { name, codeOf }: FunctionRecord,
 ): Promise<boolean> {
-  const newest = await earlierCode(access, name, Number.POSITIVE_INFINITY)
+  const [newest] = await keptRecords(access, name)
   return codeOf > 0 && (newest?.codeOf ?? 0) > codeOf
 }
 

@@ -79,7 +79,7 @@ export async function release(
   const tell = ({ files, refusal }: Uploaded): void => {
     if (files.length > 0)
       notes.push(
-        advice`${sizeText(bytesOf(files))} of assets are files in the bucket ${ASSETS_BUCKET}. A snapshot file lacks them, and \`${onCluster('backup')}\` has them.`,
+        `${sizeText(bytesOf(files))} of assets are files in the bucket ${ASSETS_BUCKET}. A snapshot file lacks them, and a backup has them.`,
       )
     if (refusal !== null)
       warnings.push(advice`every member holds the assets in memory, because ${refusal}`)

@@ -105,6 +105,11 @@ export interface FunctionRecord {
    */
   readonly codeOf: number
   /**
+   * The version that was current when this code was introduced, and the code of that version. Read
+   * it with `replacedBy`.
+   */
+  readonly replaces?: Pick<FunctionRecord, 'version' | 'codeOf'> | undefined
+  /**
    * One ES module; empty if the code is in the blob `bundle`. `packedSourceOf` reads either form.
    */
   readonly code: string
@@ -163,6 +168,11 @@ export function isFunctionName(name: string): boolean {
 export function isBinding({ kv, assets, unavailable, workerd }: Bindings, key: string): boolean {
   if (unavailable?.[key] === HYPERDRIVE) return false
   return Object.hasOwn({ ...kv, ...unavailable, ...workerd?.env }, key) || key === assets?.binding
+}
+
+/** A command before 0.6.0 copies the field into its own deploys, where it does not hold. */
+export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord['replaces'] {
+  return replaces?.version === codeOf - 1 ? replaces : undefined
 }
 
 export function engineOf({ bindings }: Pick<FunctionRecord, 'bindings'>): Engine {

@@ -25,6 +25,7 @@ import {
   nameIn,
   openRecord,
   openWithAny,
+  replacedBy,
   sealRecord,
   stoppedText,
 } from './record.ts'
@@ -143,7 +144,12 @@ export async function writeVersion(
     const kept = await keptVersions(access, name)
     const version = Math.max(present.version, kept[0] ?? 0) + 1
     const deployedAt = new Date().toISOString()
-    const record = { codeOf: version, ...(await change(present)), name, version, deployedAt }
+    const draft = await change(present)
+    const replaces = present.codeOf
+      ? { version: present.version, codeOf: present.codeOf }
+      : undefined
+    const code = draft.codeOf === undefined ? { codeOf: version, replaces } : {}
+    const record = { codeOf: version, ...draft, ...code, name, version, deployedAt }
     await confirmAccess(access)
     if (record.codeOf === 0) {
       const pending = sealRecord({ ...record, version: 0 }, adminToken)
@@ -156,9 +162,10 @@ export async function writeVersion(
       { ...record, settings: {}, secrets: {}, stopped: undefined },
       adminToken,
     )
+    const dropped = record.codeOf === version ? await surplus(access, present, kept) : []
     const keep: Step[] = [
       ['put', keyOfVersion(name, version), bare],
-      ...kept.slice(VERSIONS_KEPT - 1).map((old): Step => ['delete', keyOfVersion(name, old)]),
+      ...dropped.map((old): Step => ['delete', keyOfVersion(name, old)]),
     ]
     // A function is stopped to replace its data, with which no earlier code may then be run.
     const forgetStarted: Step = ['delete', keyOfStarted(name)]
@@ -201,20 +208,42 @@ async function deleteUnused(
 }
 
 /**
- * Returns the newest kept record before version `codeOf`, or null. Unsigned records are skipped,
+ * Returns the records that are kept for a rollback, newest first. Unsigned ones are skipped,
  * because a rollback to one would sign it.
  */
-export async function earlierCode(
+export async function keptRecords(access: Access, name: string): Promise<FunctionRecord[]> {
+  const versions = await keptVersions(access, name)
+  const records = await Promise.all(
+    versions.map((one) => recordAt(access, name, keyOfVersion(name, one))),
+  )
+  return records.filter((one, at): one is FunctionRecord => one?.codeOf === versions[at])
+}
+
+/** Returns the code that ran before that of `record`, or the nearest kept one before that. */
+export function previousCode(
+  kept: readonly FunctionRecord[],
+  record: FunctionRecord,
+): FunctionRecord | undefined {
+  if (record.codeOf === 0) return kept[0]
+  const wanted = replacedBy(record)?.codeOf ?? record.codeOf - 1
+  return kept.find(({ codeOf }) => codeOf <= wanted)
+}
+
+/**
+ * Returns the versions that make room for new code. Those that were rolled back go first, so that a
+ * series of failed deploys does not push out the last good one.
+ */
+async function surplus(
   access: Access,
-  name: string,
-  codeOf: number,
-): Promise<FunctionRecord | null> {
-  for (const version of await keptVersions(access, name)) {
-    if (version >= codeOf) continue
-    const record = await recordAt(access, name, keyOfVersion(name, version))
-    if (record?.codeOf === version) return record
-  }
-  return null
+  present: FunctionRecord,
+  versions: readonly number[],
+): Promise<number[]> {
+  if (versions.length < VERSIONS_KEPT) return []
+  const kept = await keptRecords(access, present.name)
+  const wanted = new Set<number>()
+  for (let one: FunctionRecord | undefined = present; one; one = previousCode(kept, one))
+    if (versions.includes(one.codeOf)) wanted.add(one.codeOf)
+  return [...new Set([...wanted, ...versions])].slice(VERSIONS_KEPT - 1)
 }
 
 /** Returns null when the key is missing, or no administrator has signed its record. */

@@ -80,7 +80,8 @@ test('a rollback with `to` can be repeated', async () => {
   }
   assert.is(await visit(await apps.rollback('again', { to: 1 })), 'one,,')
   assert.is((await apps.rollback('again', { to: 1 })).version, 4)
-  assert.match(await failure(apps.rollback('again', { to: 4 })), 'version 4 is none')
+  assert.is((await apps.rollback('again', { to: 4 })).version, 4)
+  assert.match(await failure(apps.rollback('again', { to: 5 })), 'version 5 is none')
   assert.match(await failure(apps.rollback('again', { to: '2' } as never)), /TypeError.*to/)
   await apps.remove('again')
 })

@@ -77,6 +77,26 @@ test('a rollback with --to can be repeated, and one without warns that it goes f
   assert.match((await run('functions rollback shop --dry-run')).stdout, 'code of version 2')
 })
 
+test('a rollback goes to the code that ran before, which failed deploys do not push out', async () => {
+  const deploy = (text: string) => {
+    writeFileSync(join(cwd, 'app.js'), `export default { fetch: () => new Response('${text}') }`)
+    return run('deploy cafe app.js --engine built-in')
+  }
+  const planned = async (flags = '') =>
+    JSON.parse((await run(`functions rollback cafe --dry-run --json${flags}`)).stdout).codeOf
+  await deploy('good')
+  for (let round = 0; round < 6; round++) {
+    await deploy(`bad ${round}`)
+    assert.is(await planned(), 1)
+    await run('functions rollback cafe')
+  }
+  // The odd versions are rollbacks to version 1.
+  assert.is(await planned(' --to 11'), 1)
+  assert.is(await planned(' --to 12'), 12)
+  const { stderr } = await run('functions rollback cafe --to 2', 3)
+  assert.equal(stderr.match(/(?<=Version )\d+/g), ['12', '10', '8', '6', '1'])
+})
+
 test('--to brings back a deleted app that has Durable Object classes', async () => {
   writeFiles(cwd, {
     'rooms/main.js': 'export class Room {}\nexport default { fetch: () => new Response() }',

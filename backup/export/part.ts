@@ -1,5 +1,7 @@
 /** The unit in which an export is planned, written and resumed. */
+
 import { CommandError } from '../../base/command-error.ts'
+import type { FileMetadata } from '../../protocol/objects.ts'
 import type { Content } from './folder.ts'
 
 /** A file, the files of one Durable Object, or a folder. */
@@ -10,6 +12,8 @@ export interface Part {
   readonly size: number
   /** What the manifest says about it beside its hash. */
   readonly facts?: { readonly modifiedMs?: number; readonly [name: string]: unknown }
+  /** The date and mode that an upload has stored. */
+  readonly metadata?: FileMetadata
   /** A CommandError `bad-file` or `io` is listed as a problem, and the export goes on. */
   write(output: Output): Promise<void>
 }

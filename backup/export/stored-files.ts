@@ -1,7 +1,9 @@
 /** Lists and reads the objects of an export's instant. */
+
 import { CommandError } from '../../base/command-error.ts'
 import { decodeObject, headOf, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { type Bucket, chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { metadataOf } from '../../objects/native/metadata.ts'
 import type { Part } from './part.ts'
 import type { Source } from './sources.ts'
 import type { Spool } from './spool.ts'
@@ -70,6 +72,7 @@ export class StoredFiles {
     return {
       name,
       size,
+      metadata: metadataOf(attributes),
       facts: {
         modifiedMs,
         etag,

@@ -5,12 +5,13 @@
  */
 
 import { appendFileSync, createReadStream } from 'node:fs'
-import { utimes } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJson } from '../../base/json.ts'
 import { flag, hex, integer, listOf, objectOf } from '../../base/pure/shapes.ts'
+import { applyMetadata } from '../../client/files/local-metadata.ts'
 import type { ExportProblem } from '../calls/types.ts'
 import { type Content, type ExportFolder, UNFINISHED } from './folder.ts'
 import { flawOf, Names, type Place } from './names.ts'
@@ -127,10 +128,8 @@ export class PartWriter {
     const entries: Entry[] = []
     const put = async (content: Content, name = part.name): Promise<void> => {
       const draft = await folder.draft(content)
-      const modifiedMs = part.facts?.modifiedMs
       // Some shares refuse to set a time. The manifest has it too.
-      if (modifiedMs !== undefined)
-        await utimes(draft.file, modifiedMs / 1000, modifiedMs / 1000).catch(() => {})
+      await date(draft.file, part).catch(() => {})
       let place = name === part.name ? own : this.names.claim(name)
       if (!(await folder.place(draft, place.path))) {
         place = this.names.aside(name, 'this file system refuses it, or has another file there')
@@ -163,4 +162,14 @@ function lineOf(value: object): string {
 
 function linesOf(file: string): AsyncIterable<string> {
   return createInterface({ input: createReadStream(file) })
+}
+
+async function date(file: string, { facts, metadata = {} }: Part): Promise<void> {
+  if (facts?.modifiedMs === undefined) return
+  const handle = await open(file)
+  try {
+    applyMetadata(handle.fd, { metadata, modifiedMs: facts.modifiedMs })
+  } finally {
+    await handle.close()
+  }
 }

@@ -1,15 +1,17 @@
 /** `backup get`: extracts one object to a file, or all at a prefix to a folder. */
-import { lstatSync, mkdirSync, statSync, utimesSync } from 'node:fs'
+import { lstatSync, mkdirSync, statSync } from 'node:fs'
 import { isPassing } from '../../backup/cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
 import type { StateReader } from '../../backup/state-reader.ts'
 import { objectsIn } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
+import { type DatedObject, secondsOf } from '../../client/files/local-metadata.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
 import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { metadataOf } from '../../objects/native/metadata.ts'
 import {
   CommandError,
   EXIT,
@@ -19,6 +21,7 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { dateDownload } from '../objects/file-metadata.ts'
 import { placeOf } from '../objects/folders/place.ts'
 import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
@@ -90,11 +93,20 @@ function extract(
   object: StoredObject,
   file: string,
 ): Promise<void> {
-  return withOutput(invocation, file, async (write) => {
-    await write(object.inline)
-    for (const { name } of object.extents.flatMap(chunksOfExtent))
-      await write(await repository.read(PATHS.chunk(name)))
-  })
+  return withOutput(
+    invocation,
+    file,
+    async (write) => {
+      await write(object.inline)
+      for (const { name } of object.extents.flatMap(chunksOfExtent))
+        await write(await repository.read(PATHS.chunk(name)))
+    },
+    { finish: (fd) => dateDownload(invocation, file, fd, datesOf(object)) },
+  )
+}
+
+function datesOf({ attributes, modifiedMs }: StoredObject): DatedObject {
+  return { metadata: metadataOf(attributes), modifiedMs }
 }
 
 /** It replaces no file, and one that fails does not keep the others from being extracted. */
@@ -111,11 +123,15 @@ async function extractAll(
     const file = placeOf(folder, name, object.size === 0)
     if (file === null) return
     const found = lstatSync(file, { throwIfNoEntry: false })
-    if (found?.size === object.size && Math.abs(found.mtimeMs - object.modifiedMs) <= TIME_STEP_MS)
+    // Before 0.6.0 an extracted file got the time of its upload.
+    const times = [secondsOf(datesOf(object)) * 1000, object.modifiedMs]
+    if (
+      found?.size === object.size &&
+      times.some((ms) => Math.abs(found.mtimeMs - ms) <= TIME_STEP_MS)
+    )
       return void counts.present++
     if (found) throw new Error(`${file} exists with another size or time, and is not replaced`)
     await extract(invocation, repository, object, file)
-    utimesSync(file, object.modifiedMs / 1000, object.modifiedMs / 1000)
     counts.files++
     counts.size += object.size
   }

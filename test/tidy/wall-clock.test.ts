@@ -18,7 +18,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/backup/restore-modes.ts': [1, 'a schedule that is taken over begins at a time of day'],
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
   'cli/proxy/node-pool.ts': [2, 'the monotonic clock stands still during a sleep'],
-  'cli/objects/file-metadata.ts': [1, 'the atime of a downloaded file'],
+  'client/files/local-metadata.ts': [1, 'the atime of a downloaded file'],
   'cli/objects/folders/cache-file.ts': [3, 'the age of a file that an earlier command used'],
   'cli/objects/folders/known-hashes.ts': [1, "the age of a file's ctime"],
   'cli/objects/unshare.ts': [1, 'a link expires by the wall clock'],

@@ -273,4 +273,20 @@ test('Ctrl-C says how to resume', async () => {
   assert.match(running.stderr, 'Repeat the command to resume it')
 })
 
+test('an export and backup get give a file its stored date and executable bit', async () => {
+  const [file, folder, extracted] = [fresh(), fresh(), fresh()]
+  fs.writeFileSync(file, 'true', { mode: 0o755 })
+  fs.utimesSync(file, 1_433_116_800, 1_433_116_800)
+  await lab.raft(`files put ${file} empty/run.sh`)
+  await lab.raft('backup run T')
+  await lab.raft(`export --all ${folder}`)
+  await lab.raft(`backup get T empty/ ${extracted}`)
+  await lab.raft(`backup get T empty/run.sh ${file}.single`)
+  for (const path of [`${folder}/buckets/empty/run.sh`, `${extracted}/run.sh`, `${file}.single`]) {
+    const { mtimeMs, mode } = fs.statSync(path)
+    assert.equal([mtimeMs, mode & 0o100], [1_433_116_800_000, 0o100], path)
+  }
+  assert.match(await lab.raft(`backup get T empty/ ${extracted}`), '(0 files')
+})
+
 test.run()

@@ -8,7 +8,6 @@ import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AtomicFile } from '../../../base/files/atomic-file.ts'
-import { metadataOf } from '../../../cli/objects/file-metadata.ts'
 import { CacheFile } from '../../../cli/objects/folders/cache-file.ts'
 import { counterpartsOf } from '../../../cli/objects/folders/counterparts.ts'
 import { exclusionOf } from '../../../cli/objects/folders/exclusions.ts'
@@ -18,6 +17,7 @@ import {
   spellingsAmong,
   spellingsOnDisk,
 } from '../../../cli/objects/folders/spellings.ts'
+import { metadataOf } from '../../../client/files/local-metadata.ts'
 import { isObjectKey } from '../../../protocol/object-names.ts'
 import '../../support/seed.ts'
 

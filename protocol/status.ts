@@ -176,7 +176,8 @@ export interface ObjectsStatus {
   readonly missingCopies: number
   /**
    * The size of the missing copies, and the rate at which they are made, which is 0 at first.
-   * Absent if none is missing, if none was made for two minutes, and on older nodes.
+   * Absent if none is missing, and on older nodes. It is also absent if for two minutes none was
+   * made, or the chunks with one copy have not become fewer.
    */
   readonly repair?: { readonly bytesLeft: number; readonly bytesPerSecond: number }
   /**

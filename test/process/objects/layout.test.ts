@@ -105,8 +105,11 @@ test('a capacity is a limit, and a command overrules its flag', async () => {
     await cluster.run('layout set n1 --capacity 20MiB'),
     'The usable capacity, with all copies, goes from 8.0 MiB to 20 MiB.',
   )
-  const beyond = JSON.parse(await cluster.run('layout set n1 --capacity 900TB --dry-run --json'))
-  assert.ok(beyond.usableBytes[1] < 9e14, 'the disk is a limit too')
+  // A member reports the size of its disk a moment after its start.
+  await eventually('the disk as a limit too', async () => {
+    const beyond = await cluster.run('layout set n1 --capacity 900TB --dry-run --json')
+    return JSON.parse(beyond).usableBytes[1] < 9e14
+  })
   await cluster.n(1).stop()
   cluster.n(1).restart()
   assert.match(

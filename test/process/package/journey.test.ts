@@ -86,6 +86,12 @@ async function until(name: string, line: string, pattern: RegExp): Promise<strin
 const untilWhole = (name: string) =>
   until(name, `${RAFT} status --check && echo whole`, /3 of 3 votes.*whole\n$/s)
 
+/** Checks that an installed service has the flags of the pasted line, and further ones. */
+function hasFlags(output: string, ...more: string[]): void {
+  for (const flag of ['bootstrap=', 's3', 'functions', ...more])
+    assert.match(printed(output, '  with '), `--${flag}`, output)
+}
+
 /** Waits until each kind of write has been acknowledged twice more. */
 async function flows(name: string): Promise<void> {
   const running = traffic.get(name) as Running
@@ -177,12 +183,12 @@ step('the hint for --https makes a service of the system, which keeps S3 and app
   const hint = printed(await on('n2').type(`${RAFT} service install --https`, null), 'sudo ')
   const output = await on('n2').type(hint)
   assert.not.match(output, 'warning')
-  assert.match(printed(output, '  with '), /--bootstrap=.*--s3.*--functions.*--https/)
+  hasFlags(output, 'https')
   assert.is(await on('n2').run('find .config -name "raft-p2p.service" -o -name topic'), '')
   await until('n2', VISIT, /^visit number/)
   assert.match(await on('n2').run('curl -sS http://localhost/'), 'no such domain')
   const change = printed(await on('n2').type(`${RAFT} service install --zone b`, null), 'sudo ')
-  assert.match(await on('n2').type(change), /with .*--s3.*--zone=b.*--https/)
+  hasFlags(await on('n2').type(change), 'https', 'zone=b')
 })
 
 step("a Worker's pages work from another machine, at the address that deploy advises", async () => {
@@ -230,10 +236,7 @@ step(
   'an uninstall names the secrets that stay, and a bare install has the same flags',
   async () => {
     assert.match(await on('n4').type(`${RAFT} service uninstall`), "The cluster's secret stays in")
-    assert.match(
-      await on('n4').type(`${RAFT} service install`),
-      /with .*--bootstrap=.*--s3.*--functions/,
-    )
+    hasFlags(await on('n4').type(`${RAFT} service install`))
     await until('n4', `${RAFT} get greeting`, /^hello/)
   },
 )

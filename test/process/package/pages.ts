@@ -32,7 +32,10 @@ export function partsOf(page: string): Part[] {
   return parts
 }
 
-/** Replaces what differs from run to run: times, ids, sizes, counts of files, host names and padding. */
+/**
+ * Replaces what differs from run to run: times, ids, sizes, counts of files, host names and
+ * padding.
+ */
 function steady(text: string): string[] {
   return text
     .replace(/\d{4}-\d\d-\d\dT[\d:]+Z|\b[\da-f]{8,}\b|[\d.]+ m?s old/g, '#')

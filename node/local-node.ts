@@ -331,6 +331,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       locator: derived,
       acceptProxy: (socket, caller) => proxies.accept(socket, caller),
       etcdVersion: options.etcdVersion,
+      etcdOpenMembers: options.etcdOpenMembers,
       tls: this.#certificate?.pair ?? null,
       onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
       log,

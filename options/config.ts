@@ -136,7 +136,7 @@ const OPTIONS = {
     ...text('NAME'),
     wanted: 'up to 64 printable characters',
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
-    help: 'name of this node; by default derived from the host name',
+    help: 'name of this node, which also renames a member; by default derived from the host name',
   },
   /**
    * If null, the node takes the first of the topic's default directories that no other node uses.
@@ -342,6 +342,11 @@ const OPTIONS = {
     absent: ETCD_VERSION as string,
     help: 'the version that the etcd API reports to its clients',
     default: ETCD_VERSION,
+  },
+  etcdOpenMembers: {
+    flag: 'etcd-open-members',
+    ...SWITCH,
+    help: "the etcd API lists the members' names and addresses without credentials, as etcd does",
   },
   machine: {
     flag: 'machine',

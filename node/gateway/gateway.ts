@@ -105,6 +105,7 @@ export interface GatewayOptions extends TokenEpochs {
    */
   readonly keyValue?: boolean
   readonly etcdVersion?: string
+  readonly etcdOpenMembers?: boolean
   readonly locator?: Locator
   /** Takes over the link of a proxy that is admitted. */
   readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
@@ -531,11 +532,13 @@ export class Gateway {
       shares: this.#clients.shares,
       traces: this.#options.traces,
       failed,
+      opensMembers: this.#options.etcdOpenMembers === true,
       withheldMembers: () =>
         this.#warnOnce('etcd.members-withheld', {
           detail:
             'Patroni asked for the members before it authenticated, and knows only this node. It may demote its primary if this node fails',
-          advice: 'set `use_proxies: true` in its etcd3 section, or use Patroni 4.1.1 or later',
+          advice:
+            'start the nodes with --etcd-open-members, set `use_proxies: true` in its etcd3 section, or use Patroni 4.1.1 or later',
         }),
     })
   }

@@ -13,7 +13,7 @@ import type { RequestHeaders } from './http2/request-headers.ts'
 import { Http2Session } from './http2/session.ts'
 import type { Http2Stream } from './http2/stream.ts'
 import { Intake } from './inbox.ts'
-import { grpcMethod } from './methods.ts'
+import { asServed, grpcMethod } from './methods.ts'
 import { type FrontParts, requireRole } from './rpc.ts'
 import { STOPPED, Status, TOO_MANY_REQUESTS } from './status.ts'
 
@@ -126,7 +126,7 @@ export class GrpcConnection {
     const { headers } = stream
     const isGrpc = headers.get('content-type')?.startsWith('application/grpc')
     if (headers.get(':method') !== 'POST' || !isGrpc) return stream.end(NOT_GRPC)
-    const method = grpcMethod(headers.get(':path') ?? '')
+    const method = asServed(grpcMethod(headers.get(':path') ?? ''), this.#parts)
     const call = new GrpcCall(stream, method, this.#parts)
     stream.listener = call
     this.#calls.set(call, null)

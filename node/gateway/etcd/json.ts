@@ -11,7 +11,7 @@ import { Refusal } from '../requests/refusal.ts'
 import { callerOf } from './callers.ts'
 import { decodeJsonMessages, jsonOf, requestBytesMax } from './codec.ts'
 import { jsonParts } from './long-codec.ts'
-import { jsonMethod } from './methods.ts'
+import { asServed, jsonMethod } from './methods.ts'
 import { answerProbe } from './probes.ts'
 import { type FrontParts, type Method, requireRole, type Streaming, StreamRpc } from './rpc.ts'
 import { NO_BYTES } from './schema.ts'
@@ -35,7 +35,7 @@ export async function serveJson(parts: FrontParts, exchange: Exchange): Promise<
 async function serveMethod(parts: FrontParts, exchange: Exchange, path: string): Promise<void> {
   const { backend, limits } = parts
   const { request, call } = exchange
-  const method = jsonMethod(path)
+  const method = asServed(jsonMethod(path), parts)
   let caller: Caller | null = null
   if (method.role !== null) {
     try {

@@ -10,7 +10,7 @@ import * as leases from './leases.ts'
 import * as locks from './locks.ts'
 import * as maintenance from './maintenance.ts'
 import * as probes from './probes.ts'
-import type { Method, Streaming, Unary } from './rpc.ts'
+import type { FrontParts, Method, Streaming, Unary } from './rpc.ts'
 import { messageType, type Requests } from './schema.ts'
 import { Status } from './status.ts'
 import { watch } from './watches.ts'
@@ -48,6 +48,8 @@ function instead(advice: string): Method {
 
 const DONE = 'HeaderResponse'
 const UNKNOWN = instead('see `raft-p2p --help`')
+const MEMBER_LIST = unary('read', 'Empty', 'MemberListResponse', cluster.memberList)
+const OPEN_MEMBER_LIST: Method = { ...MEMBER_LIST, role: null }
 
 let reflect: Streaming<Requests['ReflectionRequest']> | undefined
 const REFLECTION = stream('read', 'ReflectionRequest', 'ReflectionResponse', async (...call) => {
@@ -80,7 +82,7 @@ export const ROWS: readonly Row[] = [
   ['grpc.health.v1.Health/Watch', '', serverStream(null, 'HealthCheckRequest', 'HealthCheckResponse', probes.watch)],
   ['grpc.reflection.v1.ServerReflection/ServerReflectionInfo', '', REFLECTION],
   ['grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo', '', REFLECTION],
-  ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', unary('read', 'Empty', 'MemberListResponse', cluster.memberList)],
+  ['etcdserverpb.Cluster/MemberList', 'cluster/member/list', MEMBER_LIST],
   ['etcdserverpb.Maintenance/Status', 'maintenance/status', unary('read', 'Empty', 'StatusResponse', cluster.status)],
   ['etcdserverpb.Maintenance/Snapshot', 'maintenance/snapshot', serverStream('admin', 'Empty', 'SnapshotResponse', maintenance.snapshot)],
   ['etcdserverpb.Maintenance/MoveLeader', 'maintenance/transfer-leadership', unary('admin', 'MoveLeaderRequest', DONE, maintenance.moveLeader)],
@@ -119,6 +121,11 @@ const BY_JSON_PATH = new Map(
     (paths.match(/\S+/g) ?? []).map((path) => [path, method] as const),
   ),
 )
+
+/** Some clients ask for the members before they authenticate, so an operator may allow that. */
+export function asServed(method: Method, { opensMembers }: FrontParts): Method {
+  return opensMembers && method === MEMBER_LIST ? OPEN_MEMBER_LIST : method
+}
 
 export function grpcMethod(path: string): Method {
   return BY_GRPC_PATH.get(path) ?? UNKNOWN

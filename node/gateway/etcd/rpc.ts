@@ -42,6 +42,8 @@ export interface FrontParts {
   readonly shares: RequestShares
   readonly traces: Traces | undefined
   readonly failed: (error: unknown) => void
+  /** Whether MemberList needs no credentials. */
+  readonly opensMembers: boolean
   /** Is called when a Patroni without credentials has been told of one member only. */
   readonly withheldMembers: () => void
 }

@@ -113,6 +113,25 @@ access('before it authenticates, Patroni learns only the address that it has use
   assert.equal(json, { members: [{ clientURLs: ['http://db:7700'] }] })
 })
 
+access('--etcd-open-members opens the list of members, and nothing else', async () => {
+  for (const etcdOpenMembers of [false, true]) {
+    const lab = await openEtcd({ requireToken: true, etcdOpenMembers })
+    const status = lab.service.status()
+    const members = [{ memberId: 1, name: 'n1', url: 'ws://n1:7700' }] as never
+    lab.service.status = () => ({ ...status, members })
+    const { json } = await lab.post('cluster/member/list', {})
+    const { response } = await lab.client.call('Cluster/MemberList', {})
+    for (const answer of [json, response])
+      assert.equal(
+        answer?.members?.[0].clientURLs,
+        etcdOpenMembers ? ['http://n1:7700'] : undefined,
+      )
+    for (const path of ['kv/range', 'maintenance/status', 'cluster/member/remove'])
+      assert.match((await lab.post(path, {})).json.error, 'user name is empty')
+    await closeEtcd()
+  }
+})
+
 access('the node warns once that such a Patroni knows only one node', async () => {
   const lab = await openEtcd({ requireToken: true })
   const ask = (headers = {}) =>

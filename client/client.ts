@@ -401,7 +401,7 @@ export class Client implements OperationMethods {
     return results as { -readonly [Position in keyof Items]: { revision: number } }
   }
 
-  /** Appends to a value, which may grow to at most 64 KiB. Creates the key if it is absent. */
+  /** Appends to a value, which may grow to at most 1.5 MiB. Creates the key if it is absent. */
   append(
     key: BytesLike,
     value: BytesLike,

@@ -45,6 +45,7 @@ import { ByteReader, ByteWriter, MalformedError, namesByCode, unknownCode } from
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
 import {
   APPENDED_BYTES_MAX,
+  LONG_APPENDED_BYTES_MAX,
   type ResultRefusal,
   TRANSACTION_ANSWER_BYTES_MAX,
 } from './kv/results.ts'
@@ -190,7 +191,7 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
 const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, message: Text]>> = {
   'too-long': [
     'too-large',
-    `the value would have more than ${APPENDED_BYTES_MAX} bytes, or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
+    `the value would have more than ${LONG_APPENDED_BYTES_MAX} bytes (${APPENDED_BYTES_MAX} while a member runs 0.5.0 or older), or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
   ],
   'not-a-number': [
     'bad-request',

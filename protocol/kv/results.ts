@@ -27,12 +27,14 @@ export type ResultRefusal = Exclude<ResultStatus, 'failed' | 'done'>
 
 /** The statuses that an operation without a condition can have. */
 export const UNCONDITIONAL = RESULTS.filter((status) => status !== 'failed')
-/**
- * The longest value that an append may produce. Each append copies and hashes the whole value on
- * every member, so short requests on a long value would stall the cluster. All members must agree
- * on this number, so a different limit needs a new operation.
- */
+/** The longest value that an append may produce below LONG_APPEND_LEVEL. */
 export const APPENDED_BYTES_MAX = 64 * 1024
+export const LONG_APPEND_LEVEL = 6
+/**
+ * The longest value that an append may produce. It is the default of `--max-value`, and cannot
+ * follow that flag, because all members must agree on it.
+ */
+export const LONG_APPENDED_BYTES_MAX = 1536 * 1024
 
 /**
  * The most keys that one range delete or one lease may delete at once. All members must agree on

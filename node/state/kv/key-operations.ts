@@ -13,6 +13,8 @@ import {
   type KvItem,
   type KvOperation,
   type KvResult,
+  LONG_APPEND_LEVEL,
+  LONG_APPENDED_BYTES_MAX,
   type ResultRefusal,
   wholeNumberOf,
 } from '../../../protocol/protocol.ts'
@@ -70,7 +72,7 @@ export function valueAfter(
     case 'delete':
       return null
     case 'append':
-      return appended(present?.value ?? NOTHING, operation.value)
+      return appended(present?.value ?? NOTHING, operation.value, keyspace.level)
     case 'increment':
       return incremented(present?.value ?? NOTHING, operation.value)
   }
@@ -108,16 +110,23 @@ export function writeKey(
 export function growthOfKey(keyspace: Keyspace, operation: KvOperation): number {
   const { key } = operation
   const { item } = keyspace.items.find(key)
-  const after = valueAfter(keyspace, operation, item)
+  // The leader asks this of each request that arrives, and must not copy a long value for it.
+  const isAppend = operation.type === 'append' && keyspace.level >= LONG_APPEND_LEVEL
+  const after = isAppend ? (item?.value ?? NOTHING) : valueAfter(keyspace, operation, item)
   if (after === null || typeof after === 'string') return 0
   const grown = itemBytes({ key, value: after, ...attributesOf(keyspace, operation, item) })
-  return Math.max(0, grown - (item === null ? 0 : itemBytes(item)))
+  const added = isAppend ? operation.value.length : 0
+  return Math.max(0, grown + added - (item === null ? 0 : itemBytes(item)))
 }
 
-export function extraWorkOfKey({ items }: Keyspace, operation: KvOperation): number {
+export function extraWorkOfKey({ items, level }: Keyspace, operation: KvOperation): number {
   switch (operation.type) {
-    case 'append':
-      return Math.floor((items.find(operation.key).item?.bytes ?? 0) / COPIED_BYTES_PER_WRITE)
+    case 'append': {
+      // The appends that are not applied yet may make the value long, so none counts as free.
+      const bytesMin = level < LONG_APPEND_LEVEL ? 0 : APPENDED_BYTES_MAX
+      const bytes = Math.max(bytesMin, items.find(operation.key).item?.bytes ?? 0)
+      return Math.floor(bytes / COPIED_BYTES_PER_WRITE)
+    }
     case 'put':
     case 'delete':
     case 'increment':
@@ -129,9 +138,10 @@ function unchanged(present: KvItem | null): KvResult {
   return { succeeded: false, revision: present?.revision ?? 0, existed: present !== null }
 }
 
-function appended(present: Uint8Array, more: Uint8Array): After {
+function appended(present: Uint8Array, more: Uint8Array, level: number): After {
   const length = present.length + more.length
-  if (length > APPENDED_BYTES_MAX) return 'too-long'
+  const bytesMax = level < LONG_APPEND_LEVEL ? APPENDED_BYTES_MAX : LONG_APPENDED_BYTES_MAX
+  if (length > bytesMax) return 'too-long'
   const value = new Uint8Array(length)
   value.set(present)
   value.set(more, present.length)

@@ -146,6 +146,16 @@ operations('an append that would make a value too long changes nothing', () => {
   assert.is.not(machine.hash(), before, 'the revision is another')
 })
 
+operations('from level 6 on, appends fill a value of 1.5 MiB', () => {
+  const machine = new KvMachine()
+  const append = (length: number) =>
+    run(machine, { type: 'append', key: utf8('k'), value: new Uint8Array(length), condition: NONE })
+  machine.useLevel(5)
+  assert.equal([append(65_536).refused, append(1).refused], [undefined, 'too-long'])
+  machine.useLevel(6)
+  assert.equal([append(1_507_328).refused, append(1).refused], [undefined, 'too-long'])
+})
+
 const value = (text: string): Condition => ({ type: 'value', value: utf8(text) })
 const revision = (number: number): Condition => ({ type: 'revision', revision: number })
 const CONDITION_TABLE: [string, Condition, onPresent: boolean, onAbsent: boolean][] = [

@@ -15,7 +15,7 @@ export const RECORDS_MAX = 800
 
 const MAGIC = { record: 0x5250_4331, index: 0x5250_4931 }
 const CHECKED_AT = 8
-const ENTRY_BYTES = 20
+export const ENTRY_BYTES = 20
 const ENTRIES_AT = CHECKED_AT + 4
 const HEADER_BYTES = CHECKED_AT + ENTRY_BYTES + 4
 const ZEROS = Buffer.alloc(BLOCK_BYTES)
@@ -84,11 +84,17 @@ export function encodeIndex(pack: string, entries: readonly Entry[]): Uint8Array
   return sealed(pack, MAGIC.index, index)
 }
 
-export function decodeIndex(pack: string, from: Uint8Array): Entry[] | null {
+/** Returns the bytes of the index's entries, or null if it is not valid. */
+export function checkedIndex(pack: string, from: Uint8Array): Buffer | null {
   const index = unsealed(pack, MAGIC.index, from, INDEX_BLOCKS * BLOCK_BYTES)
   const length = index?.readUInt32BE(CHECKED_AT) ?? 0
   if (index === null || length > RECORDS_MAX) return null
-  return Array.from({ length }, (_, at) => readEntry(index, ENTRIES_AT + at * ENTRY_BYTES))
+  return index.subarray(ENTRIES_AT, ENTRIES_AT + length * ENTRY_BYTES)
+}
+
+export function decodeEntries(bytes: Buffer): Entry[] {
+  const length = bytes.length / ENTRY_BYTES
+  return Array.from({ length }, (_, at) => readEntry(bytes, at * ENTRY_BYTES))
 }
 
 /**

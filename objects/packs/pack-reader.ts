@@ -7,8 +7,10 @@ import {
   BLOCKS_MAX,
   type Blocks,
   blocksOf,
-  decodeIndex,
+  checkedIndex,
+  decodeEntries,
   decodeRecord,
+  ENTRY_BYTES,
   type Entry,
   type FoundRecord,
   INDEX_BLOCKS,
@@ -43,10 +45,13 @@ export class PackReader {
   async load(): Promise<void> {
     for (const id of await this.#ids()) {
       const head = await this.readBlocks({ id }, { start: 0, end: INDEX_BLOCKS }).catch(nullIfLocal)
-      const indexed = head && decodeIndex(id, head)
-      const pack = this.table.addPack(id, indexed?.length)
-      pack.isIndexed = indexed !== null
-      for (const entry of indexed ?? (await this.#scan(pack, head !== null))) {
+      const index = head && checkedIndex(id, head)
+      const pack = this.table.addPack(id, (index?.length ?? 0) / ENTRY_BYTES)
+      pack.isIndexed = index !== null
+      const entries = index
+        ? decodeEntries(this.table.addUntilKnown(pack, index))
+        : await this.#scan(pack, head !== null)
+      for (const entry of entries) {
         pack.blocks = Math.max(pack.blocks, blocksOf(entry).end)
         const known = this.table.find(entry.name)
         if (known === null) this.table.add(pack, entry)

@@ -4,7 +4,14 @@
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { chunkName } from '../catalog/records.ts'
-import { type Blocks, blockCountOf, blocksOf, type Entry, INDEX_BLOCKS } from './format.ts'
+import {
+  type Blocks,
+  blockCountOf,
+  blocksOf,
+  ENTRY_BYTES,
+  type Entry,
+  INDEX_BLOCKS,
+} from './format.ts'
 
 /** A row has three words of the blob's id, and then these. The row of a deleted record is zeros. */
 const [NUMBER_AND_BLOCK, SIZE, NEXT, ROW_WORDS] = [3, 4, 5, 6]
@@ -18,6 +25,9 @@ const ROW_BITS = 10
  */
 const CHAIN_BITS = 10
 const SHARD_CHAINS = 2 ** CHAIN_BITS
+
+/** The three words of a blob's id, and the chunk's number. */
+type NameWords = readonly [number, number, number, number]
 
 export class Pack {
   readonly id: string
@@ -86,7 +96,7 @@ export class PackTable {
   }
 
   find(name: string): Place | null {
-    const [words, at] = this.#linkTo(name)
+    const [words, at] = this.#linkTo(wordsOf(name))
     const link = words[at] as number
     return link === 0 ? null : placeAt(this.#packOf(link), rowAt(link), name)
   }
@@ -98,6 +108,31 @@ export class PackTable {
 
   /** The name must be absent, and the block must follow those of the pack's other records. */
   add(pack: Pack, { name, block, size }: Entry): void {
+    this.#addRow(pack, wordsOf(name), block, size)
+  }
+
+  /**
+   * Adds the entries of an index up to the first whose name is known, and returns the rest. The
+   * first read after a start waits for this, so it makes no text of the names.
+   */
+  addUntilKnown(pack: Pack, entries: Buffer): Buffer {
+    for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
+      const name: NameWords = [
+        entries.readUInt32BE(at),
+        entries.readUInt32BE(at + 4),
+        entries.readUInt32BE(at + 8),
+        entries.readUInt16BE(at + 12),
+      ]
+      const [words, linkAt] = this.#linkTo(name)
+      if (words[linkAt] !== 0) return entries.subarray(at)
+      const [block, size] = [entries.readUInt16BE(at + 14), entries.readUInt32BE(at + 16)]
+      this.#addRow(pack, name, block, size)
+      pack.blocks = Math.max(pack.blocks, block + blockCountOf(size))
+    }
+    return entries.subarray(entries.length)
+  }
+
+  #addRow(pack: Pack, [a, b, c, number]: NameWords, block: number, size: number): void {
     invariant(pack.rowCount < 2 ** ROW_BITS, 'a pack has a limited number of records')
     const at = ROW_WORDS * pack.rowCount
     if (at === pack.rows.length) {
@@ -105,7 +140,6 @@ export class PackTable {
       larger.set(pack.rows)
       pack.rows = larger
     }
-    const [a, b, c, number] = wordsOf(name)
     const { rows } = pack
     const chain = chainOf(a, b, c, number)
     rows[at] = a
@@ -120,7 +154,7 @@ export class PackTable {
 
   /** Returns where the record was. */
   forget(name: string): Place | null {
-    const [words, linkAt] = this.#linkTo(name)
+    const [words, linkAt] = this.#linkTo(wordsOf(name))
     const link = words[linkAt] as number
     if (link === 0) return null
     const [pack, at] = [this.#packOf(link), rowAt(link)]
@@ -149,8 +183,7 @@ export class PackTable {
   }
 
   /** Returns the word that holds the link to the name's row, or else the end of its chain. */
-  #linkTo(name: string): [words: Uint32Array, at: number] {
-    const [a, b, c, number] = wordsOf(name)
+  #linkTo([a, b, c, number]: NameWords): [words: Uint32Array, at: number] {
     let words: Uint32Array = this.#chains
     let linkAt = chainOf(a, b, c, number)
     for (let link = words[linkAt]; link; link = words[linkAt]) {
@@ -173,7 +206,7 @@ function rowAt(link: number): number {
   return ROW_WORDS * (link % 2 ** ROW_BITS)
 }
 
-function wordsOf(name: string): [number, number, number, number] {
+function wordsOf(name: string): NameWords {
   return [hexAt(name, 0, 8), hexAt(name, 8, 16), hexAt(name, 16, 24), hexAt(name, 25, 29)]
 }
 

@@ -250,7 +250,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/packs/pack-reader.ts#PackReader': 'damaged files: sim/objects/packs.test.ts',
   'objects/packs/pack-table.ts': "reads the digits of a chunk's name, which was checked before",
   'objects/packs/format.ts#decodeRecord': 'checksummed: sim/objects/packs.test.ts',
-  'objects/packs/format.ts#decodeIndex': 'checksummed: sim/objects/packs.test.ts',
+  'objects/packs/format.ts#decodeEntries': 'checksummed: sim/objects/packs.test.ts',
   'objects/chunks/ranking.ts': "reads the digits of a chunk's name, which was checked before",
   'node/objects/node-objects.ts': "reads the host out of this node's own address",
   'cli/objects/access.ts': 'takes addresses apart, after URL.canParse or from a node',

@@ -17,7 +17,8 @@ import { chunksOfExtent, type Extent } from '../../../../objects/catalog/records
 import { OwnCopies } from '../../../../objects/chunks/own-copies.ts'
 import {
   BLOCK_BYTES,
-  decodeIndex,
+  checkedIndex,
+  decodeEntries,
   encodeIndex,
   encodeRecord,
   scanPack,
@@ -109,7 +110,8 @@ test('each file is read from the packs, and has the holders that it was acknowle
 test('the closed and the open pack, each with an erased record, are written as the release did', () => {
   const kinds = packs.map(([path, bytes]) => {
     const id = basename(path)
-    const [{ records, debris }, index] = [scanPack(id, bytes), decodeIndex(id, bytes)]
+    const [{ records, debris }, checked] = [scanPack(id, bytes), checkedIndex(id, bytes)]
+    const index = checked && decodeEntries(checked)
     assert.equal(debris, [])
     const written = Buffer.alloc(bytes.length)
     let [end, hasGap] = [0, false]

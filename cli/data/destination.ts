@@ -240,7 +240,7 @@ export function startLines(
       `Commands reach it only with ${dataFlag(path)}. At the end, stop it and delete that directory.`,
     ]
   const service = serviceCommand(env, path)
-  const oldData = advice`A machine with old data keeps its directory, and first stops its node and runs \`${locally('rejoin')}\`.`
+  const oldData = advice`A machine with old data keeps its directory, and first runs \`${locally('rejoin')}\`.`
   if (!invites)
     return [
       service === null

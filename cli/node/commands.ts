@@ -36,7 +36,13 @@ export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
     'dns-hook',
     'dns-timeout',
   ],
-  'Raft and etcd': ['heartbeat', 'election', 'snapshot-entries', 'etcd-version'],
+  'Raft and etcd': [
+    'heartbeat',
+    'election',
+    'snapshot-entries',
+    'etcd-version',
+    'etcd-open-members',
+  ],
   Limits: [
     ...['memory', 'max-state', 'history-size', 'max-key', 'max-value', 'max-steps', 'max-watches'],
     'max-clients',
@@ -90,7 +96,7 @@ export const START: CommandSpec = {
 
 export const REJOIN: CommandSpec = {
   usage: 'rejoin [name]',
-  help: "archive the data of this machine's stopped node; its next start enters as a new member",
+  help: "stop this machine's node and archive its data; its next start enters as a new member",
   flags: { ...DATA, ...DESTRUCTIVE, ...TOPIC, ...COMMON },
   load: async () => (await import('./own-node.ts')).rejoin,
 }

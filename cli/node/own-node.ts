@@ -6,7 +6,13 @@
 import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
-import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
+import {
+  archive,
+  hasLeft,
+  holdsNode,
+  type NodeDirectory,
+  takeDirectory,
+} from '../../directory/directory.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -30,7 +36,7 @@ import {
 import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
 import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
-import { mayProceed } from '../output/confirm.ts'
+import { isAsked, mayProceed } from '../output/confirm.ts'
 import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
 import { votesAfterLeaving } from './one-voter.ts'
 import { whatStays } from './remains.ts'
@@ -215,40 +221,77 @@ async function archiveLeft({ path }: NodeDirectory): Promise<string> {
   }
 }
 
+/** Archives the data of a node, so that its next start is blank and enters as a new member. */
+export const rejoin: Run = async (invocation) => {
+  const running = await nodeToStop(invocation)
+  if (running === null)
+    return inStoppedNode(invocation, nothingArchived, async (path) =>
+      (await mayRejoin(invocation, path, [])) ? archiveForRejoin(invocation, path) : EXIT.ok,
+    )
+  const { path } = running
+  if (!(await mayRejoin(invocation, path, ['The node is running, and is stopped first.'])))
+    return EXIT.ok
+  await stopNode(running)
+  const { lock } = await takeDirectory(nodeDisk, { data: path })
+  try {
+    return archiveForRejoin(invocation, path)
+  } finally {
+    await lock.release()
+  }
+}
+
 /**
- * Archives the data of a stopped node, so that its next start is blank and enters as a new member.
+ * Returns the node that the command is about, if it runs. A script is asked no question, so without
+ * `--yes` it gets the refusal that protects a running node.
  */
-export const rejoin: Run = (invocation) =>
-  inStoppedNode(invocation, nothingArchived, async (path) => {
-    const identity = identityOf(path)
-    const isLastCopy = identity !== null && !identity.successor && isOnlyMember(identity)
-    const what = [
-      `${identity?.name ?? 'The node'}, the node of ${path}, gives up its membership in its cluster. Its data is archived in the same directory.`,
-      isLastCopy ? LAST_COPY : 'Its next start enters as a new member, without that data.',
-    ]
-    const clusterId = identity?.clusterId ?? null
-    if (!(await mayProceed(invocation, { what, value: { data: path, clusterId } }))) return EXIT.ok
-    const isPreview = isPreviewDirectory(nodeDisk, path)
-    const archived = archive(nodeDisk, path)
-    if (isPreview) {
-      return report(invocation, { data: path, archived, clusterId }, [
-        `The data of ${path}, written by the preview, now lies in ${archived}.`,
-        advice`Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
-        advice`If no node has imported it yet: ${importCommand(archived)}`,
-      ])
-    }
-    if (isLastCopy) {
-      warn(invocation.io, advice`${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
-      return report(invocation, { data: path, archived, clusterId }, [
-        `The data of ${path} now lies in ${archived}.`,
-        advice`Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
-      ])
-    }
+async function nodeToStop(invocation: Invocation): Promise<NodeDirectory | null> {
+  const isMeant = ['yes', 'dry-run'].some((flag) => switchFlag(invocation, flag))
+  if (!isMeant && (invocation.json || !isAsked(invocation))) return null
+  const [name] = invocation.args
+  const [only, ...others] = (await localNodes(invocation)).filter(
+    ({ path }) => holdsNode(nodeDisk, path) && (name === undefined || nameOf(path) === name),
+  )
+  return only?.live && others.length === 0 ? only : null
+}
+
+function hasLastCopy(path: string): boolean {
+  const identity = identityOf(path)
+  return identity !== null && !identity.successor && isOnlyMember(identity)
+}
+
+function mayRejoin(invocation: Invocation, path: string, notes: string[]): Promise<boolean> {
+  const { name = 'The node', clusterId = null } = identityOf(path) ?? {}
+  const what = [
+    `${name}, the node of ${path}, gives up its membership in its cluster. Its data is archived in the same directory.`,
+    ...notes,
+    hasLastCopy(path) ? LAST_COPY : 'Its next start enters as a new member, without that data.',
+  ]
+  return mayProceed(invocation, { what, value: { data: path, clusterId } })
+}
+
+function archiveForRejoin(invocation: Invocation, path: string): ReturnType<typeof report> {
+  const [clusterId, isLastCopy] = [identityOf(path)?.clusterId ?? null, hasLastCopy(path)]
+  const isPreview = isPreviewDirectory(nodeDisk, path)
+  const archived = archive(nodeDisk, path)
+  if (isPreview) {
+    return report(invocation, { data: path, archived, clusterId }, [
+      `The data of ${path}, written by the preview, now lies in ${archived}.`,
+      advice`Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
+      advice`If no node has imported it yet: ${importCommand(archived)}`,
+    ])
+  }
+  if (isLastCopy) {
+    warn(invocation.io, advice`${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,
-      ...inviteAgain(invocation, { path, archived }, clusterId),
+      advice`Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
     ])
-  })
+  }
+  return report(invocation, { data: path, archived, clusterId }, [
+    `The data of ${path} now lies in ${archived}.`,
+    ...inviteAgain(invocation, { path, archived }, clusterId),
+  ])
+}
 
 /**
  * Writes an invitation into the archive, and says how to start with it. A blank node with the bare

@@ -69,6 +69,8 @@ export interface AutopilotInput {
   readonly settings: AutopilotSettings
   /** The members that run with `--away`, and have no mark yet. */
   readonly askingAway?: readonly MemberId[]
+  /** Returns the name that a member gives itself, if the leader knows it. */
+  readonly nameOf?: (member: Member) => string | null | undefined
   /** Returns a member's zone, or '' if it has none. */
   readonly zoneOf?: ((member: MemberId) => string) | undefined
   /** Says whether a member has the memory for the present state. By default each has. */
@@ -107,6 +109,7 @@ export interface Advice {
 
 /** The most learners that one entry adds or removes, so that its reason can name them all. */
 const ADMITTED_AT_ONCE = 8
+const RENAMING_LEVEL = 6
 
 export function decide(input: AutopilotInput): Advice {
   const situation = new Situation(input)
@@ -285,6 +288,7 @@ const RULES: readonly Rule[] = [
   growByTwo,
   removeLost,
   spreadOverZones,
+  rename,
 ]
 
 /**
@@ -314,6 +318,24 @@ function markAway(situation: Situation): Decision | null {
   for (const member of [...learners, ...voters].filter((one) => situation.asksAway(one))) {
     const changes = awayChanges(member, voters, situation.standBys(null)[0], stays)
     if (changes !== null) return { changes, reason: `member ${member.memberId} runs with --away` }
+  }
+  return null
+}
+
+/**
+ * Lists a member under the `--name` with which it was started last. It keeps its name while another
+ * member has the new one, because commands could not tell the two apart.
+ */
+function rename({ input: { record, nameOf } }: Situation): Decision | null {
+  if (featureLevelOf(record) < RENAMING_LEVEL) return null
+  const { members } = record.configuration
+  for (const member of members) {
+    const [{ memberId }, name] = [member, nameOf?.(member)]
+    if (!name || members.some((one) => one.name === name)) continue
+    return {
+      changes: [{ type: 'rename', memberId, name }],
+      reason: `member ${memberId} runs with another name`,
+    }
   }
   return null
 }

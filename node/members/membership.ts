@@ -131,6 +131,11 @@ export class MemberChanges<Requester> {
     return this.#applicants.has(peer)
   }
 
+  /** Returns the name in a linked member's hello. */
+  nameOf(member: Member): string | undefined {
+    return this.#applicants.get(peerIdOf(member))?.name
+  }
+
   /** Whether the member runs with `--away`, and the configuration says nothing about that yet. */
   asksAway(member: Member): boolean {
     const flag = this.#applicants.get(peerIdOf(member))?.isOftenAway

@@ -51,6 +51,7 @@ export type ConfChange =
     }
   /** Marks a learner as often away, or ends that. */
   | { readonly type: 'away'; readonly memberId: MemberId; readonly isOftenAway: boolean }
+  | { readonly type: 'rename'; readonly memberId: MemberId; readonly name: string }
   | { readonly type: 'settings'; readonly settings: ConfigurationRecord['settings'] }
   /** Raises the feature level, which never decreases (docs/reference/compatibility.md). */
   | { readonly type: 'featureLevel'; readonly level: number }
@@ -195,6 +196,11 @@ function applyChange(draft: Draft, change: ConfChange): Fault | null {
       return add(draft, change.member)
     case 'away':
       return markAway(draft, change)
+    case 'rename':
+      draft.members = draft.members.map((one) =>
+        one.memberId === change.memberId ? { ...one, name: change.name } : one,
+      )
+      return null
     case 'settings':
       draft.settings = { ...draft.settings, ...change.settings }
       return null

@@ -36,6 +36,8 @@ export interface AutopilotDefaults
   extends Pick<AutopilotSettings, 'maxVoters' | 'replaceAfterMs' | 'admit'> {
   /** Whether this node runs with `--away`. */
   readonly away?: boolean
+  /** This node's `--name`. */
+  readonly name?: string | null
 }
 
 export interface AutopilotOptions {
@@ -55,7 +57,7 @@ export interface AutopilotParts {
   /** Receives the autopilot's decisions, and knows which nodes are linked. */
   readonly changes: Pick<
     MemberChanges<unknown>,
-    'applicants' | 'isLinked' | 'asksAway' | 'unfit' | 'decide'
+    'applicants' | 'isLinked' | 'asksAway' | 'nameOf' | 'unfit' | 'decide'
   >
   readonly zoneOf?: (member: MemberId) => string
   readonly memoryOf?: AutopilotInput['memoryOf']
@@ -186,6 +188,8 @@ export class Autopilot {
             : this.#parts.changes.asksAway(one),
         )
         .map(({ memberId }) => memberId),
+      nameOf: (one) =>
+        one.memberId === selfId ? options.defaults?.name : this.#parts.changes.nameOf(one),
       memoryOf: this.#parts.memoryOf,
       zoneOf: this.#parts.zoneOf,
     })

@@ -312,14 +312,43 @@ cli('stop ends the node with exit 0 and leaves its data', async () => {
   await prints(['get', 'm'], '1')
 })
 
-cli('rejoin waits for nobody: a directory that is in use is refused', async () => {
+cli('rejoin stops a running node, in a script only with --yes', async () => {
   const folder = readdirSync(join(root, 'raft-p2p')).find((name) =>
     existsSync(join(root, 'raft-p2p', name, '1', 'topic')),
   )
   const data = join(root, 'raft-p2p', folder ?? '', '1')
   assert.is((await json(['rejoin', '--data', data], 1)).code, 'locked')
-  await shared.stop()
-  assert.is((await raft(['rejoin', '--topic', 'only one'], { env })).code, 0)
+  const dry = await raft(['rejoin', '--data', data, '--dry-run'], { env })
+  assert.match(dry.stdout, 'The node is running, and is stopped first.')
+  await prints(['get', 'm'], '1')
+  assert.is((await raft(['rejoin', '--topic', 'only one', '--yes'], { env })).code, 0)
+  assert.equal(await shared.running.ended(), { code: 0, signal: null })
+  assert.not.ok(existsSync(join(data, 'identity.json')))
+})
+
+cli('a start with another --name renames the member, as a stand-by and as the leader', async () => {
+  const homes = [temporaryDirectory(), temporaryDirectory()]
+  const ports = [await freePort(), await freePort()].map((port) => `127.0.0.1:${port}`)
+  for (const names of [
+    ['a', 'b'],
+    ['attic', 'barn'],
+  ]) {
+    const nodes = names.map(
+      (name, at) =>
+        new NodeProcess({
+          topic: 'renamed',
+          data: homes[at] as string,
+          listen: ports[at] as string,
+          args: ['--expect', '2', '--no-lan', '--name', name, '--peer', `${ports[1 - at]}`],
+        }),
+    )
+    await Promise.all(nodes.map((node) => node.ready()))
+    await eventually(`the names ${names}`, async () => {
+      const { members } = await (nodes[0] as NodeProcess).status()
+      return `${members.map(({ name }) => name).sort()}` === `${names}`
+    })
+    await Promise.all(nodes.map((node) => node.stop()))
+  }
 })
 
 cli('wal dump prints every record of a real log', async () => {

@@ -134,6 +134,8 @@ function shownChange(change: ConfChange): string {
       return `+${change.member.name}`
     case 'away':
       return `@${change.memberId}`
+    case 'rename':
+      return `${change.memberId}=${change.name}`
     case 'promote':
       return `^${change.memberId}`
     case 'demote':

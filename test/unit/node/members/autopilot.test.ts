@@ -56,6 +56,18 @@ autopilot('a member that is often away gets no vote, and passes its own on', () 
   ])
 })
 
+autopilot('a member takes the name that it gives itself, unless another member has it', () => {
+  const renamed = (name: string, featureLevel = 6): string => {
+    const nameOf = ({ memberId }: { memberId: number }) => (memberId === 2 ? name : undefined)
+    return shown(decide({ ...situation('1* 2 3', { featureLevel }), nameOf }))
+  }
+  const [, second, third] = situation('1* 2 3').record.configuration.members.map(({ name }) => name)
+  assert.equal(
+    [renamed('attic'), renamed('attic', 5), renamed(second as string), renamed(third as string)],
+    ['2=attic', '', '', ''],
+  )
+})
+
 autopilot('a vote moves to a zone with at least two fewer', () => {
   for (const [text, zones, changes] of [
     ['1* 2 3 | 4', 'aaab', '4>3'],

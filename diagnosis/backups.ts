@@ -32,14 +32,18 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
 
 export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): string {
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
-  return [
-    last,
-    cron === undefined ? 'no schedule' : `at ${cron} to ${target}`,
-    ...others.map(
-      (one) =>
-        `${durationText(one.ageMs)} old in ${one.target}${one.isOfRemovedMember ? ', on a removed machine' : ''}`,
-    ),
-  ].join('; ')
+  const ofOthers = others.map((one, at) => {
+    // Disks that take turns at one mount point, or a folder that was begun anew, share a path.
+    const isReplaced = [target, ...others.slice(at + 1).map((later) => later.target)].includes(
+      one.target,
+    )
+    const where = isReplaced ? `another target that was at ${one.target}` : one.target
+    return `${durationText(one.ageMs)} old in ${where}${one.isOfRemovedMember ? ', on a removed machine' : ''}`
+  })
+  if (cron !== undefined) return [last, `at ${cron} to ${target}`, ...ofOthers].join('; ')
+  // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
+  const isRepeated = others.some((one) => one.ageMs === ageMs)
+  return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')
 }
 
 /** Without a target or flags, this keeps every setting, and never begins a new target. */

@@ -128,8 +128,8 @@ export const KINDS = {
     'Members have no room for more chunks. It is critical if uploads fail, and a notice while the others have room for all copies.' },
   'objects-state-full': { severities: ['warning'], meaning:
     "Uploads fail, because the metadata of files has filled its share of `max-state`, or the rest of a member's disk is reserved for the log." },
-  'objects-unreadable': { severities: ['critical'], meaning:
-    'This node reaches no copy of some chunks, so their objects cannot be read.' },
+  'objects-unreadable': { severities: ['critical', 'notice'], meaning:
+    'This node reaches no copy of some chunks, so their objects cannot be read. It is a notice while the node lists its disk after a restore or recovery.' },
   'other-cluster': { severities: ['warning'], alarm: 'member', check: 'topic', meaning:
     'This new node sees a cluster, but not the one of its invitation.' },
   'points-evicted': { severities: ['warning'], meaning:

@@ -44,8 +44,10 @@ export function survivalText({
   unreadableChunks,
   fewestCopies,
   oneCopyBytes,
+  isListingChunks,
 }: ObjectsStatus): string {
-  if (unreadableChunks > 0) return 'some data is unreadable'
+  if (unreadableChunks > 0)
+    return isListingChunks ? 'some data is not found yet' : 'some data is unreadable'
   const single = oneCopyBytes ? `; ${sizeText(oneCopyBytes)} have one copy` : ''
   if (fewestCopies <= 1) return `one more failure can lose data${single}`
   return `the data survives the loss of ${counted(fewestCopies - 1, 'member')}`
@@ -53,8 +55,13 @@ export function survivalText({
 
 /** Returns the end of the headline if the files survive fewer failures than the writes, or ''. */
 export function filesCaveat(status: NodeStatus, failures: number): string {
-  const { chunks = 0, fewestCopies = 0, unreadableChunks = 0 } = objectsOf(status) ?? {}
-  if (chunks === 0 || fewestCopies > failures) return ''
+  const {
+    chunks = 0,
+    fewestCopies = 0,
+    unreadableChunks = 0,
+    isListingChunks,
+  } = objectsOf(status) ?? {}
+  if (chunks === 0 || fewestCopies > failures || isListingChunks) return ''
   if (unreadableChunks > 0) return ', but some files are unreadable'
   return `, but files survive ${fewestCopies <= 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
 }
@@ -227,6 +234,11 @@ function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
 function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const { unreadableChunks } = objects
   if (unreadableChunks === 0) return []
+  if (objects.isListingChunks) {
+    const problem = `${status.name} is listing its disk after a restore or recovery, and has yet to find ${counted(unreadableChunks, 'chunk')}.`
+    const steps = [step('Wait. Each object can be read as soon as its chunks are found')]
+    return [finding('objects-unreadable', { severity: 'notice', problem, steps })]
+  }
   const absent = [
     ...absentHolders(status, objects).map(({ name }) => name),
     ...failedOf(status, objects).map((name) => `the disk of ${name}`),

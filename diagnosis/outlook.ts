@@ -16,7 +16,7 @@ import { neededForUploads, objectsOf } from './objects.ts'
 export interface Outlook {
   /**
    * What it costs if a machine is destroyed, in whole sentences. It is null while this node is no
-   * member, or knows no leader.
+   * member.
    */
   readonly loss: string | null
   /**
@@ -29,7 +29,8 @@ export interface Outlook {
 export const BACKUP_KEY_FILE = '~/raft-p2p-backup.key'
 
 export function outlookOf(status: NodeStatus, toleratedFailures: number): Outlook {
-  if (status.memberId === null || status.leaderId === null) return { loss: null, nextStep: null }
+  if (status.memberId === null) return { loss: null, nextStep: null }
+  if (status.leaderId === null) return { loss: lossInOutage(status), nextStep: null }
   return {
     loss: lossText(status, toleratedFailures),
     nextStep: status.isDrill ? null : nextStep(status),
@@ -68,6 +69,17 @@ function lossText(status: NodeStatus, toleratedFailures: number): string {
   const needed = neededForUploads(status)
   const uploads = needed.length > 0 ? ` Uploads need ${listed(needed)}.` : ''
   return `If one member is lost, the cluster goes on, and ${data}.${uploads} ${ofAll}`
+}
+
+/** The members that are out of reach may be destroyed already, so this says what would be left. */
+function lossInOutage(status: NodeStatus): string {
+  const absent = steadyOf(status).filter(({ link }) => link === 'down')
+  const ofAll = `If all are lost, ${totalLoss(status)}.`
+  if (absent.length === 0) return ofAll
+  const { unreadableChunks = 0 } = objectsOf(status) ?? {}
+  const [verb, they] = absent.length === 1 ? ['is', 'it has'] : ['are', 'they have']
+  const what = unreadableChunks > 0 ? 'the files and the last writes' : 'the last writes'
+  return `If ${listed(absent.map(({ name }) => name))} ${verb} lost, a recovery gives the cluster without ${what} that only ${they}. ${ofAll}`
 }
 
 function totalLoss({ backup }: NodeStatus): string {

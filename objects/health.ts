@@ -18,6 +18,12 @@ import type { Host } from './host.ts'
 /** What the node knows besides its catalog. */
 export type Sight = Pick<NodeStatus, 'members' | 'commitIndex' | 'reports'>
 
+interface Upkeep {
+  readonly repair?: ObjectsStatus['repair']
+  /** Whether this node's disk may have chunks that it has not reported yet. */
+  readonly isListing?: boolean
+}
+
 /** From this share of its limit on, the catalog's rows are taken as typical of further files. */
 const TYPICAL_SHARE = 0.1
 
@@ -25,7 +31,7 @@ export function healthOf(
   host: Host,
   catalog: Catalog,
   sight: Sight,
-  repair?: ObjectsStatus['repair'],
+  { repair, isListing = false }: Upkeep = {},
 ): Pick<NodeStatus, 'objects' | 'zones'> {
   const layout = layoutOf(catalog, host)
   const names = layout.zonesOf(layout.members.map(({ memberId }) => memberId))
@@ -36,6 +42,8 @@ export function healthOf(
   const objects = {
     ...copiesOf(layout, catalog),
     ...(repair && { repair }),
+    ...(isListing &&
+      (catalog.store.isHeld || catalog.store.keepsFound) && { isListingChunks: true }),
     disks,
     ...(blocked.length > 0 && { bucketsWithoutZone: blocked }),
     room: roomOf(host, layout, catalog, disks),

@@ -200,6 +200,8 @@ export interface ObjectsStatus {
   readonly isCollectionHeld: boolean
   /** Set after a restore that did not hold it: an old disk keeps its unknown chunks for 7 days. */
   readonly keepsFoundChunks?: boolean
+  /** Set while this node finds the chunks on its disk, after a restore or recovery. */
+  readonly isListingChunks?: boolean
   /** Each member's disk for chunks. */
   readonly disks: readonly DiskStatus[]
   /**

@@ -187,7 +187,7 @@ export class FunctionHost {
     const crowdedBy = this.#router.takeCrowding()
     return {
       ...(crowdedBy && { crowdedBy }),
-      problem: problemOf(this.#functions, this.#unsigned),
+      problem: problemOf(this.#functions, this.#unsigned, this.#isLoaded),
       entrance,
       functions: functions.slice(0, REPORTED_FUNCTIONS_MAX),
     }

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { HostReport } from '../../protocol/host-ports.ts'
 import { isPaused } from '../store/record.ts'
+import { sharedStores, storeText } from '../store/workerd-bindings.ts'
 import type { Access } from './access.ts'
 import type { DeployedFunction } from './deployed-function.ts'
 
@@ -21,6 +22,7 @@ const UNSIGNED =
 export function problemOf(
   functions: ReadonlyMap<string, DeployedFunction>,
   unsigned: ReadonlySet<string>,
+  isLoaded: boolean,
 ): string | null {
   const reasons = new Map([...unsigned].map((name) => [name, UNSIGNED]))
   for (const [name, { version, failed, machineFault, record }] of functions) {
@@ -35,7 +37,23 @@ export function problemOf(
   const sentences = [...reasons].map(([name, why]) => `The function ${name} does not run: ${why}.`)
   for (const [name, { failing }] of functions)
     if (failing) sentences.push(`The function ${name} keeps failing: ${failing.symptom}.`)
+  if (isLoaded) sentences.push(...withoutKeeper(functions, unsigned))
   return sentences.join(' ') || null
+}
+
+/** An undo can bring a function back without the one that keeps its shared data. */
+function withoutKeeper(
+  functions: ReadonlyMap<string, DeployedFunction>,
+  unsigned: ReadonlySet<string>,
+): string[] {
+  return [...functions].flatMap(([name, { record }]) =>
+    (record.stopped ? [] : sharedStores(record.bindings.workerd))
+      .filter(({ keeper }) => !functions.has(keeper) && !unsigned.has(keeper))
+      .map(
+        ({ kept, keeper }) =>
+          `The function ${name} keeps failing: its ${storeText(kept)} is kept by ${keeper}, which is removed. Deploy that again, or run \`raft-p2p undo app ${keeper}\`.`,
+      ),
+  )
 }
 
 /** Rejects when the signal aborts. A report that fails is dropped: an older node refuses each. */

@@ -209,8 +209,9 @@ export class NodeObjects implements Feature {
 
   status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {
     const [catalog, s3Url] = [this.#catalog, this.#url()]
+    const upkeep = { repair: this.#progress.status, isListing: this.#store.copies.own.isListing }
     return {
-      ...(catalog && healthOf(this.#host, catalog, sight, this.#progress.status)),
+      ...(catalog && healthOf(this.#host, catalog, sight, upkeep)),
       ...(catalog && pointsStatusOf(this.#host, catalog)),
       ...(s3Url && { s3Url }),
     }

@@ -58,6 +58,8 @@ export class OwnCopies {
   readonly changed = new Set<string>()
   /** The generation of the disk whose files repair has compared with the catalog. */
   comparedGeneration = -1
+  /** Whether repair has been through all chunks once, and so has reported the files it found. */
+  isReviewed = false
   /** When a chunk last found no room. */
   refusedMs = Number.NEGATIVE_INFINITY
   /** What compaction is about to free of a disk that is short of room. */
@@ -76,6 +78,12 @@ export class OwnCopies {
   /** Whether, as far as this node can tell, it has every copy that the catalog lists for it. */
   get isConfirmed(): boolean {
     return this.comparedGeneration === this.disk.generation && this.suspects.size === 0
+  }
+
+  /** Whether the disk may have chunks that this node has not reported yet. */
+  get isListing(): boolean {
+    if (this.isReviewed || this.disk.fault !== null) return false
+    return this.comparedGeneration !== this.disk.generation || this.found.size > 0
   }
 
   packsOf(store: string): Packs {

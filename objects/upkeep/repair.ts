@@ -167,6 +167,7 @@ export class Repair {
         count += page.length
       }
       isWhole = true
+      this.#own.isReviewed = true
     } finally {
       if (!isWhole) this.#reviewed = ''
       this.#reviewFromMs = host.nowMs() + count * PAUSE_MS_PER_CHUNK

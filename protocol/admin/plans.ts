@@ -172,7 +172,7 @@ async function changeMembers(
 }
 
 /** Says what ends with the members that do not stay, because no other machine does it. */
-function dutyLosses(status: NodeStatus, staying: readonly number[]): Loss[] {
+export function dutyLosses(status: NodeStatus, staying: readonly number[]): Loss[] {
   const { members, backup, zones = [], reports = [], domains = [] } = status
   const leaves = (id: number | undefined): boolean =>
     members.some(({ memberId }) => memberId === id && !staying.includes(memberId))

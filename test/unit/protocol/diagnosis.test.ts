@@ -11,11 +11,13 @@ import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
 import { statusScreen, topScreen } from '../../../cli/cluster/status-screen.ts'
 import type { ShellClient, View } from '../../../cli/output/types.ts'
+import { backupText } from '../../../diagnosis/backups.ts'
 import { diagnose, withVerdictOf } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
 import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
+import { dutyLosses } from '../../../protocol/admin/plans.ts'
 import { ERROR_CODES } from '../../../protocol/protocol.ts'
 import type {
   DialFailure,
@@ -130,6 +132,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a holder has ended':
     [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'start <invitation>'],
   'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],
+  'a recovered node lists its disk':
+    [stores({ ...ONE_LOST, isListingChunks: true }), 'healthy 3 objects-unreadable()'],
   'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'start <invitation>'],
   'a restored cluster':
     [stores({ isCollectionHeld: true }), 'degraded 3 collection-held()', 'files resume-collection'],
@@ -387,6 +391,46 @@ diagnosis('says what the next failure does', () => {
       '1 of 3 votes alive, 2 needed: writes have stopped',
     ],
   )
+})
+
+diagnosis('says what a loss costs also while there is no leader', () => {
+  const ofAll = 'If all are lost, the backup of 9 s ago is left, provided that its folder survives.'
+  const lossIn = (one: Situation) => diagnose(statusOf({ ...one, backup: BACKUP })).loss
+  assert.is(
+    lossIn(ALONE),
+    `If n1 and n3 are lost, a recovery gives the cluster without the last writes that only they have. ${ofAll}`,
+  )
+  assert.match(lossIn({ ...ALONE, ...stores(ONE_LOST) }) ?? '', 'without the files and the last')
+  assert.is(lossIn({ leaderId: null }), ofAll)
+})
+
+diagnosis('each backup stands once in the status, and no two targets look alike', () => {
+  const [byHand, older] = [
+    { target: '/b', ageMs: 9000 },
+    { target: '/backups', ageMs: 20_000 },
+  ]
+  assert.is(backupText({ ageMs: 9000, others: [byHand] }), '9 s old in /b; no schedule')
+  assert.is(backupText({ ageMs: 9000 }), '9 s old; no schedule')
+  assert.is(
+    backupText({ ...BACKUP, others: [older] }),
+    '9 s old; at 0 3 * * * to /backups; 20 s old in another target that was at /backups',
+  )
+})
+
+diagnosis('the removal of a member names the backups, domains and zone that end with it', () => {
+  const status = statusOf({
+    ...{ n3: HTTPS, domains: [DOMAIN], backup: { ...BACKUP, memberId: 3 } },
+    zones: [HOME, { ...HOME, name: 'shed', memberIds: [3] }],
+  })
+  assert.equal(
+    dutyLosses(status, [1, 2]).map(({ text }) => text),
+    [
+      'Scheduled backups end, because their folder /backups is on that machine.',
+      'No running member then has --https, so nothing serves a.test.',
+      'The zone shed ends. A new machine there needs --zone shed.',
+    ],
+  )
+  assert.equal(dutyLosses(status, [2, 3]), [])
 })
 
 diagnosis('says what the object data survives, and nothing about it without buckets', () => {

@@ -373,10 +373,13 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         metadataBytes: WHOLE,
       }),
     } satisfies Record<
-      Exclude<keyof NonNullable<NodeStatus['objects']>, 'bucketsWithoutZone' | 'keepsFoundChunks'>,
+      Exclude<
+        keyof NonNullable<NodeStatus['objects']>,
+        'bucketsWithoutZone' | 'keepsFoundChunks' | 'isListingChunks'
+      >,
       Json
     >,
-    { bucketsWithoutZone: list(TEXT), keepsFoundChunks: FLAG },
+    { bucketsWithoutZone: list(TEXT), keepsFoundChunks: FLAG, isListingChunks: FLAG },
   ),
   Change: CHANGE.schema,
   Problem: object({

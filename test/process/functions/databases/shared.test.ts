@@ -5,7 +5,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { printed } from '../../../stage/operator.ts'
-import { cleanUp } from '../../../support/process/harness.ts'
+import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { type AppNode, projectOf } from '../workerd/app-cluster.ts'
 import { call, refusal, sqlApp, startNodes } from './sql-app.ts'
 
@@ -149,8 +149,12 @@ test('shared data survives the kill of the node that ran the database', async ()
 test('a function that comes back without its keeper says so', async () => {
   assert.match(await app.raft('undo', 'app', 'job'), 'Deploy site again')
   assert.match(await app.raft('deploy', job), 'Deploy site again')
+  const isReported = async () =>
+    /job keeps failing: .* kept by site/.test(JSON.stringify((await app.node.status()).alarms))
+  await eventually('the finding', isReported)
   await app.raft('deploy', site)
   assert.is(await notes('job'), 'a,d')
+  await eventually('the end of the finding', async () => !(await isReported()))
 })
 
 test.run()

@@ -11,8 +11,8 @@ import { byCase, describeSetup, type Run } from './report.ts'
 
 const PAGE = 'docs/reference/benchmarks.md'
 const MARKED = /(?<=<!-- bench -->\n)[\s\S]*(?=<!-- \/bench -->)/
-/** Beside the peaks, the two cases in which etcd does best. */
-const HEADLINES = ['put:1000/100', 'get:256/32', 'put:1/1', 'watch:1000/100']
+/** Beside the peaks, the three cases in which etcd does best. */
+const HEADLINES = ['put:1000/100', 'get:256/32', 'put:1/1', 'watch:1000/100', 'put:16/2@65536#2000']
 
 /** What is wrong with a comparison with this etcd, or null. */
 export function warningAbout(etcdVersion: string | undefined): string | null {

@@ -30,6 +30,8 @@ const WINDOW_NONCE = 0x8000_0000
  * window has far fewer unanswered pings.
  */
 const URGENT_FRAMES_MAX = 1024
+/** Larger replies stay behind the Appends, so that they cannot delay a heartbeat. */
+const OVERTAKING_BYTES_MAX = 4096
 
 interface Lane {
   push(frame: WireFrame): unknown
@@ -170,8 +172,13 @@ export class SendQueue {
         return this.#urgent
       case 'forward':
         return frame.requestId >= URGENT_IDS ? this.#urgent : this.#bulk
-      case 'forwardReply':
-        return (frame.replies[0]?.requestId ?? 0) >= URGENT_IDS ? this.#urgent : this.#bulk
+      case 'forwardReply': {
+        // A stand-by or a slow voter may have many seconds of Appends waiting for it. It needs
+        // none of them to answer its client's write.
+        const overtakes = this.roomBytes < 0 && frameBytes(frame) <= OVERTAKING_BYTES_MAX
+        const isUrgent = overtakes || (frame.replies[0]?.requestId ?? 0) >= URGENT_IDS
+        return isUrgent ? this.#urgent : this.#bulk
+      }
       case 'raft':
         return frame.message.type === 'append' ? this.#bulk : this.#urgent
       case 'leave':

@@ -73,6 +73,18 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   })
 })
 
+inLab('a write at a stand-by is answered while it falls behind an import', async () => {
+  const town = await buildTown()
+  const [first, second] = await moveIn(town)
+  await first.run(['config', 'set', 'max-voters=1', '--yes'])
+  await eventually('one voter', async () => (await first.node.status()).quorum.needed === 1)
+  await town.lines.set(HOMES, { uplinkMbit: 5 })
+  await first.run(['import', keysFile(1500, 5000)])
+  await second.run(['put', 'k', 'v', '--timeout', '5s'])
+  const { appliedIndex } = await second.node.status()
+  assert.ok(appliedIndex < (await first.node.status()).commitIndex, 'it must still be behind')
+})
+
 inLab('over punched links, beside an upload and the traffic of another program', async () => {
   const town = await buildTown('keep')
   const homes = await moveIn(town)

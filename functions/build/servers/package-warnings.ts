@@ -11,9 +11,8 @@ import { NO_WRITES, WRITE } from './unsupported.ts'
  */
 const ONLY_ON_REQUEST = new Set(
   `fastify fastify-cli pino pino-pretty winston multer formidable @fastify/multipart
-  commander yargs opener jade pug uglify-js graceful-fs fs-extra mz mongodb axios consolidate`.split(
-    /\s+/,
-  ),
+  commander yargs opener jade pug uglify-js graceful-fs fs-extra mz mongodb axios consolidate
+  node-cron got superagent http-proxy-middleware`.split(/\s+/),
 )
 /** Packages use the other missing calls mostly behind a feature test, or in a signal handler. */
 const ESSENTIAL = /^(child_process|cluster|dgram|http2|vm|worker_threads)$/

@@ -26,6 +26,10 @@ export const WRITE =
 const WRITING_OPTION =
   /\b(diskStorage|uploadDir|logger(?=: ?\{[^{}]*\bfile:)|transports\.File|pino\.destination(?=\(['"])|(multer|MulterModule)(?=[\w.)]*\(\{\s*dest))\b/g
 const PINO_TRANSPORT = /\bpino\.transport\(|\btransport: ?\{\s*targets?:/g
+/** node-cron forks for a task that is given as a path. */
+const TASK_FILE =
+  /\b(schedule|createTask)\(\s*(['"`][^'"`\n]*['"`]|[\w$.]+),\s*(['"`]|(path\.)?(join|resolve)\(|__dirname\b)/g
+const HTTP2_OPTION = /\bhttp2: ?true\b|\.http2\((true)?\)/g
 const DEFAULT_METRICS = /\bcollectDefaultMetrics(?=\)?\()/g
 /** A name with a capital is a type, unless it is called. */
 const MEMBER = /\b(Deno|Bun)\.([a-z$][\w$]*|[A-Z]\w*(?=[(.]))/g
@@ -78,6 +82,13 @@ export function findUnsupported(
     for (const { at, warning } of gapUsesIn(code)) warn(at, warning)
     search([WRITE, WRITING_OPTION], (found) => `${found} ${NO_WRITES}`)
     search([PINO_TRANSPORT], () => 'a transport of pino needs a worker thread: log to stdout')
+    if (/['"]node-cron['"]/.test(code))
+      search(
+        [TASK_FILE],
+        () => "node-cron needs a child process for a task's file: pass a function",
+      )
+    if (/['"](got|superagent)['"]/.test(code))
+      search([HTTP2_OPTION], () => 'HTTP/2 is not available: leave out the option http2')
     search(
       [DEFAULT_METRICS],
       (found) => `${found} reports 0 or nothing for CPU time, memory and handles`,

@@ -178,6 +178,33 @@ test("a package's problem is named after the package that the project imports", 
   )
 })
 
+test('a package that forks or uses HTTP/2 only on request is named only with that request', async () => {
+  const http2 = "require('http2').connect('a')"
+  const { root, program } = await compiled({
+    'server.js': `require('node-cron'); require('got'); require('superagent'); require('http-proxy-middleware'); ${SERVER}`,
+    'node_modules/node-cron/index.js': "require('child_process').fork('a')",
+    'node_modules/got/index.js': http2,
+    'node_modules/superagent/index.js': http2,
+    'node_modules/http-proxy-middleware/index.js': "require('httpxy')",
+    'node_modules/httpxy/index.js': http2,
+  })
+  assert.equal(packageWarnings(root, program, program.sources), [])
+  for (const [name, code, expected] of [
+    ['node-cron', "cron.schedule('0,30 * * * *', './job.js')", /a.js:1: .*child process/],
+    ['node-cron', "createTask(when, path.join(__dirname, 'job.js'))", /child process/],
+    ['node-cron', "cron.schedule('0,30 * * * *', () => run('./job.js'))", /^$/],
+    ['got', 'got(url, { http2: true })', /HTTP\/2/],
+    ['superagent', 'request.get(url).http2()', /HTTP\/2/],
+    ['got', 'got(url, { http2: false })', /^$/],
+    ['other', "schedule('a', 'b', { http2: true })", /^$/],
+  ] as const) {
+    const warnings = new Set<string>()
+    const sources = new Map([[join(parent, 'a.js'), `require('${name}'); ${code}`]])
+    findUnsupported(parent, sources, warnings)
+    assert.match(`${[...warnings]}`, expected, code)
+  }
+})
+
 test('a broken module that may never be loaded does not stop a deploy', async () => {
   const { program } = await compiled({
     'server.js': `exports.load = (name) => require(__dirname + '/jobs/' + name); ${SERVER}`,

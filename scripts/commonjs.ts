@@ -18,6 +18,16 @@ const { exports } = JSON.parse(readFileSync(join(DIST, '../package.json'), 'utf8
 const required = JSON.stringify(exports).matchAll(/\.\/dist\/cjs\/([\w/-]+\.js)/g)
 const entries = [...new Set([...required].map(([, path]) => path as string))]
 
+/**
+ * These packages are only ES modules. Where `require` cannot load them, Node's own loader must, and
+ * under Jest a plain `import()` does not reach that.
+ */
+const ES_ONLY = /\bimport\(['"](unenv|@cloudflare\/unenv-preset)['"]\)/g
+const OR_NATIVELY = `$&.catch(() => require('node:vm').runInThisContext('import("$1")', {
+  filename: __filename,
+  importModuleDynamically: require('node:vm').constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
+}))`
+
 /** A module finds other files, such as the dashboard, from the place of its ES module. */
 const ownPlace: Plugin = {
   name: 'own place',
@@ -25,7 +35,8 @@ const ownPlace: Plugin = {
     onLoad({ filter: /\.js$/ }, ({ path }) => {
       const place = relative(dirname(join(OUT, relative(DIST, path))), path)
       const url = `new URL('${place}', require('node:url').pathToFileURL(__filename)).href`
-      return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', url) }
+      const code = readFileSync(path, 'utf8').replace(ES_ONLY, OR_NATIVELY)
+      return { contents: code.replaceAll('import.meta.url', url) }
     })
   },
 }

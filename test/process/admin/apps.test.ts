@@ -35,13 +35,15 @@ const shop = join(cwd, 'shop')
 const failure = (work: Promise<unknown>) => work.then(() => 'no failure', String)
 const visit = async ({ urls }: { urls: readonly string[] }) =>
   (await fetch(urls.find((one) => one.includes('/fn/')) as string)).text()
+let url: string
 let db: Client
 let apps: Apps
 
 const test = suite('apps in the library')
 test.before(async () => {
   const node = new NodeProcess({ args: ['--expect', '1', '--functions', '127.0.0.1:0'] })
-  db = await connect(await node.ready(), { topic: TOPIC, role: 'admin' })
+  url = await node.ready()
+  db = await connect(url, { topic: TOPIC, role: 'admin' })
   apps = new (await import(join(PACKAGE, 'dist/node/admin.js'))).Apps(db)
   await eventually('a host', async () => (await hostsOf(await accessOf(db))).length > 0)
   mkdirSync(join(cwd, 'node_modules'))
@@ -50,6 +52,20 @@ test.before(async () => {
 test.after(() => {
   db.close()
   return cleanUp()
+})
+
+test('`nodejs_compat` is built where `require` cannot load an ES module', async () => {
+  const config = { name: 'compat', main: 'main.js', compatibility_date: '2025-01-01' }
+  writeFiles(cwd, {
+    'compat/wrangler.json': { ...config, compatibility_flags: ['nodejs_compat'] },
+    'compat/main.js': `import 'os'; ${saying('compat')}`,
+    'compat.cjs': `const { Apps } = require('raft-p2p/admin')
+      require('raft-p2p/client').connect(process.argv[2], { topic: '${TOPIC}', role: 'admin' })
+        .then((db) => new Apps(db).deploy('compat', { engine: 'workerd', dryRun: true }).finally(() => db.close()))`,
+  })
+  const command = [process.execPath, '--no-experimental-require-module', 'compat.cjs', url]
+  const program = new Running({ command, cwd })
+  assert.is((await program.ended()).code, 0, program.stderr)
 })
 
 test('an app is deployed, changed, rolled back and removed, and a dry run does none of it', async () => {

@@ -1,8 +1,10 @@
 /**
- * Runs inside workerd before the function's code, and sends its `fetch` and `connect` for allowed
- * addresses to their services (config/allowed.ts). It enforces nothing: the configuration does.
+ * Runs inside workerd before the function's code, and sends its `fetch`, `connect` and `WebSocket`
+ * for allowed addresses to their services (config/allowed.ts). It enforces nothing: the
+ * configuration does.
  */
 import sockets from 'cloudflare-internal:sockets'
+import { rerouteSockets } from './allowed-socket.ts'
 
 type Service = typeof sockets & { readonly fetch: typeof fetch }
 
@@ -12,11 +14,13 @@ export default function reroute(services: Readonly<Record<string, Service>>): ob
     services[`${kind} ${address.replace(/^localhost:/, '127.0.0.1:')}`] ??
     services[`${kind} ${address.replace(/^127\.0\.0\.1:/, 'localhost:')}`]
   const outside = { fetch: fetch.bind(globalThis), connect: sockets.connect.bind(sockets) }
-  globalThis.fetch = (input, init) => {
-    const url = input instanceof Request ? input.url : `${input}`
+  const serviceOf = (url: string): Service | undefined => {
     const [, host, port = ':80'] = /^http:\/\/([^/?#]+?)(:\d+)?(?:[/?#]|$)/.exec(url) ?? []
-    return (find('http', host + port) ?? outside).fetch(input, init)
+    return find('http', host + port)
   }
+  globalThis.fetch = (input, init) =>
+    (serviceOf(input instanceof Request ? input.url : `${input}`) ?? outside).fetch(input, init)
+  rerouteSockets(serviceOf)
   sockets.connect = (to, options) =>
     (find('tcp', typeof to === 'string' ? to : `${to?.hostname}:${to?.port}`) ?? outside).connect(
       to,

@@ -64,8 +64,19 @@ export function programModule(name: string, program: Program): WorkerdModule {
   // A host applies the source map to the frames of the main module.
   const end = `\n//# sourceURL=file:///bundle/${MAIN}\n`
   if (program.isStrict) return { name, type: 'esModule', content: `export default ${code}${end}` }
-  const content = `module.exports = ((${HOT_GLOBALS}, module, exports) => ${code})(${HOT_GLOBALS})${end}`
+  const locals = HOT_GLOBALS.filter((one) => !mayReplace(code, one))
+  const content = `module.exports = ((${[...locals, 'module', 'exports']}) => ${code})(${locals})${end}`
   return { name, type: 'commonJsModule', content }
+}
+
+/**
+ * A local would hide the replacement of its global. The code is esbuild's output, whose spacing and
+ * quotes are fixed, and a wrong match costs only speed.
+ */
+function mayReplace(code: string, name: string): boolean {
+  const assigned = `\\b${name}(?<!(exports\\d*|prototype)\\.\\w+)("\\])? = `
+  const holder = '\\((global|self|window|root)\\w*, '
+  return new RegExp(`${assigned}|${holder}("${name}"|\\{[^;]{0,500}?\\b${name}[:,( ])`).test(code)
 }
 
 async function compileWith(

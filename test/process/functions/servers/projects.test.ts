@@ -128,6 +128,16 @@ test('older packages run in sloppy mode, and find their own files', async () => 
   })
 })
 
+test('a CommonJS module sees its replacement of a global', async () => {
+  await compare('globals', 'node web.js', {
+    'web.js': `global.JSON = { __proto__: JSON, own: 1 }
+      Object.defineProperty(globalThis, 'Math', { value: { __proto__: Math, own: 2 } })
+      Object.assign(global, { Set: class extends Set { static own = 3 } })
+      WeakMap = class extends WeakMap { static own = 4 }
+      ${serving('[JSON.own, Math.own, Set.own, global.WeakMap.own]')}`,
+  })
+})
+
 test('a package that writes files is named', async () => {
   const warnings = await compare('writes', 'node web.js', {
     'web.js': serving("typeof require('store').save"),

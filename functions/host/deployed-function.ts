@@ -459,6 +459,7 @@ export class DeployedFunction {
           this.restarts++
           version.failures?.ended()
         },
+        threw: () => version.failures?.threw(),
         sleepAfterMs: isKept
           ? Number.POSITIVE_INFINITY
           : SLEEP_FACTOR * (this.#parts.idleMs ?? IDLE_MS_DEFAULT),

@@ -56,8 +56,12 @@ export class Failures {
     const start = line.slice(0, ERROR_CHARS_MAX)
     if (!ERROR_LINE.test(start) || ECHO.test(start)) return
     this.#note(start)
-    if (start.startsWith(mayCatch(bindings) ? 'Uncaught in alarm()' : 'Uncaught'))
-      this.#uncaught = 1
+    if (start.startsWith(mayCatch(bindings) ? 'Uncaught in alarm()' : 'Uncaught')) this.threw()
+  }
+
+  /** Counts an uncaught error, whose text is printed separately. */
+  threw(): void {
+    this.#uncaught = 1
   }
 
   /** Counts an end of the process. A server that ends inside it has printed its reason. */
@@ -125,6 +129,7 @@ export class Failures {
 /**
  * workerd also prints an error as uncaught that leaves an RPC method or a Workflow's step, although
  * the caller may catch it. So these lines count only for a server or a plain queue consumer.
+ * Other Workers announce their errors in the background (../workerd/uncaught-line.ts).
  */
 function mayCatch(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined || isServer(bindings)) return false

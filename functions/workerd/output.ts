@@ -13,6 +13,7 @@ import { CONTROL_SOCKET } from './config/config.ts'
 import { FACETS_LINE } from './facets-line.ts'
 import { type Query, queryIn } from './placement/query-line.ts'
 import { type Progress, progressIn } from './progress-line.ts'
+import { UNCAUGHT_LINE } from './uncaught-line.ts'
 
 const START_ERROR_LINES_MAX = 20
 /** workerd's own reports of a file that it cannot write, or that is gone. */
@@ -30,6 +31,7 @@ export class Output {
   progressed = (_progress: Progress): void => {}
   queried = (_query: Query): void => {}
   metGap = (_id: string): void => {}
+  threw = (): void => {}
   deletesFacets = (): void => {}
   readonly #secrets: Variables
   readonly #main: string | undefined
@@ -95,6 +97,7 @@ export class Output {
     const [, unopened] = (isOwn && GAP.exec(`${message}`)) || []
     if (unopened !== undefined) this.metGap(unopened)
     if (shown === null) return
+    if (shown === UNCAUGHT_LINE) return this.threw()
     // workerd repeats the exception of a WebSocket's listener, which inside/uncaught-log.ts logged.
     const isRepeated = source !== undefined && shown === this.#lastLogged
     this.#lastLogged = source === undefined ? shown : null

@@ -47,6 +47,8 @@ export interface WorkerdProcessParts extends RunningEvents, Pick<PlacementParts,
   readonly mayStart: (() => boolean) | null
   /** Called when a server's program has ended, which leaves the process running. */
   readonly serverEnded: () => void
+  /** Called for an error in the background, which no caller can catch. */
+  readonly threw: () => void
 }
 
 /**
@@ -113,6 +115,7 @@ export class WorkerdProcess implements Running {
     asleep,
     mayStart,
     serverEnded,
+    threw,
     routes,
     site,
     mayLackAssets,
@@ -127,6 +130,7 @@ export class WorkerdProcess implements Running {
         () => {},
       )
     }
+    this.#output.threw = threw
     this.#output.deletesFacets = () => this.#child.files.deletesFacets()
     this.#trust = trust
     this.#assets = record.bindings.assets

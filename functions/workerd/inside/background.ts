@@ -5,7 +5,7 @@
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
-import { logUncaughtErrors } from './uncaught-log.ts'
+import { countUncaught, logUncaughtErrors } from './uncaught-log.ts'
 import { type Callbacks, withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
@@ -33,7 +33,7 @@ function countTasksOf(owner: typeof workers): void {
     const task = { startMs: lastStartMs }
     const settled = (): boolean => tasks.delete(task)
     tasks.add(task)
-    promise.then(settled, settled)
+    promise.catch(countUncaught).then(settled, settled)
   }
 }
 

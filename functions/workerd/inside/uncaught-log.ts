@@ -1,7 +1,9 @@
 /**
  * Logs the errors of a Worker that workerd only announces by an event: unhandled rejections, and
- * exceptions in microtasks and listeners.
+ * exceptions in microtasks and listeners. It has the host count these, and those of timers and of
+ * `waitUntil` tasks.
  */
+import { UNCAUGHT_LINE } from '../uncaught-line.ts'
 
 /** The adapter of a server sets this global, because it also runs on hosts that lack this file. */
 export const LOGS_ITSELF = Symbol.for('raft-p2p.logsUncaught')
@@ -16,10 +18,45 @@ export function logUncaught(error: unknown, isRejection: boolean): void {
   console.error(label, (error as Error | null)?.stack ?? error)
 }
 
+/** The function may replace the global. */
+const print = console.log.bind(console)
+
+export function countUncaught(error: unknown): void {
+  // A task that streams to a visitor fails in this way when the visitor leaves.
+  if (error instanceof Error && /Network connection lost/.test(error.message)) return
+  if (!(LOGS_ITSELF in globalThis)) print(UNCAUGHT_LINE)
+}
+
+/** workerd logs what a timer's callback throws, but announces it by no event. */
+function countThrowsOf(name: 'setTimeout' | 'setInterval'): void {
+  const counting: ProxyHandler<() => void> = {
+    apply(callback, self, args): unknown {
+      try {
+        return Reflect.apply(callback, self, args)
+      } catch (error) {
+        countUncaught(error)
+        throw error
+      }
+    },
+  }
+  const starting: ProxyHandler<object> = {
+    apply(start: () => void, self, [callback, ...rest]): unknown {
+      const isCounted = typeof callback === 'function' && !(LOGS_ITSELF in globalThis)
+      const run = isCounted ? new Proxy(callback, counting) : callback
+      return Reflect.apply(start, self, [run, ...rest])
+    },
+  }
+  Reflect.set(globalThis, name, new Proxy(globalThis[name], starting))
+}
+
 export function logUncaughtErrors(): void {
+  countThrowsOf('setTimeout')
+  countThrowsOf('setInterval')
   const unhandled = new WeakSet<object>()
   addEventListener('error', ({ error }) => {
-    if (!(LOGS_ITSELF in globalThis)) logUncaught(error, false)
+    if (LOGS_ITSELF in globalThis) return
+    logUncaught(error, false)
+    countUncaught(error)
   })
   addEventListener('rejectionhandled', ({ promise }) => void unhandled.delete(promise))
   addEventListener('unhandledrejection', async ({ promise, reason }) => {
@@ -27,6 +64,8 @@ export function logUncaughtErrors(): void {
       return
     unhandled.add(promise)
     for (let turn = 0; turn < GRACE_MICROTASKS; turn++) await null
-    if (unhandled.has(promise)) logUncaught(reason, true)
+    if (!unhandled.has(promise)) return
+    logUncaught(reason, true)
+    countUncaught(reason)
   })
 }

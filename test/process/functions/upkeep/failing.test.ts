@@ -92,6 +92,32 @@ for (const engine of ['built-in', 'workerd']) {
   })
 }
 
+test("a Worker's errors in the background count, and those that an RPC caller catches do not", async () => {
+  const code = `import { WorkerEntrypoint } from 'cloudflare:workers'
+    const fail = (name) => { throw new Error('bad ' + name) }
+    export class Own extends WorkerEntrypoint { fail() { fail('call') } }
+    export default { async fetch({ url }, _, ctx) {
+      if (url.endsWith('call')) await ctx.exports.Own.fail().catch(() => {})
+      if (url.endsWith('task')) ctx.waitUntil(Promise.resolve('task').then(fail))
+      if (url.endsWith('timer')) setTimeout(fail, 0, 'timer')
+      if (url.endsWith('promise')) Promise.resolve('promise').then(fail)
+      if (url.endsWith('microtask')) queueMicrotask(() => fail('microtask'))
+      return scheduler.wait(20).then(() => new Response('1'))
+    } }`
+  await app.raft('deploy', projectOf('behind', code))
+  // Errors count at most once a second, and five are needed, so each kind must count.
+  const provoke = async (kinds: readonly string[]): Promise<void> => {
+    for (const kind of kinds) await app.ask(kind, 'behind').then(() => sleep(1500))
+  }
+  await provoke(['call', 'task', 'timer', 'promise', 'microtask', 'call'])
+  assert.not.match(await app.raft('status', '--json'), 'uncaught')
+  await provoke(['task'])
+  await untilProblem(/it throws uncaught errors.*bad task/)
+  assert.not.match(app.log, 'raft-p2p uncaught')
+  await app.raft('functions', 'remove', 'behind', '--yes')
+  await untilProblem(/^$/)
+})
+
 test('an app that no longer starts is a finding with its error', async () => {
   const code = `if (Date.now() > ${Date.now() + 8000}) throw new Error('expired')\n${CODE}`
   await app.raft('deploy', projectOf('late', code), '--engine', 'built-in')

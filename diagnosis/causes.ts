@@ -39,6 +39,19 @@ export function withCauses(status: NodeStatus, findings: readonly Finding[]): Fi
   })
 }
 
+/**
+ * A state that is too full for uploads still takes other writes. That is said only while nothing
+ * else stops them, such as full disks or a state that refuses keys too.
+ */
+export function withOtherWrites(findings: readonly Finding[], isWritable: boolean): Finding[] {
+  const areTaken = isWritable && !findings.some(({ kind }) => kind === 'quota')
+  return findings.map((one) =>
+    areTaken && one.kind === 'objects-state-full'
+      ? { ...one, problem: `${one.problem} Keys, locks, apps and deletes work.` }
+      : one,
+  )
+}
+
 /** Returns the findings that are no effect of another one. */
 export function causesIn(findings: readonly Finding[]): Finding[] {
   return findings.filter(({ causedBy }) => causedBy === undefined)

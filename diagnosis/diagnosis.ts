@@ -9,7 +9,7 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { alarmFindings } from './alarms.ts'
 import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
-import { withCauses } from './causes.ts'
+import { withCauses, withOtherWrites } from './causes.ts'
 import { domainFindings } from './domains.ts'
 import { admitCommand, type Finding, finding, JOIN, listed, step } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
@@ -68,10 +68,11 @@ export function diagnose(status: NodeStatus): Diagnosis {
   const found = FINDERS.flatMap((find) => find(status)).sort(
     (a, b) => ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity),
   )
-  const findings = withCauses(status, found)
+  const health = healthOf(status, found)
+  const isWritable = health === 'healthy' || health === 'degraded'
+  const findings = withCauses(status, withOtherWrites(found, isWritable))
   const tolerated = status.leaderId === null ? 0 : votesReady(status) - status.quorum.needed
   const toleratedFailures = Math.max(0, tolerated)
-  const health = healthOf(status, findings)
   return {
     health,
     nextFailure: nextFailure(status),

@@ -212,7 +212,7 @@ function failedDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
 }
 
 function fullState(status: NodeStatus, { room }: ObjectsStatus): Finding[] {
-  const effect = 'Uploads fail, while keys, locks, apps and deletes work.'
+  const effect = 'Uploads fail.'
   if (room?.limit === 'log') {
     const members = namesOf(status, room.memberIds)
     const problem = `The rest of the data directory's disk on ${listed(members)} is reserved for the log. ${effect}`

@@ -301,6 +301,20 @@ diagnosis('no command raises a limit that is beyond the room already', () => {
   assert.not.match(commandsOf(situation).join('\n'), 'max-state')
 })
 
+diagnosis('a full state says that keys work only while they do', () => {
+  for (const limit of ['max-state', 'log'] as const) {
+    const full = stores({ room: { bytes: 0, limit, memberIds: [3], metadataBytes: 0 } })
+    const promises = (more: Situation): boolean =>
+      diagnose(statusOf({ ...full, ...more })).findings.some(({ problem }) =>
+        /keys, locks, apps and deletes work/i.test(problem),
+      )
+    const oneFull = { n3: raises('disk-full') }
+    assert.equal([{}, oneFull].map(promises), [true, true])
+    for (const stopped of [{ ...oneFull, n2: raises('disk-full') }, ALONE, { n3: raises('quota') }])
+      assert.not.ok(promises(stopped), JSON.stringify(stopped))
+  }
+})
+
 /** The situations of the table, and each alarm on a node that has no reports yet. */
 const ALL_SITUATIONS = [
   ...Object.values(TABLE).map(([situation]) => situation),

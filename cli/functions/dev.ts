@@ -12,15 +12,17 @@ import { advice, joined, locally } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { localVariables } from '../../functions/build/project/local-variables.ts'
-import { planOf } from '../../functions/build/project/plan.ts'
+import { type Plan, planOf } from '../../functions/build/project/plan.ts'
 import { codeFor, projectOf } from '../../functions/build/project/project.ts'
 import { isFolder, type Touch } from '../../functions/build/project/wrangler-file.ts'
 import { chooseEngine, localDestination } from '../../functions/deploy/engine.ts'
+import { touchMigrations } from '../../functions/deploy/migration-files.ts'
 import { type Choices, release } from '../../functions/deploy/release.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
+import type { FunctionRecord } from '../../functions/store/record.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
@@ -62,6 +64,10 @@ interface Session {
    * Identifies the running version's code, schedules and settings. Empty before the first deploy.
    */
   fingerprint: string
+  /** The running version, or null before the first deploy. */
+  record: FunctionRecord | null
+  /** Identifies the project's migrations when the unapplied ones were last named. */
+  migrations: string
 }
 
 const LOOPBACK = '127.0.0.1'
@@ -90,7 +96,14 @@ export const dev: Run = async (invocation) => {
   const closers: (() => unknown)[] = [node.close]
   const run = async (): Promise<void> => {
     const access = await startHost(invocation, node, settings, closers)
-    const state = { name: null, port, fingerprint: '', data: node.directory }
+    const state = {
+      name: null,
+      port,
+      fingerprint: '',
+      record: null,
+      migrations: '',
+      data: node.directory,
+    }
     invocation.io.stdout.write(
       aimed(
         invocation.io,
@@ -184,7 +197,13 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const { config, stored } = project
   const crons = config?.crons ?? []
   const fingerprint = JSON.stringify([stored, crons, settings])
-  if (fingerprint === session.fingerprint) return false
+  const migrations = JSON.stringify(
+    config?.databases.map((one) => touchMigrations(one, touch)) ?? [],
+  )
+  if (fingerprint === session.fingerprint) {
+    if (migrations !== session.migrations) await nameUnapplied(session, plan, migrations)
+    return false
+  }
   printWarnings(invocation, project)
   session.name = project.name
   session.port ??= await freePort(config?.devPort ?? PORT_DEFAULT).catch(() => freePort(0))
@@ -197,11 +216,19 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
   const first = session.fingerprint === '' ? [...engineNote(record), ...recognisedNote(plan)] : []
   session.fingerprint = fingerprint
+  session.record = record
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
   invocation.io.stdout.write(aimed(invocation.io, joined([ready, ...first, ...notes, ''], '\n')))
-  const flags = { env: environment, data: session.data }
-  printWarnings(invocation, { warnings: await migrationWarnings(access, plan, record, flags) })
+  await nameUnapplied(session, plan, migrations)
   return true
+}
+
+async function nameUnapplied(session: Session, plan: Plan, migrations: string): Promise<void> {
+  const { invocation, access, record, data } = session
+  if (record === null) return
+  session.migrations = migrations
+  const flags = { env: textFlag(invocation, 'env'), data }
+  printWarnings(invocation, { warnings: await migrationWarnings(access, plan, record, flags) })
 }
 
 /** Returns `port` if it is free, or any free port for 0. Rejects if the port is in use. */

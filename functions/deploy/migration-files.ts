@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import picomatch from 'picomatch'
 import { UsageError } from '../../base/command-error.ts'
 import type { Database } from '../build/project/workerd-config.ts'
-import { isFolder } from '../build/project/wrangler-file.ts'
+import { isFolder, type Touch } from '../build/project/wrangler-file.ts'
 
 export function migrationNames({
   migrationsDirectory: folder,
@@ -31,6 +31,22 @@ export function migrationNames({
       ? 'For a folder for each migration, set "migrations_pattern" to "FOLDER/*/migration.sql"'
       : undefined,
   )
+}
+
+/**
+ * Returns the names, or none where `migrationNames` refuses. `touch` first gets each folder in
+ * which a new migration may appear, also one that does not exist yet.
+ */
+export function touchMigrations(database: Database, touch: Touch): string[] {
+  const { migrationsDirectory: folder, migrationsPattern: pattern } = database
+  touch(folder)
+  try {
+    const below = pattern === undefined ? [] : readdirSync(folder, { recursive: true })
+    for (const path of below.map((one) => join(folder, `${one}`)).filter(isFolder)) touch(path)
+    return migrationNames(database)
+  } catch {
+    return []
+  }
 }
 
 export function sharesMigrations(one: Database, other: Database): boolean {

@@ -90,6 +90,32 @@ async function develop(engine: string, ...flags: string[]): Promise<void> {
 dev('it serves each save on workerd by default', () => develop('workerd'))
 dev('it serves each save on the built-in engine', () => develop('built-in', '--engine', 'built-in'))
 
+dev('it names a new migration without a save of the code', async () => {
+  const d1_databases = [
+    { binding: 'A', database_name: 'flat' },
+    {
+      ...{ binding: 'B', database_name: 'nested' },
+      ...{ migrations_dir: 'sql', migrations_pattern: 'sql/*/migration.sql' },
+    },
+  ]
+  const folder = projectOf({
+    ...FILES,
+    'wrangler.json': { ...FILES['wrangler.json'], d1_databases },
+    'sql/1/notes.txt': '',
+  })
+  const { running, prints } = await start(folder)
+  await prints(/version 1: /)
+  for (const [path, named] of [
+    ['migrations/1.sql', /flat has unapplied migrations: 1.sql\./],
+    ['migrations/2.sql', /flat has unapplied migrations: 1.sql, 2.sql\./],
+    ['sql/1/migration.sql', /nested has unapplied migrations: 1\/migration.sql\./],
+  ] as const) {
+    writeFiles(folder, { [path]: 'select 1' })
+    await prints(named)
+  }
+  assert.not.match(running.stdout, 'version 2')
+})
+
 dev('after kill -9 its node ends too, and deletes its data', async () => {
   const { running, prints } = await start(projectOf(FILES))
   const directory = await prints(/(?<=--data )\S+(?=\n)/)

@@ -195,7 +195,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   let serving: Promise<void> | undefined
   if (options.functions) {
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
-    serving = serveBeside(node, { listen, flags: functionFlags, log })
+    const keepsServers = options.functionsIdleMs === 0
+    serving = serveBeside(node, { listen, flags: functionFlags, keepsServers, log })
   }
   if (options.stayLeft) markWhenLeft(node, log)
   prepared.onStarted?.(node, log)

@@ -22,6 +22,8 @@ export interface Beside {
   readonly listen: { readonly host: string; readonly port?: number }
   /** Further flags of `serve`. */
   readonly flags: readonly string[]
+  /** Whether `flags` set the idle time to 0. */
+  readonly keepsServers: boolean
   readonly log: Log
 }
 
@@ -44,7 +46,7 @@ export function serveFlags(options: NodeOptions): string[] {
  * inherits the listening socket, so callers wait in its backlog and none is refused.
  */
 export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
-  const { listen, log } = beside
+  const { listen, keepsServers, log } = beside
   const host = new HostProcess(node.directory, beside)
   node.beforeStop = () => host.stop()
   // Bun and Deno cannot pass sockets to a child process.
@@ -65,7 +67,12 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
     caller?.destroy()
     return true
   }
-  const placeholder = new Placeholder({ connect: () => node.client(), url, needed: wake })
+  const placeholder = new Placeholder({
+    connect: () => node.client(),
+    url,
+    keepsServers,
+    needed: wake,
+  })
   server.on('connection', wake)
   node.wakeHost = wake
   node.beforeStop = async () => {

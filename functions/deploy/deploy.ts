@@ -9,6 +9,7 @@ import type { Loss } from '../../protocol/status.ts'
 import { type Plan, planOf } from '../build/project/plan.ts'
 import { type Code, codeFor, projectOf } from '../build/project/project.ts'
 import type { Access } from '../host/access.ts'
+import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { presentOf, unsignedWarning } from '../store/versions.ts'
 import type { Engine } from '../store/workerd-bindings.ts'
@@ -59,6 +60,11 @@ export async function buildApp(source: AppSource): Promise<BuiltApp> {
   return { ...source, plan, early: await earlyCode(plan, engine) }
 }
 
+async function keepsAllServers(access: Access): Promise<boolean> {
+  const hosts = await hostsOf(access)
+  return hosts.length > 0 && hosts.every((host) => host.keepsServers)
+}
+
 export async function planDeploy(
   access: Access,
   { plan, early, ...source }: BuiltApp,
@@ -76,7 +82,8 @@ export async function planDeploy(
   const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
   warn(project.warnings)
   const { keepsRunning } = { ...present, ...choices }
-  if (project.timersWarning && !keepsRunning) warn([project.timersWarning])
+  if (project.timersWarning && !keepsRunning && !(await keepsAllServers(access)))
+    warn([project.timersWarning])
   warn(await checkTokens(access, plan, code))
   warn(droppedSettings(present, project, choices))
   const pause = await pauseWarning(client, present)

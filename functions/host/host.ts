@@ -129,7 +129,9 @@ export class FunctionHost {
       this.#stop.signal,
     )
     const url = await this.#router.listen(address)
-    void this.#followAlways({ node, url, hasWorkerd: typeof findWorkerd() === 'string' }, entrance)
+    const hasWorkerd = typeof findWorkerd() === 'string'
+    const keepsServers = this.#parts.idleMs === Number.POSITIVE_INFINITY
+    void this.#followAlways({ node, url, hasWorkerd, keepsServers }, entrance)
     return url
   }
 

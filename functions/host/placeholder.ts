@@ -20,6 +20,8 @@ export interface PlaceholderParts {
   readonly connect: () => Promise<Client>
   /** The URL of the shared port. */
   readonly url: string
+  /** Whether the host will keep every server running. */
+  readonly keepsServers: boolean
   /** It is called when there is work for a host, and must call `retire`. */
   readonly needed: () => void
 }
@@ -102,7 +104,8 @@ export class Placeholder {
     searching.abort()
     const { name: node } = await client.status()
     const hasWorkerd = typeof findWorkerd() === 'string'
-    const presence = { node, url: this.#parts.url, hasWorkerd, functions: {} }
+    const { url, keepsServers } = this.#parts
+    const presence = { node, url, hasWorkerd, keepsServers, functions: {} }
     const revision = await announce(access, presence, lease)
     // The watch would miss a function that was stored between the first look and that revision.
     if ((await functionNames(access)).length > 0) return this.#parts.needed()

@@ -13,6 +13,8 @@ export interface Presence {
   readonly url: string
   /** Whether the host can run functions on workerd. */
   readonly hasWorkerd?: boolean
+  /** Whether the host keeps every server running, because its idle time is 0. */
+  readonly keepsServers?: boolean
   /** A host before 0.6.0 finds assets only among the keys. */
   readonly readsAssetFiles?: true
   /** The status of each function, by name. A host of 0.1.0 does not report them. */

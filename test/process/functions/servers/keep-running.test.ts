@@ -110,6 +110,16 @@ test('--functions-idle 0 starts a server that 0.5.0 has deployed', async () => {
   assert.is(await app.ask('', 'timers'), 1)
 })
 
+test('deploy does not advise the setting where --functions-idle 0 does the same', async () => {
+  const [app] = (await startApps([{ args: ['--functions-idle', '0'] }])) as [AppNode]
+  // The first deploy meets the node's placeholder, and the second one its host.
+  for (const name of ['first', 'second']) {
+    const { code, stderr } = await app.attempt(['deploy', name, serverOf(TIMERS)])
+    assert.is(code, 0, stderr)
+    assert.not.match(stderr, '--keep-running')
+  }
+})
+
 test('a drill starts a server only for a request', async () => {
   const [app] = (await startApps([{}])) as [AppNode]
   await app.raft('deploy', 'timers', serverOf(TIMERS), '--keep-running')

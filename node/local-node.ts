@@ -91,6 +91,7 @@ import { REMOVED } from './runtime/admission.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from './runtime/clock.ts'
 import type { Gauges } from './runtime/monitors/member-reports.ts'
 import { replacedText } from './runtime/monitors/own-successor.ts'
+import type { RuntimeParts } from './runtime/parts.ts'
 import { Runtime } from './runtime/runtime.ts'
 import type { LeaderInfo, MemberStatus, NodeStatus } from './service.ts'
 import { KvMachine } from './state/kv/kv.ts'
@@ -125,10 +126,12 @@ export async function startNode(
     log,
     machine,
     folders = [],
+    whyStarting,
   }: {
     readonly log: Log
     readonly machine: StateMachine | null
     readonly folders?: readonly string[]
+    readonly whyStarting?: () => string | null
   },
 ): Promise<LocalNode> {
   const { s3, https, zone, capacity, objectsDir } = options
@@ -162,7 +165,15 @@ export async function startNode(
   try {
     if (directory.left) archive(nodeDisk, directory.path)
     openProgramFolders(nodeDisk, directory.path, folders)
-    const node = new LocalNode({ options, derived, directory, log, machine, makeTraces })
+    const node = new LocalNode({
+      options,
+      derived,
+      directory,
+      log,
+      machine,
+      makeTraces,
+      whyStarting,
+    })
     await node.start()
     return node
   } catch (error) {
@@ -186,6 +197,7 @@ interface NodeDependencies {
   readonly log: Log
   readonly makeTraces: MakeTraces | null
   readonly machine: StateMachine | null
+  readonly whyStarting: RuntimeParts['whyStarting']
 }
 
 /** A running node. Made by `createNode`. */
@@ -245,7 +257,15 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly stopped: Promise<{ readonly code: number; readonly reason?: string }>
   #resolveStopped: (end: { code: number; reason?: string }) => void = () => {}
 
-  constructor({ options, derived, directory, log, machine, makeTraces }: NodeDependencies) {
+  constructor({
+    options,
+    derived,
+    directory,
+    log,
+    machine,
+    makeTraces,
+    whyStarting,
+  }: NodeDependencies) {
     super()
     this.#options = options
     this.#derived = derived
@@ -290,7 +310,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#host = options.listen.host
     this.#network = this.#features.add(this.#makeNetwork())
     this.#streams = this.#makeStreams()
-    this.#runtime = this.#makeRuntime(bootId, machine)
+    this.#runtime = this.#makeRuntime(bootId, { machine, whyStarting })
     log.identify(() => ({
       node: record.name,
       clusterId: this.#runtime.clusterId,
@@ -664,7 +684,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  #makeRuntime(bootId: string, machine: StateMachine | null): Runtime {
+  #makeRuntime(
+    bootId: string,
+    { machine, whyStarting }: Pick<NodeDependencies, 'machine' | 'whyStarting'>,
+  ): Runtime {
     const options = this.#options
     const { record } = this.#identity
     const machineName = machine === null ? null : (machine.name ?? 'unnamed')
@@ -678,6 +701,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       streams: this.#streams,
       machine: machine ?? new KvMachine(),
       machineName,
+      whyStarting,
       networkUsers: options.networkUsers,
       founding: {
         ...foundingOptions(options, { bootId, machineName }),

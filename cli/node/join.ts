@@ -180,8 +180,12 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   }
   await loadNativeCode()
   const { startNode } = await import('../../node/local-node.ts')
+  // A script may call an app as soon as the node is ready.
+  let isOpening = Boolean(options.functions)
+  const whyStarting = (): string | null =>
+    isOpening ? 'this node is still opening the port of its apps' : null
   const starting = ownMachine(options, log).then((machine) =>
-    whenDiskHasSpace(log, () => startNode(options, { log, machine })),
+    whenDiskHasSpace(log, () => startNode(options, { log, machine, whyStarting })),
   )
   // A signal does not cancel the start, because only a started node can release the lock on its
   // data directory: `attach` stops it afterwards. `ending.ended` wins this race only if the start
@@ -192,16 +196,16 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     return node.code
   }
   ending.attach(() => node.stop())
-  let serving: Promise<void> | undefined
   if (options.functions) {
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
     const keepsServers = options.functionsIdleMs === 0
-    serving = serveBeside(node, { listen, flags: functionFlags, keepsServers, log })
+    void serveBeside(node, { listen, flags: functionFlags, keepsServers, log }).then(() => {
+      isOpening = false
+    })
   }
   if (options.stayLeft) markWhenLeft(node, log)
   prepared.onStarted?.(node, log)
   node.once('ready', async () => {
-    await serving
     if (story !== null) {
       const flags = await flagsToReach(node.directory, invocation.io)
       const command = locally(`put hello world${flags}`)

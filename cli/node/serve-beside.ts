@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { urlOf } from '../../discovery/addresses.ts'
 import { Placeholder } from '../../functions/host/placeholder.ts'
-import { listenShared, servedAt } from '../../functions/host/shared-port.ts'
+import { listenShared, SERVED_AT, servedAt } from '../../functions/host/shared-port.ts'
 import { SOCKET_SETTINGS } from '../../functions/http-server.ts'
 import type { LocalNode } from '../../node/local-node.ts'
 import type { NodeOptions } from '../../options/config.ts'
@@ -17,6 +17,8 @@ import { hostSettings } from '../functions/host-settings.ts'
 import { ownCommand } from '../own-command.ts'
 
 const RESTART_MS = 1000
+/** A host that hangs at its start must not keep a node unready that can serve keys. */
+const OPEN_MS_MAX = 30_000
 
 export interface Beside {
   readonly listen: { readonly host: string; readonly port?: number }
@@ -43,14 +45,15 @@ export function serveFlags(options: NodeOptions): string[] {
 
 /**
  * Opens the shared port, and starts `serve` at the first function or the first caller. `serve`
- * inherits the listening socket, so callers wait in its backlog and none is refused.
+ * inherits the listening socket, so callers wait in its backlog and none is refused. Resolves
+ * when the port is open, or the first attempt to open it has failed.
  */
 export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
   const { listen, keepsServers, log } = beside
   const host = new HostProcess(node.directory, beside)
   node.beforeStop = () => host.stop()
   // Bun and Deno cannot pass sockets to a child process.
-  if ('Bun' in globalThis || 'Deno' in globalThis) return host.start()
+  if ('Bun' in globalThis || 'Deno' in globalThis) return host.open()
   const server = createServer({ ...SOCKET_SETTINGS, pauseOnConnect: true })
   const address = { host: listen.host, port: listen.port ?? null }
   const shown = await listenShared(server, address).catch(() => null)
@@ -91,6 +94,7 @@ class HostProcess {
   readonly #command: ReturnType<typeof ownCommand>
   readonly #log: Log
   #isOver = false
+  #endOpening = (): void => {}
   #end = async (): Promise<void> => {}
 
   constructor(directory: string, { listen, flags, log }: Beside) {
@@ -100,10 +104,22 @@ class HostProcess {
     this.#log = log
   }
 
+  /** Starts a host that opens the port by itself. Resolves when it has done so, or has failed. */
+  open(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#endOpening = resolve
+      setTimeout(resolve, OPEN_MS_MAX).unref()
+      this.start()
+    })
+  }
+
   /** A failed start must not end the node. The next attempt opens the port by itself. */
   start(sockets: readonly (Server | Socket)[] = [], wasEmpty = false): void {
     if (this.#isOver) return
-    const again = (): void => void setTimeout(() => this.start(), RESTART_MS)
+    const again = (): void => {
+      this.#endOpening()
+      setTimeout(() => this.start(), RESTART_MS)
+    }
     try {
       this.#spawn(sockets, wasEmpty).once('close', again)
     } catch (error) {
@@ -123,7 +139,10 @@ class HostProcess {
     for (const output of [child.stdout, child.stderr]) {
       // A process that has failed to start for lack of descriptors has no streams.
       if (!output) continue
-      createInterface({ input: output }).on('line', (text) => log('info', 'functions', { text }))
+      createInterface({ input: output }).on('line', (text) => {
+        log('info', 'functions', { text })
+        if (text.startsWith(SERVED_AT)) this.#endOpening()
+      })
     }
     this.#end = async () => {
       child.kill()

@@ -34,7 +34,9 @@ export async function listenShared(
   }
 }
 
+export const SERVED_AT = 'functions are served at '
+
 /** Scripts read the URL from this line. */
 export function servedAt(url: string): string {
-  return `functions are served at ${url}/fn/<name>/`
+  return `${SERVED_AT}${url}/fn/<name>/`
 }

@@ -33,6 +33,8 @@ export interface RuntimeParts {
   readonly openSnapshots: () => SnapshotStorage
   /** The byte streams between members, which the embedding program uses. */
   readonly streams?: Pick<MemberStreams, 'receive' | 'linkDown'>
+  /** Returns why the node is not ready although it has caught up, or null if it is. */
+  readonly whyStarting?: (() => string | null) | undefined
   readonly machine: StateMachine
   /**
    * The name of the state machine in the cluster's settings. It is absent for the key-value store,

@@ -663,14 +663,17 @@ export class Runtime implements Service, TransportEvents {
   readiness(): { ready: boolean; reason: string } {
     if (this.#closed) return { ready: false, reason: 'this node is stopping' }
     const blank = { isLoading: this.#snapshots !== null, clusterId: this.clusterId }
-    const reason = whyNotReady(
-      this.#replica ?? {
-        ...blank,
-        founding: this.#founding.status,
-        cause: this.#reach?.cause ?? null,
-      },
-      this.#quorumNews.heard,
-    )
+    const reason =
+      whyNotReady(
+        this.#replica ?? {
+          ...blank,
+          founding: this.#founding.status,
+          cause: this.#reach?.cause ?? null,
+        },
+        this.#quorumNews.heard,
+      ) ??
+      this.#parts.whyStarting?.() ??
+      null
     return { ready: reason === null, reason: plain(reason ?? 'ok') }
   }
 

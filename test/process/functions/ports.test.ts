@@ -13,6 +13,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket } from 'ws'
+import { randomTopic } from '../../../options/topic.ts'
 import { freePort } from '../../support/free-port.ts'
 import {
   AUTHORITY,
@@ -23,12 +24,14 @@ import {
 import {
   cleanUp,
   eventually,
+  http,
+  NodeProcess,
   type RuntimeName,
   raft,
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { FunctionNode } from './function-node.ts'
+import { childrenOf, FunctionNode } from './function-node.ts'
 
 const APP = `let left = 0
 const text = (value) => new TextEncoder().encode(value)
@@ -325,5 +328,35 @@ ports('a node does not start with a malformed proxy, or on Bun without the flag'
   assert.is(bun.code, 2)
   assert.match(bun.stderr, '--functions-unconfined')
 })
+
+const onLinux = process.platform === 'linux' ? ports : ports.skip
+for (const runtime of ['bun', 'deno'] as const) {
+  onLinux(`on ${runtime} a node is ready once the shared port is open, or cannot be`, async () => {
+    const port = await freePort()
+    const own = runtime === 'bun' ? ['--functions-unconfined'] : []
+    const args = ['--expect', '1', '--functions', `127.0.0.1:${port}`, ...own]
+    const start = (): NodeProcess =>
+      new NodeProcess({ runtime, data: temporaryDirectory(), topic: randomTopic(), args })
+    const first = start()
+    const url = await first.url()
+    const hostPid = await eventually('the host', () => childrenOf(first.pid)[0])
+    process.kill(hostPid, 'SIGSTOP')
+    try {
+      await eventually('only the port is missing', async () => {
+        const { status, text } = await http(url, '/readyz')
+        return status === 200 || text.includes('port of its apps')
+      })
+      assert.is((await http(url, '/readyz')).status, 503)
+    } finally {
+      process.kill(hostPid, 'SIGCONT')
+    }
+    await first.ready()
+    assert.is((await http(`http://127.0.0.1:${port}`, '/fn/none/')).status, 404)
+    // The first node has taken the port.
+    const second = start()
+    await second.ready()
+    await Promise.all([first.stop(), second.stop()])
+  })
+}
 
 ports.run()

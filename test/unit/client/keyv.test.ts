@@ -119,6 +119,32 @@ own('a store that several namespaces share refuses to clear one by guess', async
   assert.match(`${error}`, 'shared by the namespaces a, b')
 })
 
+// If a newer Keyv fails this, a shared store may be able to serve each namespace.
+own('Keyv does not tell a shared store which instance clears or iterates', async () => {
+  const seen: unknown[] = []
+  const store = new Proxy(keyvStore(db, { prefix: 'told/' }), {
+    get(target, name) {
+      const value = Reflect.get(target, name)
+      seen.push(name)
+      if (name !== 'clear' && name !== 'iterator') return value?.bind?.(target) ?? value
+      return function (this: unknown, ...args: unknown[]): [] {
+        seen.push([name, this === store, args])
+        return []
+      }
+    },
+    set: (target, name, value) => seen.push([name, value]) > 0 && Reflect.set(target, name, value),
+  })
+  const traces: unknown[][] = []
+  for (const keyv of ['a', 'b'].map((namespace) => new Keyv({ store, namespace }))) {
+    seen.length = 0
+    await keyv.clear()
+    await entriesOf(keyv)
+    traces.push([...seen])
+  }
+  const trace = ['clear', ['clear', true, []], 'namespace', ['iterator', true, ['b']]]
+  assert.equal(traces, [trace, trace])
+})
+
 own('clear deletes the keys of its namespace only', async () => {
   const [a, b] = ['a', 'ab'].map((namespace) => new Keyv({ store: keyvStore(db), namespace }))
   for (const keyv of [a, b]) await keyv?.set('key', 'value')

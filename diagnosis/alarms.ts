@@ -5,7 +5,6 @@ import type { Alarm, NodeStatus } from '../protocol/status.ts'
 import {
   type Finding,
   finding,
-  JOIN_INVITED,
   listed,
   memberOf,
   nodeWords,
@@ -88,7 +87,7 @@ function detailOf({ detail, commands }: Alarm): Text {
 
 export const ADD_VOTER: readonly Step[] = [
   step('On a member, print an invitation', onMember('invite')),
-  step('On each new machine, run the line that it prints', JOIN_INVITED),
+  step('On each new machine, paste the line that it prints'),
 ]
 
 const ONE_VOTER = step(
@@ -135,7 +134,9 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
         ),
         step('On a member of the cluster to keep', onMachine('a member', 'invite')),
         step('On each machine of the other one', rejoinCommand('--data <its directory>')),
-        step('Start each with its usual flags, and the invitation in place of its topic'),
+        step(
+          'Then paste there the line that `invite` has printed, and add the flags of that node, such as --data or --name',
+        ),
       ],
     }),
     certificate: (_, { name }) => ({
@@ -191,12 +192,17 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
     // Members with the right state raise this alarm too, and must keep their data.
     divergence: (status, { name, detail }) => ({
       steps: [
-        step(
-          'On the member whose state differs, archive the data, and start the node as before',
-          rejoinCommand(
-            detail.startsWith('the state of this node') ? nodeWords(status, name) : '<name>',
-          ),
-        ),
+        detail.includes('see the alarm there')
+          ? step(
+              'On the member whose state differs, see the remedy',
+              onMachine('that member', 'status'),
+            )
+          : step(
+              'On the member whose state differs, archive the data, and start the node as before',
+              rejoinCommand(
+                detail.startsWith('the state of this node') ? nodeWords(status, name) : '<name>',
+              ),
+            ),
       ],
     }),
     quota: fullStateAdvice,
@@ -278,7 +284,7 @@ function unreachable(status: NodeStatus, alarm: Raised): Advised {
   if (alarm.name !== name || network === undefined || others.length === 0) return {}
   return {
     problem: unreachedProblem({ name, network }, others),
-    steps: reachSteps({ name, network }, others),
+    steps: reachSteps({ name, network }, others, status.clusterId !== null),
   }
 }
 

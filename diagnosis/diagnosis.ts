@@ -11,7 +11,7 @@ import { backupFindings } from './backups.ts'
 import { backlogOf } from './catch-up.ts'
 import { withCauses, withOtherWrites } from './causes.ts'
 import { domainFindings } from './domains.ts'
-import { admitCommand, type Finding, finding, JOIN, listed, step } from './finding.ts'
+import { admitCommand, type Finding, finding, JOIN, listed, nodeWords, step } from './finding.ts'
 import { hasAlarm, hostFindings, storesNothing } from './hosts.ts'
 import { type Severity, specOf } from './kinds.ts'
 import { missingLink } from './links.ts'
@@ -210,9 +210,10 @@ function startFindings(status: NodeStatus): Finding[] {
       const problem = needsInvitationText(status)
       const steps = [
         step('On a member', onMachine('a member', 'invite')),
+        step(`On ${name}, stop the node`, onMachine(name, `stop ${nodeWords(status, name)}`)),
         step(
-          `Stop ${name}, and start it with that in place of the topic`,
-          onMachine(name, 'start <invitation> <its usual flags>'),
+          'Paste there the line that `invite` has printed. A node of `start` keeps its earlier flags. ' +
+            'For one of `join` or `service install`, repeat that command with the invitation in place of the topic',
         ),
       ]
       return [finding('awaits-admission', { severity: 'warning', members: [name], problem, steps })]

@@ -1,10 +1,10 @@
 /** What a finding is, and the words and steps that several findings share. */
 
 import {
-  advice,
   locally,
   onCluster,
   onMachine,
+  onMember,
   plainFields,
   type Text,
 } from '../base/pure/advice.ts'
@@ -60,8 +60,17 @@ export function step(text: Text, command: Text | null = null): Step {
 }
 
 export const JOIN = locally('join <topic>')
-/** With the bare topic, new machines that do not reach the cluster could found a second one. */
-export const JOIN_INVITED = onMachine('the new machine', 'start <invitation>')
+
+/**
+ * Returns the step that adds a machine, which `where` describes. `invite` prints the whole line for
+ * it. With the bare topic, new machines that do not reach the cluster could found a second one.
+ */
+export function inviteStep(purpose: string, where = 'the new machine'): Step {
+  return step(
+    `${purpose}. Run this on a member, and paste the line that it prints on ${where}`,
+    onMember('invite'),
+  )
+}
 
 /**
  * Returns the words that select a member's node on its machine. With them a command fails on the
@@ -74,9 +83,9 @@ export function nodeWords(status: NodeStatus, name: string): string {
   return shellWord(name, '<name>') + (directories.length === 1 ? directories[0] : '')
 }
 
-/** `words` select the node. */
+/** `words` select the node. A running one is stopped after the command's question. */
 export function rejoinCommand(words: string): Text {
-  return advice`${locally(`stop ${words}`)} && ${locally(`rejoin ${words}`)}`
+  return locally(`rejoin ${words}`)
 }
 
 /**

@@ -3,7 +3,7 @@
  * that the reporting node reaches.
  */
 
-import { advice, onCluster, onMember } from '../base/pure/advice.ts'
+import { onCluster } from '../base/pure/advice.ts'
 import { counted } from '../base/pure/amounts.ts'
 import type { BucketLimits } from '../protocol/objects.ts'
 import type { DiskStatus, MemberStatus, NodeStatus, ObjectsStatus } from '../protocol/status.ts'
@@ -12,7 +12,7 @@ import {
   type Finding,
   finding,
   idOf,
-  JOIN_INVITED,
+  inviteStep,
   listed,
   memberOf,
   namesOf,
@@ -254,9 +254,9 @@ function unreadable(status: NodeStatus, objects: ObjectsStatus): Finding[] {
       : []),
     absent.length > 0
       ? step(`Bring ${listed(absent)} back`)
-      : step(
+      : inviteStep(
           'If a former member still has the folder objects.d, let it join with that data directory',
-          advice`${JOIN_INVITED} --data <its directory>`,
+          'that machine, with --data and the directory added',
         ),
     step('List the damaged objects', CHECK_FILES),
     step(
@@ -313,14 +313,7 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const canRepair = usable.filter((one) => !isMissed(one)).length >= copiesWanted
   const steps: Step[] = [
     step(`Bring ${listed(absent.map(({ name }) => name))} back`),
-    ...(canRepair
-      ? []
-      : [
-          step(
-            advice`Or give repair another machine, with what \`${onMember('invite')}\` prints on a member`,
-            JOIN_INVITED,
-          ),
-        ]),
+    ...(canRepair ? [] : [inviteStep('Or give repair another machine')]),
     ...absent.map((member) =>
       step(
         `Repair replaces the copies of ${member.name} after repair-after, or as soon as it is removed`,
@@ -418,10 +411,7 @@ function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
         step(
           'If another program has filled that disk, first free 1 MB on it, or delete an object above 256 KiB: small objects give their space back only then',
         ),
-        step(
-          advice`Or give a share to another machine, with what \`${onMember('invite')}\` prints on a member`,
-          JOIN_INVITED,
-        ),
+        inviteStep('Or give a share to another machine'),
       ],
     }),
   ]

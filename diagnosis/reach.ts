@@ -9,7 +9,7 @@ import type {
   NodeStatus,
   UnreachedStatus,
 } from '../protocol/status.ts'
-import { JOIN, listed, type Step, step } from './finding.ts'
+import { inviteStep, JOIN, listed, type Step, step } from './finding.ts'
 import { firewallStep } from './firewall.ts'
 
 const NAMES_SHOWN_MAX = 4
@@ -106,15 +106,18 @@ function isNear({ nat, outsideAddress }: NetworkStatus, other: UnreachedStatus):
  * Returns the remedies that let `others` reach the speaker. One reachable node is enough, because
  * it relays for the rest.
  */
-export function reachSteps(speaker: Speaker, others: readonly UnreachedStatus[]): Step[] {
+export function reachSteps(
+  speaker: Speaker,
+  others: readonly UnreachedStatus[],
+  isFounded = false,
+): Step[] {
   const { name, network } = speaker
   const { nat, port, localAddress, lan } = network
   const near = others.filter((other) => isNear(network, other))
   if (near.length === others.length) return lanSteps(speaker)
-  const relay = step(
-    'Or add one reachable node, such as a rented server. It relays for the others',
-    JOIN,
-  )
+  const purpose = 'Or add one reachable node, such as a rented server. It relays for the others'
+  // Before the founding there is no invitation.
+  const relay = isFounded ? inviteStep(purpose) : step(purpose, JOIN)
   if (nat === 'open' || lan?.isContainer) return [...lanSteps(speaker), relay]
   const open = lan?.firewall?.isActive ? ', and let it through the firewall there' : ''
   const forward = step(
@@ -174,8 +177,8 @@ export function unheardSteps({ name, network }: NodeStatus): Step[] {
   return network?.lan === undefined
     ? [
         step(
-          'If they run, tell them the address of this one',
-          advice`${JOIN} --peer ws://<host>:<port>`,
+          'If they run, add the address of this one to their start or join line',
+          `--peer ws://<host>:${network?.port ?? '<port>'}`,
         ),
       ]
     : lanSteps({ name, network })

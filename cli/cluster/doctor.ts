@@ -27,7 +27,7 @@ import {
   report,
 } from '../command.ts'
 import { openNode, timeoutOf, viewOf, withClientAt } from '../connect/with-client.ts'
-import { identityOf, joinCommand } from '../data/local-data.ts'
+import { identityOf } from '../data/local-data.ts'
 import { hasKeptFlags } from '../node/kept-flags.ts'
 import { missingFile } from '../service/startable.ts'
 import { commandFor, installedServices, serviceCommand } from '../service/systemd.ts'
@@ -155,10 +155,11 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
   const service = serviceCommand(invocation.io.env, path)
+  // `join` keeps no flags, so only the user has the command of such a node.
   const byHand = hasKeptFlags(dataRoot(invocation.io.env), path)
-    ? locally(`start ${dataFlag(path)}`)
-    : advice`${joinCommand(path)} <its usual flags>`
-  const start = step('Start it as before', service ? advice`${service} restart` : byHand)
+    ? step('Start it as before', locally(`start ${dataFlag(path)}`))
+    : step('Start it as before, with the same `join` command')
+  const start = service ? step('Start it as before', advice`${service} restart`) : byHand
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {
     const client = await openNode(node, timeoutOf(invocation))

@@ -9,7 +9,7 @@ import { once } from 'node:events'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadNativeCode } from '../../base/native-code.ts'
-import { locally, plainFields, type Text } from '../../base/pure/advice.ts'
+import { plainFields, type Text } from '../../base/pure/advice.ts'
 import {
   durationText,
   FREE_BYTES_MIN,
@@ -46,8 +46,8 @@ export function check(
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
 const NAME_A_PEER = step(
-  'Nodes may not find each other by themselves. Name one of them',
-  locally('join <topic> --peer ws://<host>:7700'),
+  'Nodes may not find each other by themselves. Name one of them in the start or join line',
+  '--peer ws://<host>:7700',
 )
 
 /** `runtime` is a result of `runtimeName`, such as `node 24.1.0`. */

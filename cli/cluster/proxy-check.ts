@@ -6,7 +6,6 @@
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { ownerOf } from '../../base/file-owner.ts'
-import { locally } from '../../base/pure/advice.ts'
 import { step } from '../../diagnosis/diagnosis.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -40,8 +39,9 @@ export async function checkProxies(
   const found = runningProxies().find(({ uid }) => uids.includes(uid))
   if (found === undefined) return [check('proxy', 'ok', `none runs as the node's user; ${RISK}`)]
   const detail = `${found.name} (pid ${found.pid}) runs as the node's user; ${RISK}`
-  const text = 'If it forwards to the node, give it a user of its own, or start the node with'
-  return [check('proxy', 'warning', detail, step(text, locally('join <topic> --require-token')))]
+  const text =
+    'If it forwards to the node, give it a user of its own, or add this flag to the start or join line'
+  return [check('proxy', 'warning', detail, step(text, '--require-token'))]
 }
 
 /**

@@ -45,7 +45,6 @@ import {
 } from '../command.ts'
 import { installedServices, serviceCommand } from '../service/systemd.ts'
 import { joinFlagsOf, type Unit } from '../service/unit.ts'
-import { AFTER_ROTATION } from './local-data.ts'
 
 /** The temporary folder that holds a copy of the snapshot during the restore. */
 export const COPY_FOLDER = 'restoring'
@@ -219,11 +218,7 @@ export async function settle(
 }
 
 /** Says how to start the restored node, and those of the other machines. */
-export function startLines(
-  invocation: Invocation,
-  destination: Destination,
-  clusterId: string,
-): Text[] {
+export function startLines(invocation: Invocation, destination: Destination): Text[] {
   const [{ path, objectsDir, isDrill, invites }, { env }] = [destination, invocation.io]
   const given: Invocation['flags'] = {
     ...invocation.flags,
@@ -246,8 +241,7 @@ export function startLines(
       service === null
         ? advice`Start it with its usual flags: ${locally(`start <topic> ${dataFlag(path)}${flags}`)}`
         : advice`Start it with: ${service} install${flags}`,
-      advice`On other machines: ${onMachine('the others', `start <topic>.${clusterId}`)}`,
-      AFTER_ROTATION,
+      advice`On other machines, paste the line that \`${onMachine('a member', 'invite')}\` then prints on this one.`,
       oldData,
     ]
   // sudo drops the variable, without which the nodes would not trust the target.

@@ -3,7 +3,7 @@
  * only one on this machine that fits.
  */
 
-import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster } from '../../base/pure/advice.ts'
 import { holdsNode, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
@@ -98,15 +98,6 @@ function unfit({ path, live }: NodeDirectory, kind: string): CommandError {
   if (!live) return new CommandError('no-data', `there is no ${kind} in ${path}`)
   const hint = advice`Stop it first with: ${locally(`stop ${dataFlag(path)}`)}`
   return new CommandError('locked', `the node of ${path} is running`, hint)
-}
-
-/**
- * Returns the command that restarts the node of this directory. `join` finds a directory in the
- * default location by the topic; others need `--data`.
- */
-export function joinCommand(path: string, topic = '<topic>'): Text {
-  const isSlot = /\/raft-p2p\/[0-9a-f]{16}\/\d+$/.test(path)
-  return locally(`join ${topic}${isSlot ? '' : ` ${dataFlag(path)}`}`)
 }
 
 /**

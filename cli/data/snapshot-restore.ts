@@ -135,7 +135,7 @@ export async function restoreFrom(
       `${path} now holds cluster ${clusterId}, restored from the ${complete === undefined ? 'snapshot' : 'backup'}.`,
       ...(completed?.lines ?? held.lines),
       ...layout,
-      ...startLines(invocation, destination, clusterId),
+      ...startLines(invocation, destination),
     ])
   } finally {
     await lock.release()

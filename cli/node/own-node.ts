@@ -8,6 +8,7 @@ import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import {
   archive,
+  dataRoot,
   hasLeft,
   holdsNode,
   type NodeDirectory,
@@ -34,10 +35,11 @@ import {
   warn,
 } from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
-import { identityOf, inStoppedNode, joinCommand, nameOf, theDirectory } from '../data/local-data.ts'
+import { identityOf, inStoppedNode, nameOf, theDirectory } from '../data/local-data.ts'
 import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { isAsked, mayProceed } from '../output/confirm.ts'
 import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
+import { hasKeptFlags, keptFlags, lastingWords } from './kept-flags.ts'
 import { votesAfterLeaving } from './one-voter.ts'
 import { whatStays } from './remains.ts'
 
@@ -276,7 +278,7 @@ function archiveForRejoin(invocation: Invocation, path: string): ReturnType<type
   if (isPreview) {
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path}, written by the preview, now lies in ${archived}.`,
-      advice`Enter the cluster that another node has imported with: ${joinCommand(path, '<topic>.<new clusterId>')}`,
+      advice`To enter the cluster that another node has imported, ${pasteInvitation(path)}`,
       advice`If no node has imported it yet: ${importCommand(archived)}`,
     ])
   }
@@ -284,7 +286,8 @@ function archiveForRejoin(invocation: Invocation, path: string): ReturnType<type
     warn(invocation.io, advice`${LAST_COPY} To use the data again: ${salvageCommand(archived)}`)
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path} now lies in ${archived}.`,
-      advice`Begin an empty cluster, or enter another one, with: ${joinCommand(path)}`,
+      beginAnew(invocation, path),
+      advice`To enter another one, ${pasteInvitation(path)}`,
     ])
   }
   return report(invocation, { data: path, archived, clusterId }, [
@@ -309,18 +312,30 @@ function inviteAgain(
   } catch {
     // The data is archived all the same, even if the disk is full.
   }
-  if (file === null)
-    return [
-      advice`To enter a cluster, start the node with its usual flags and what \`${onMachine('a member', 'invite')}\` prints on a member.`,
-    ]
+  if (file === null) return [advice`To enter a cluster, ${pasteInvitation(path)}`]
   const flag = `--topic-file ${pastable(file)}`
+  // `start` finds the invitation by itself, and applies its kept flags only if it is given none.
+  const byHand = hasKeptFlags(dataRoot(io.env), path)
+    ? advice`Start it with: ${locally(`start ${dataFlag(path)}`)}`
+    : `Start the node with its usual flags, and in place of its topic: ${flag}`
   return [
-    service === null
-      ? `Start the node with its usual flags, and in place of its topic: ${flag}`
-      : advice`Start it with: ${service} install ${flag}`,
+    service === null ? byHand : advice`Start it with: ${service} install ${flag}`,
     'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
     advice`For another cluster or topic, or if the secret was rotated, use what \`${onMachine('a member', 'invite')}\` prints on a member.`,
   ]
+}
+
+/** `start --new` applies no kept flags, so the command has them. */
+function beginAnew({ io }: Invocation, path: string): Text {
+  const [root, words] = [dataRoot(io.env), `start --new ${dataFlag(path)}`]
+  if (!hasKeptFlags(root, path))
+    return advice`To begin an empty cluster, add the node's usual flags to: ${locally(words)}`
+  const flags = lastingWords(keptFlags(root, path, null)).map(pastable)
+  return advice`Begin an empty cluster with: ${locally([words, ...flags].join(' '))}`
+}
+
+function pasteInvitation(path: string): Text {
+  return advice`run \`${onMachine('a member', 'invite')}\` on a member, and paste the line that it prints here, with this node's usual flags and ${dataFlag(path)}`
 }
 
 function nothingArchived(path: string): CommandError {

@@ -20,6 +20,7 @@ import { inviteOf, parseTopic, randomTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Io, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
 import { installedServices } from '../service/systemd.ts'
+import { hasKeptFlags } from './kept-flags.ts'
 import { keptInvitation, storedTopic } from './kept-invitation.ts'
 
 export interface Wish {
@@ -142,7 +143,7 @@ function otherNodes(nodes: readonly NodeDirectory[], wish: Wish): CommandError {
   const ways = nodes.map(({ path, live }) =>
     live
       ? advice`To stop a running one: ${locally(`stop ${dataFlag(path)}`)}`
-      : advice`To run a stopped one, add its usual flags to: ${wish.command} ${dataFlag(path)}`,
+      : advice`To run a stopped one${hasKeptFlags(dataRoot(wish.env), path) ? '' : ', add its usual flags to'}: ${wish.command} ${dataFlag(path)}`,
   )
   return new CommandError(
     'wrong-cluster',

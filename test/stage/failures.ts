@@ -126,7 +126,6 @@ async function foundSecondCluster(scene: Scene): Promise<Mend> {
   scene.start('n4')
   return async (finding) => {
     const invitation = await scene.follow('n2', finding, 'invite')
-    await scene.follow('n4', finding, 'stop')
     await scene.follow('n4', finding, 'rejoin')
     await scene.start('n4', { topic: invitation.trim() }).ready()
   }
@@ -151,7 +150,6 @@ async function copyDisk(scene: Scene): Promise<Mend> {
   await scene.healthy()
   scene.start('copy', { args: ['--name', 'n3'] })
   return async (finding) => {
-    await scene.follow('copy', finding, 'stop')
     await scene.follow('copy', finding, 'rejoin')
   }
 }

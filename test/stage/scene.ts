@@ -78,13 +78,12 @@ export class Scene {
 
   /** Runs the command of the finding that holds `words`, as it is shown, until it succeeds. */
   async follow(name: string, { steps }: Finding, words: string): Promise<string> {
-    const commands = steps.flatMap(({ command }) => command?.split(' && ') ?? [])
+    const commands = steps.flatMap(({ command }) => command ?? [])
     const command = commands.find((one) => one.startsWith(`raft-p2p ${words}`))
     if (command === undefined) throw new Error(`no step says "${words}": ${commands.join('; ')}`)
-    return this.#succeed(
-      name,
-      command.slice('raft-p2p '.length).replace('<its directory>', this.directory(name)),
-    )
+    const line = command.slice('raft-p2p '.length).replace('<its directory>', this.directory(name))
+    // Without a terminal, --yes stands for the answer that lets `rejoin` stop the node.
+    return this.#succeed(name, words === 'rejoin' ? `${line} --yes` : line)
   }
 
   /** Saves the dashboard of this node as a PNG, while a client tries to write. */

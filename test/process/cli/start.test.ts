@@ -159,6 +159,25 @@ test('without its data it waits for its cluster, and --new makes another secret'
   assert.is(readFileSync(user.kept, 'utf8'), other)
 })
 
+test('the line that rejoin prints starts the node with its earlier flags', async () => {
+  const [one, two] = [new User(), new User()]
+  const { url } = await (await one.start(QUICK)).waitForEvent('node.listening')
+  const invitation = printed(await one.run('raft-p2p invite'), 'rp1')
+  const again = async (user: User): Promise<Running> => {
+    const line = printed(await user.run('raft-p2p rejoin --yes'), 'raft-p2p start')
+    const config = await user.run(`${line} --print-config`)
+    assert.is(JSON.parse(config).functions, false, `${line}: ${config}`)
+    return user.start(line)
+  }
+  await two.start(`${QUICK} ${invitation} --peer ${url}`)
+  await again(two)
+  assert.is(readFileSync(two.kept, 'utf8'), readFileSync(one.kept, 'utf8'))
+  // The only member of a cluster has none to return to.
+  const alone = new User()
+  await alone.start(QUICK)
+  await again(alone)
+})
+
 test('after the loss of its data, a backup brings the one machine back', async () => {
   const user = new User()
   const node = await user.start(QUICK)

@@ -70,7 +70,8 @@ class Site extends Operator {
       command?.includes(words) ? command : [],
     )
     assert.ok(commands.length > 0, `${kind} has no command`)
-    return this.run(commands.join(' && '))
+    // Without a terminal, --yes stands for the answer that lets `rejoin` stop the node.
+    return this.run(commands.join(' && ').replaceAll(' rejoin ', ' rejoin --yes '))
   }
 
   /** Replaces the member of a node that has entered anew. */

@@ -104,7 +104,7 @@ preview('recover imports one node, and another one joins it', async () => {
   assert.equal(await listedBy(node), listedByPreview('follower'))
 
   const rejoined = await raft(['rejoin', '--data', other])
-  assert.match(rejoined.stdout, '<topic>.<new clusterId>')
+  assert.match(rejoined.stdout, /raft-p2p invite.* on a member, and paste the line/)
   const second = started(other, `${PREVIEW_TOPIC}.${clusterId}`)
   assert.equal(await listedBy(second), listedByPreview('follower'))
   const { revision } = JSON.parse((await put(await second.url(), 'after', 'all')).text)

@@ -31,7 +31,7 @@ const REMEDIES: readonly (readonly [RegExp, Remedy])[] = [
   [/^Wait until .* has caught up/, () => {}],
   [/^On (\w+), see which disk it is/, makeRoom],
   [/: raft-p2p members replace (\d+) --with (\d+)$/, replace],
-  [/^On the machine of the copy, .*: raft-p2p stop .* && raft-p2p rejoin /, retireCopy],
+  [/^On the machine of the copy, .*: raft-p2p rejoin /, retireCopy],
   [/^Otherwise stop all nodes, and make a new cluster on (\w+)\..*: raft-p2p recover \1/, recover],
 ]
 

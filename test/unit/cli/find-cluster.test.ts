@@ -3,8 +3,6 @@
 import { execFileSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { plain } from '../../../base/pure/advice.ts'
-import { joinCommand } from '../../../cli/data/local-data.ts'
 import { takeDirectory, writeEndpoint } from '../../../directory/directory.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { derive, findCluster, flagsToReach } from '../../../locate/find-cluster.ts'
@@ -43,22 +41,12 @@ finding('members are asked before one that waits for admission, whatever its slo
   for (const { lock } of taken) await lock.release()
 })
 
-finding(
-  'what starts a node again names its directory, but not a slot, which the topic finds',
-  () => {
-    assert.is(plain(joinCommand('/srv/raft')), 'raft-p2p join <topic> --data /srv/raft')
-    const slot = `/home/me/.local/share/raft-p2p/${'0a'.repeat(8)}/1`
-    assert.is(plain(joinCommand(slot, 'word')), 'raft-p2p join word')
-  },
-)
-
 finding('a shell reads the directory in a printed command as it is', async () => {
   const io = { env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() } }
   for (const path of ['/srv/my data', '/srv/$(echo other)', "/srv/it's"]) {
-    for (const line of [joinCommand(path, 'word'), await flagsToReach(path, io)]) {
-      const words = execFileSync('sh', ['-c', `printf '[%s]' ${plain(line)}`], { encoding: 'utf8' })
-      assert.ok(words.endsWith(`[--data][${path}]`), words)
-    }
+    const line = await flagsToReach(path, io)
+    const words = execFileSync('sh', ['-c', `printf '[%s]' ${line}`], { encoding: 'utf8' })
+    assert.ok(words.endsWith(`[--data][${path}]`), words)
   }
 })
 

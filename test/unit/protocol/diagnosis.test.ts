@@ -130,11 +130,11 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'the first copy advances':
     [stores({ fewestCopies: 1, missingCopies: 2, repair: { bytesLeft: 9, bytesPerSecond: 1 } }), 'healthy 3 copies-missing()'],
   'a holder has ended':
-    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'start <invitation>'],
+    [{ ...N3_GONE, ...stores(ONE_SHORT) }, 'degraded 2 member-down(n3) copies-missing()', 'invite'],
   'a chunk has no copy': [stores(ONE_LOST), 'degraded 3 objects-unreadable()', 'files check'],
   'a recovered node lists its disk':
     [stores({ ...ONE_LOST, isListingChunks: true }), 'healthy 3 objects-unreadable()'],
-  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'start <invitation>'],
+  'no room for chunks': [stores({}, [3]), 'degraded 3 objects-disk-full(n3)', 'invite'],
   'a restored cluster':
     [stores({ isCollectionHeld: true }), 'degraded 3 collection-held()', 'files resume-collection'],
   'a node that is no member does not judge copies':
@@ -202,7 +202,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a missing founder': [UNFOUNDED, 'waiting - not-founded()', 'founding abandon'],
   'a member runs behind a router': [
     { ...N3_GONE, n2: { ...lacks(3), ...raises('unreachable') }, ...behindNat({ 2: RUNS }) },
-    'degraded 2 unreachable()', 'join <topic>'],
+    'degraded 2 unreachable()', 'invite'],
   'a member behind a router may have stopped':
     [{ ...N3_GONE, ...behindNat({ 2: {} }) }, 'degraded 2 member-down(n3)', 'doctor'],
   'four round trips fit': [{ electionMs: 1000, n3: { rttMs: 250 }, n4: { rttMs: 900 } }, 'healthy 3'],
@@ -353,6 +353,16 @@ diagnosis('under --context, findings and default hints advise the recorded comma
   const path = new URL('../../fixtures/advice.txt', import.meta.url)
   if (process.env.REWRITE) writeFileSync(path, text)
   assert.fixture(text, readFileSync(path, 'utf8'))
+})
+
+diagnosis('a command leaves open only what the user alone knows', () => {
+  const uninvited = { ...OUTSIDE, n2: raises('not-invited') }
+  for (const status of [...ALL_SITUATIONS, uninvited].map(statusOf)) {
+    // Before the founding there is no invitation, and the topic is a secret.
+    const known = status.clusterId === null ? /<topic> |&&/ : /<(topic|invitation|its usual)|&&/
+    for (const { command } of diagnose(status).findings.flatMap(({ steps }) => steps))
+      if (command?.startsWith('raft-p2p')) assert.not.match(command, known, command)
+  }
 })
 
 diagnosis('the commands in status --json have the flags too, and a name is never altered', () => {

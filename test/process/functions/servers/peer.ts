@@ -6,6 +6,7 @@ import { WebSocketServer } from 'ws'
 import { listenOnLoopback } from '../../../../base/streams.ts'
 
 export function startPeer(): Promise<number> {
+  let early = Promise.resolve('')
   const server = createServer(async (request, response) => {
     const packed = { 'content-type': 'text/plain', 'content-encoding': 'gzip' }
     if (request.url === '/gzip')
@@ -14,6 +15,13 @@ export function startPeer(): Promise<number> {
     if (request.url === '/hang-up') return void response.destroy()
     if (request.url === '/begun') return void response.write('a')
     if (request.url === '/cut') return void response.write('a', () => request.socket.end())
+    if (request.url === '/echo') return void request.pipe(response)
+    // A POST is answered before its body has arrived, and a GET returns that body.
+    if (request.url === '/early') {
+      if (request.method === 'GET') return void response.end(await early)
+      early = text(request).catch(String)
+      return void response.end()
+    }
     const body = await text(request).catch(String)
     response.setHeader('set-cookie', ['a=1', 'b=2']).end(`${request.method} ${request.url} ${body}`)
   })

@@ -92,6 +92,30 @@ inLab("a function's TLS trusts the node's extra authority, and no other", async 
   assert.equal(await Promise.all(asked), [true, false])
 })
 
+inLab("a server's `https.request` has Node's codes for errors of DNS and TLS", async () => {
+  const neighbour = (lab.hosts[1] as NatHost).addNeighbour()
+  await serveOn(neighbour, 8442)
+  const servers = [LOCAL_CERTIFICATE, { cert: CERTIFICATE, key: CERTIFICATE_KEY }]
+  const script = `${JSON.stringify(servers)}.forEach((pair, at) => require('https')
+    .createServer(pair).listen(8443 + at, () => console.log('up' + at)))`
+  const server = neighbour.run([process.execPath, '-e', script])
+  await eventually('the servers', () => /up0/.test(server.stdout) && /up1/.test(server.stdout))
+  const code = `require('http').createServer(({ url }, out) => require('https').get('https://' + url.split('?')[1])
+    .on('error', ({ code, message }) => out.end(JSON.stringify(code ?? message)))).listen(80)`
+  await n1.raft('deploy', 'codes', writeFiles(temporaryDirectory(), { 'index.js': code }))
+  // The resolver refuses a label of this length without a query.
+  const hosts = [
+    `${'a'.repeat(70)}.invalid`,
+    ...[8442, 8443, 8444].map((port) => `${neighbour.address}:${port}`),
+  ]
+  assert.equal(await Promise.all(hosts.map((host) => n2.ask(`?${host}`, 'codes'))), [
+    'ENOTFOUND',
+    'EPROTO',
+    'ERR_TLS_CERT_ALTNAME_INVALID',
+    'DEPTH_ZERO_SELF_SIGNED_CERT',
+  ])
+})
+
 inLab(
   'an instance moves to another port if a program has its port on another machine',
   async () => {

@@ -10,6 +10,18 @@ import { define, wrap } from '../patch.ts'
 
 const IDEMPOTENT = ['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE']
 const PROBE_MS = 1000
+/** workerd passes on only the texts of the resolver and of rustls. The first match applies. */
+const CODES: readonly (readonly [RegExp, string])[] = [
+  [/failed to lookup address.*(Temporary failure|Try again)/, 'EAI_AGAIN'],
+  [/failed to lookup address/, 'ENOTFOUND'],
+  [/peer certificate.*expired/i, 'CERT_HAS_EXPIRED'],
+  [/peer certificate.*not ?valid ?yet/i, 'CERT_NOT_YET_VALID'],
+  [/peer certificate.*not ?valid ?for ?name/i, 'ERR_TLS_CERT_ALTNAME_INVALID'],
+  [/peer certificate.*CaUsedAsEndEntity/, 'DEPTH_ZERO_SELF_SIGNED_CERT'],
+  [/peer certificate/, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
+  [/TLS handshake failed.*(eof|reset)/i, 'ECONNRESET'],
+  [/TLS handshake failed/, 'EPROTO'],
+]
 
 export class ClientSocket extends EventEmitter {
   readonly connecting = false
@@ -30,7 +42,7 @@ export class ClientSocket extends EventEmitter {
     this.setTimeout(Reflect.get(request, 'timeout') ?? 0)
     define(request, { timeout: undefined })
     wrap(request, 'destroy', (destroy, [error]) => {
-      if (this.#response || !isLost(error)) return destroy(error)
+      if (this.#response || !isLost(error)) return destroy(withCode(error, request))
       void errorOfLost(request).then(destroy)
       return request
     })
@@ -88,6 +100,15 @@ export class ClientSocket extends EventEmitter {
 
 export function reset(message: string): Error {
   return Object.assign(new Error(message), { code: 'ECONNRESET' })
+}
+
+function withCode(error: unknown, { host: hostname }: ClientRequest): unknown {
+  if (!(error instanceof Error) || !error.message.startsWith('Network connection failed'))
+    return error
+  const [, code] = CODES.find(([pattern]) => pattern.test(error.message)) ?? []
+  if (code !== 'ENOTFOUND' && code !== 'EAI_AGAIN') return Object.assign(error, code && { code })
+  const fields = { code, syscall: 'getaddrinfo', hostname }
+  return Object.assign(new Error(`getaddrinfo ${code} ${hostname}`), fields)
 }
 
 function isLost(error: unknown): boolean {

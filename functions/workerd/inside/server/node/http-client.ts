@@ -4,6 +4,7 @@ import https from 'node:https'
 import net, { type Socket } from 'node:net'
 import tls from 'node:tls'
 import { type Call, define, wrap } from '../patch.ts'
+import { streamBody } from './client-body.ts'
 import { ClientSocket, reset } from './client-socket.ts'
 
 const HEAD_BYTES_MAX = 64 * 1024
@@ -29,6 +30,7 @@ function request(call: Call, args: unknown[]): unknown {
   queueMicrotask(() => announce())
   const made = call(...args.map((one) => (one === options ? accepted : one))) as ClientRequest
   if (!isUpgrade) {
+    streamBody(made)
     const socket = new ClientSocket(made)
     announce = () => made.destroyed || made.emit('socket', socket)
     return made.prependListener('response', completeHeaders)

@@ -8,7 +8,7 @@ import { currentStatus, persistently } from './cluster-calls.ts'
 import { bucketAndPrefixOf, type Target } from './target.ts'
 import { kindOf } from './targets/kinds.ts'
 
-const PROBE_FILE = 'raft-p2p-backup.probe'
+export const PROBE_FILE = 'raft-p2p-backup.probe'
 
 /** Whether the target is a bucket, and the cluster has one of that name. It writes nothing. */
 export async function hasSameBucket(client: Client, location: string): Promise<boolean> {

@@ -62,7 +62,10 @@ const isManifest = objectOf({
   tokens: listOf(text(200), 1000),
   /** The tick of the schedule that has made it. */
   tickMs: optional(integer(0)),
-  /** Whether its run has written each file with a twin. Versions before 0.6.0 do not. */
+  /**
+   * Whether its run has written each file with a twin. It is absent before 0.6.0, and false if the
+   * target lacked room, in which case earlier backups may have lost twins too.
+   */
   hasTwins: optional(flag),
 })
 export type Manifest = Checked<typeof isManifest> & { readonly isSegmented: boolean }
@@ -114,6 +117,11 @@ const TWINS: readonly (readonly [RegExp, string])[] = [
 export function twinOf(path: string): string | null {
   const row = TWINS.find(([pattern]) => pattern.test(path))
   return row ? path.replace(...row) : null
+}
+
+/** Whether a backup is whole without this twin. Format 2 has always had the copy of an index. */
+export function isSpareTwin(path: string): boolean {
+  return /\.(copy|manifest)$/.test(path) && twinOf(path) !== null
 }
 
 /** Returns a file and its twin in the order in which they are written and removed. */

@@ -26,7 +26,7 @@ import {
 } from './cluster-calls.ts'
 import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
 import { mendListed } from './mending.ts'
-import { refuseOwnBucket } from './own-bucket.ts'
+import { PROBE_FILE, refuseOwnBucket } from './own-bucket.ts'
 import {
   absentChunks,
   encodeManifest,
@@ -41,8 +41,10 @@ import {
   type StoredBackup,
   withTwin,
 } from './repository.ts'
+import { isTargetFull, Room } from './room.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
+import { CONFIG_FILE } from './target.ts'
 
 /** How often a run begins with a new snapshot, because its hold or its files were removed. */
 const ATTEMPTS_MAX = 3
@@ -63,6 +65,8 @@ export interface RunOptions {
    * suits a run inside the node, which a read-back follows.
    */
   readonly readsShare?: boolean
+  /** It removes no twin to make room. */
+  readonly isAppendOnly?: boolean | undefined
   readonly stage?: Stage
 }
 
@@ -80,7 +84,9 @@ export function pacer(
 
 export class BackupRun {
   sentBytes = 0
-  /** Why the other backups on the target could not be given their twins, if so. */
+  /** Whether files on the target are left without their twins, because it is full. */
+  lacksRoom = false
+  /** Why else files could not be given their twins, if so. */
   mendFailure: Error | undefined
   /** What follows the run may use it in place of a listing of its own. */
   listing: Listing | undefined
@@ -94,12 +100,16 @@ export class BackupRun {
   /** The point that holds the chunks. A custom state machine has neither. */
   #hold: string | null = null
   #readsAll: boolean
+  #room: Room
+  /** The size of the chunks that are still to be sent. */
+  #dueBytes = 0
 
   constructor(client: Client, repository: Repository, options: RunOptions) {
     this.#client = client
     this.#repository = repository
     this.#options = options
     this.#readsAll = !options.readsShare
+    this.#room = new Room(repository, !options.isAppendOnly)
     this.#pace = pacer(options.bytesPerSecond)
     this.#stage = options.stage ?? ((_label, _total, work) => work(() => {}))
   }
@@ -108,7 +118,8 @@ export class BackupRun {
   async run(): Promise<StoredBackup> {
     const status = await currentStatus(this.#client, { signal: this.#options.stop })
     this.#repository.requireOwner(status)
-    await refuseOwnBucket(this.#client, this.#repository)
+    const probe = (): Promise<void> => refuseOwnBucket(this.#client, this.#repository)
+    await this.#room.store(PROBE_FILE, probe, { signal: this.#options.stop })
     for (let attempt = 1; ; attempt++) {
       try {
         return await (status.machine === null ? this.#copyHeld() : this.#copy(async () => []))
@@ -117,6 +128,8 @@ export class BackupRun {
         // A shared segment may be lost, and only a run that reads it writes it again.
         this.#readsAll = true
       } finally {
+        // A prune may make room before the next attempt.
+        this.#room = new Room(this.#repository, !this.#options.isAppendOnly)
         await this.release()
       }
     }
@@ -163,6 +176,8 @@ export class BackupRun {
         const [last] = await repository.backups(newest).catch(() => [])
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
+        // An unread segment needs its twin, which that backup may lack.
+        if (last && !last.hasTwins) this.#readsAll = true
         copied = await persistently(() => this.#copyState(id, last, turn.signal), turn)
       }
       tokens ??= await taken()
@@ -174,7 +189,7 @@ export class BackupRun {
     const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
     const { id, name, blobs, segments: _, ...state } = copied
     let listed = await this.#list()
-    if (!this.#readsAll) requireTwins(copied.segments, listed.files)
+    if (!this.#readsAll) requireTwins(copied.segments, listed.files, this.#room.omitted)
     const absent = absentChunks(listed.files, blobs)
     const missing = await this.#copyChunks(absent, signal)
     // Files may have vanished while the chunks were sent.
@@ -186,7 +201,7 @@ export class BackupRun {
       missing: missing.slice(0, MISSING_LISTED_MAX),
       missingCount: missing.length,
       tokens,
-      hasTwins: true,
+      hasTwins: this.#room.omitted.size === 0,
       ...(tickMs !== undefined && { tickMs }),
     }
     await this.#requireStored(copied, missing, listed.files)
@@ -202,14 +217,17 @@ export class BackupRun {
       await untilUnlocked(this.#client, repository, signal)
       await this.#requireStored(copied, missing, await repository.files())
     }
+    // The listing may still have twins that were removed for the manifest.
+    const isCurrent = turn.isAlone && this.#room.omitted.size === 0
+    this.listing = isCurrent ? { ...listed, names: [...new Set([...names, name])] } : undefined
     // The new backup is whole, so a target without room for this does not fail the run.
-    this.listing = turn.isAlone ? { ...listed, names: [...new Set([...names, name])] } : undefined
     const mend = async (): Promise<void> =>
       mendListed(repository, await repository.filesAfter(this.listing), (path, bytes) =>
-        this.#sendOne(path, bytes, signal),
+        this.#write(path, bytes, signal),
       )
     await mend().catch((error: Error) => {
-      this.mendFailure = error
+      if (isTargetFull(error)) this.lacksRoom = true
+      else this.mendFailure = error
     })
     return { ...manifest, name, id }
   }
@@ -284,9 +302,8 @@ export class BackupRun {
         if ((error as CommandError).code !== 'unsupported') throw error
       }
     }
-    return (await this.#repository.allowSegments())
-      ? copyChanged(copying, newest)
-      : copyWhole(copying)
+    await this.#room.store(CONFIG_FILE, () => this.#repository.allowSegments(), copying)
+    return this.#repository.allowsSegments ? copyChanged(copying, newest) : copyWhole(copying)
   }
 
   /** The schedule must not lock a cron job with the `backup run` of 0.4.0 out of their target. */
@@ -306,13 +323,15 @@ export class BackupRun {
   ): Promise<string[]> {
     const wanted = new Set(absent)
     const totalBytes = [...wanted].reduce((sum, { size }) => sum + size, 0)
-    await this.#stage('copying files', totalBytes, async (advance) => {
+    this.#dueBytes = totalBytes
+    const copying = this.#stage('copying files', totalBytes, async (advance) => {
       const pass = (): Promise<void> =>
         inParallel([...wanted], PARALLEL_CHUNKS, async (chunk) => {
           const bytes = await reachableChunk(this.#client, chunk.name, signal)
           if (bytes === null) return
           await this.#send(PATHS.chunk(chunk.name), bytes, signal)
           wanted.delete(chunk)
+          this.#dueBytes -= chunk.size
           advance(chunk.size)
         })
       await pass()
@@ -323,6 +342,9 @@ export class BackupRun {
         await sleep(HOLDER_MS.step, null, { signal })
       }
     })
+    await copying.finally(() => {
+      this.#dueBytes = 0
+    })
     return Array.from(wanted, ({ name }) => name)
   }
 
@@ -330,18 +352,34 @@ export class BackupRun {
     for (const one of withTwin(path)) await this.#sendOne(one, bytes, signal)
   }
 
-  async #sendOne(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+  #sendOne(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
+    const write = (): Promise<void> => this.#write(path, bytes, signal)
+    return this.#room.store(path, write, {
+      signal,
+      bytes: bytes.length,
+      dueBytes: () => this.#dueBytes,
+    })
+  }
+
+  async #write(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     await this.#pace(bytes.length, signal)
     await this.#repository.write(path, bytes)
     this.sentBytes += bytes.length + SEAL_BYTES
   }
 }
 
-/** A segment that was not read counts only if the listing has both of its files whole. */
-function requireTwins(segments: readonly Segment[], files: Listing['files']): void {
+/**
+ * A segment that was not read counts only if the listing has both of its files whole. A twin is
+ * `omitted` only beside a file that this run has written or read.
+ */
+function requireTwins(
+  segments: readonly Segment[],
+  files: Listing['files'],
+  omitted: ReadonlySet<string>,
+): void {
   for (const segment of segments)
     for (const path of withTwin(PATHS.segment(segment.id)))
-      if (files.get(path) !== paddedSize(segment) + SEAL_BYTES)
+      if (!omitted.has(path) && files.get(path) !== paddedSize(segment) + SEAL_BYTES)
         throw new CommandError('not-found', `${path} is missing or cut`)
 }
 

@@ -109,6 +109,8 @@ export const isOutcome = objectOf({
   failure: optional(text(FAILURE_CHARS_MAX)),
   pruneFailure: optional(text(FAILURE_CHARS_MAX)),
   readFailure: optional(text(FAILURE_CHARS_MAX)),
+  /** Whether the target had no room for all twins. */
+  lacksRoom: optional(flag),
   readBack: optional(isReadBack),
   /** Whether a file was added to `readBack.damaged` since the schedule was set. */
   hasNewDamage: optional(flag),

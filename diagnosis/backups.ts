@@ -95,6 +95,13 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
       step('Check the disk, or let the S3 keys read all files'),
       again,
     )
+  if (backup.lacksRoom)
+    add(
+      'backup-copies-missing',
+      `${target} has no room for the second copies of some keys and metadata. The backups are whole, but one damaged file could now cost several, and the target is nearly full.`,
+      step('Make room there, or schedule a shorter --keep. The next run adds the copies'),
+      again,
+    )
   if (damagedFiles)
     add(
       'backup-damaged',

@@ -32,6 +32,8 @@ export const KINDS = {
     'With `admit=approve`: nodes wait for `raft-p2p members add`.' },
   'awaits-admission': { severities: ['notice', 'warning'], meaning:
     'This node has met its cluster, and is no member yet. It is a warning if the node needs an invitation.' },
+  'backup-copies-missing': { severities: ['warning'], meaning:
+    'The scheduled target has no room for all second copies of keys and metadata. The backups are whole.' },
   'backup-damaged': { severities: ['warning'], meaning:
     'Files on the scheduled target have changed, and the cluster no longer has their content.' },
   'backup-failed': { severities: ['warning'], meaning:

@@ -266,6 +266,8 @@ export interface BackupStatus extends FolderRisks {
   readonly pruneFailure?: string
   /** Why files could not be read back after the last run, if so. */
   readonly readFailure?: string
+  /** Whether the last run had no room for all second copies of keys and metadata. */
+  readonly lacksRoom?: boolean
   /** How many files on the target were found damaged and cannot be replaced, counted up to 100. */
   readonly damagedFiles?: number
 }

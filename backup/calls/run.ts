@@ -22,11 +22,15 @@ export async function runBackup(client: Client, given: Running): Promise<MadeBac
   const repository = await openTarget(client, given)
   // Settings that cannot be read must not prevent a backup.
   const stored = await settingsOn(repository).catch(() => null)
-  const { bytesPerSecond } = { ...stored, ...given.settings }
-  const running = new BackupRun(client, repository, { stop, bytesPerSecond, stage })
+  const { bytesPerSecond, isAppendOnly } = { ...stored, ...given.settings }
+  const running = new BackupRun(client, repository, { stop, bytesPerSecond, isAppendOnly, stage })
   const backup = await running.run().finally(given.atAnyEnd?.(() => running.release()))
   requireWhole(backup)
   const warnings: string[] = []
+  if (running.lacksRoom)
+    warnings.push(
+      `the new backup is whole, but ${repository.location} has no room for the second copies of some keys and metadata. Make room there, or prune with a shorter --keep, and the next run adds them`,
+    )
   if (running.mendFailure)
     warnings.push(
       `the new backup is whole, but older files on the target still lack a second copy: ${running.mendFailure.message}`,

@@ -8,18 +8,21 @@ import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
 import { mend } from '../mending.ts'
 import { PATHS, type Repository, type StoredBackup, twinOf } from '../repository.ts'
+import { isTargetFull } from '../room.ts'
 
 /** A pair of which neither file is whole is left to the check of its backup. */
 export class TwinCheck {
   /** What is wrong with each file whose twin is whole. */
   readonly damaged: string[] = []
   repaired = 0
-  /** Counts the files that an earlier version has written without a twin. */
+  /** Counts the files that have no twin, because of an earlier version or a lack of room. */
   single = 0
   readonly #repository: Repository
   readonly #repairs: boolean
   readonly #problemOf: (error: CommandError) => string | null
   readonly #seen = new Set<string>()
+  /** The number of the last backup whose run lacked room. It may have removed earlier twins. */
+  #lastCramped = 0
 
   constructor(
     repository: Repository,
@@ -31,7 +34,12 @@ export class TwinCheck {
     this.#problemOf = problemOf
   }
 
-  async checkTarget(): Promise<void> {
+  async checkTarget(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      // The check of that backup reports a manifest that cannot be read.
+      const backup = await this.#repository.backup(name).catch(() => null)
+      if (backup?.hasTwins === false) this.#lastCramped = backup.id
+    }
     const file = await this.#repository.damagedConfig()
     if (file !== null && this.#repairs)
       await this.#repository.mendConfig().then(() => this.repaired++)
@@ -40,7 +48,8 @@ export class TwinCheck {
   }
 
   async checkBackup(backup: StoredBackup): Promise<void> {
-    const { name, stateBytes, isSegmented, hasTwins = false } = backup
+    const { name, stateBytes, isSegmented } = backup
+    const hasTwins = backup.hasTwins === true && backup.id > this.#lastCramped
     const pieces = isSegmented ? [] : chunksOfExtent({ blob: name, size: stateBytes })
     const paths = [
       PATHS.manifest(name),
@@ -61,12 +70,15 @@ export class TwinCheck {
       repository.readOne(one).then(() => null, this.#problemOf)
     const [first, second] = [await problemIn(path), await problemIn(twin)]
     if ((first === null) === (second === null)) return
-    if (this.#repairs)
-      await mend(repository, path, (one, content) =>
-        repository.write(one, content).then(() => void this.repaired++),
-      )
-    else if (first === null && !hasTwin && (await repository.target.read(twin)) === null)
-      this.single++
+    const write = (one: string, content: Uint8Array): Promise<void> =>
+      repository.write(one, content).then(() => void this.repaired++)
+    try {
+      if (this.#repairs) return void (await mend(repository, path, write))
+    } catch (error) {
+      // A twin that does not fit must not end the check of the backups.
+      if (first !== null || !isTargetFull(error)) throw error
+    }
+    if (first === null && !hasTwin && (await repository.target.read(twin)) === null) this.single++
     else this.damaged.push(`${first ?? second}`)
   }
 }

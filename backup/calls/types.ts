@@ -155,7 +155,7 @@ export interface VerifiedBackups {
   readonly newer: readonly number[]
   /** How many files `repair` has written. */
   readonly repaired: number
-  /** How many files an earlier version has stored without a second copy. */
+  /** How many files have no second copy, because of an earlier version or a lack of room. */
   readonly singleCopies: number
 }
 

@@ -34,7 +34,7 @@ export async function verifyBackups(
     return null
   }
   const twins = new TwinCheck(repository, options.repairs, problemOf)
-  await twins.checkTarget()
+  await twins.checkTarget(names)
   for (const name of names) {
     const found = await damageOf(options, repository, name, { seen, twins }, problemOf).catch(
       (error) => {

@@ -44,7 +44,7 @@ export const verify: Run = async (invocation) => {
   if (repaired > 0) lines.push(`Wrote ${counted(repaired, 'file')} anew from a whole copy.`)
   if (verified.singleCopies > 0)
     lines.push(
-      'An earlier version has stored keys and metadata only once. The next run, or --repair, adds the second copy.',
+      'Some keys and metadata are stored only once, by an earlier version or for lack of room. The next run, or --repair, adds the second copy if it fits.',
     )
   report(
     invocation,

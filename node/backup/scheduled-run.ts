@@ -59,17 +59,17 @@ export async function runScheduled(
   stop: AbortSignal,
 ): Promise<Result> {
   const result: Result = { ...before, failure: undefined }
-  const { bytesPerSecond } = schedule
+  const { bytesPerSecond, isAppendOnly } = schedule
   try {
     const repository = await opened(schedule, stop)
     const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
       exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
     // Damage that is known may have hit other files too.
     const readsShare = !before.readBack?.damaged.length && !before.readFailure
-    const options = { stop, bytesPerSecond, tickMs: before.nextMs, readsShare }
+    const options = { stop, bytesPerSecond, isAppendOnly, tickMs: before.nextMs, readsShare }
     const running = new BackupRun(client, repository, options)
     const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
-      if (schedule.isAppendOnly) return
+      if (isAppendOnly) return
       const { damaged = [] } = result.readBack ?? {}
       const planning = { ...turn, client, damaged, isFull, listing: running.listing }
       const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
@@ -84,6 +84,7 @@ export async function runScheduled(
       result.pruneFailure = await inTurn((turn) => pruneOld(turn, true))
       return running.run()
     })
+    result.lacksRoom = running.lacksRoom || undefined
     result.readFailure = await inTurn(async ({ signal }) => {
       const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
       const { unreadable, isListingStale, ...found } = await readBack(client, repository, reading)

@@ -326,6 +326,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           isInherited: FLAG,
           pruneFailure: TEXT,
           readFailure: TEXT,
+          lacksRoom: FLAG,
           damagedFiles: COUNT,
         },
       ),

@@ -1,0 +1,112 @@
+/** On a target that is nearly full, twins give way to the new backup. */
+import { randomBytes } from 'node:crypto'
+import { existsSync, rmSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { encodeManifest, PATHS, Repository } from '../../../backup/repository.ts'
+import { FolderTarget } from '../../../backup/targets/folder.ts'
+import { CommandError } from '../../../base/command-error.ts'
+import { Semaphore } from '../../../base/semaphore.ts'
+import { backupFindings } from '../../../diagnosis/backups.ts'
+import { BackupLab, filesIn, flipBit } from '../../support/backup-lab.ts'
+import { eventually } from '../../support/wait.ts'
+
+const NO_ROOM = 'no room for the second copies'
+const { write } = FolderTarget.prototype
+let lab: BackupLab
+let capacity = Infinity
+
+const twins = () => filesIn(lab.folder).filter((path) => /^s.*\/.*\.(copy|manifest)$/.test(path))
+const usedBytes = () =>
+  filesIn(lab.folder).reduce((sum, path) => sum + statSync(join(lab.folder, path)).size, 0)
+
+async function putKeys(prefix: string, count: number): Promise<void> {
+  const db = await lab.node.client()
+  await Promise.all(
+    Array.from({ length: count }, (_, at) => db.put(prefix + at, randomBytes(5000))),
+  )
+}
+
+/** Leaves the backups as 0.5.0 writes them. */
+async function dropTwins(): Promise<void> {
+  const repository = await Repository.open({ location: lab.folder, key: null })
+  for (const { name, id, hasTwins, ...rest } of await repository.backups(await repository.names()))
+    await repository.write(PATHS.manifest(name), encodeManifest(rest))
+  for (const path of twins()) rmSync(join(lab.folder, path))
+}
+
+test.before(() => {
+  const inTurn = new Semaphore(1)
+  const { remove } = FolderTarget.prototype
+  FolderTarget.prototype.remove = function (...given) {
+    return inTurn.run(() => remove.apply(this, given))
+  }
+  FolderTarget.prototype.write = function (path, parts) {
+    return inTurn.run(async () => {
+      if (capacity < Infinity && usedBytes() + Buffer.concat(parts).length > capacity)
+        throw new CommandError('disk-full', 'the disk is full')
+      await write.call(this, path, parts)
+    })
+  }
+})
+test.before.each(async () => {
+  capacity = Infinity
+  lab = await BackupLab.start({ restorePoints: 'off' })
+  await putKeys('old/', 100)
+  await lab.raft('bucket create photos')
+  await lab.raft('backup init T')
+  await lab.raft('backup run T')
+})
+test.after.each(() => lab.node.stop())
+
+test('a backup that fits without twins is made, and a later run adds them', async () => {
+  await dropTwins()
+  await putKeys('new/', 10)
+  await lab.put('photos/a', randomBytes(100_000))
+  capacity = usedBytes() + 350_000
+  assert.match(await lab.raft('backup run T'), NO_ROOM)
+  assert.match(await lab.raft('backup verify T'), /2 backups and 1 chunk are whole.*only once/s)
+  capacity = Infinity
+  assert.not.match(await lab.raft('backup run T'), NO_ROOM)
+  assert.not.match(await lab.raft('backup verify T'), 'only once')
+})
+
+test('twins of earlier backups give up their room, except that of a damaged file', async () => {
+  await lab.put('photos/a', randomBytes(200_000))
+  // The new backup shares none of these segments, so it does not repair them.
+  await putKeys('old/', 100)
+  const before = twins()
+  const needed = before.filter((path) => path.startsWith('segments/')).slice(0, 2)
+  for (const path of needed) flipBit(join(lab.folder, path.replace('.copy', '')))
+  capacity = usedBytes() + 620_000
+  assert.match(await lab.raft('backup run T'), NO_ROOM)
+  assert.ok(before.some((path) => !existsSync(join(lab.folder, path))))
+  assert.ok(needed.every((path) => existsSync(join(lab.folder, path))))
+  assert.equal(JSON.parse(await lab.raft('backup verify T --json', 1)).damaged, [])
+})
+
+test('no twin goes for files that would not fit anyway', async () => {
+  await lab.put('photos/a', randomBytes(16 * 2 ** 20))
+  const before = twins()
+  capacity = usedBytes() + 500_000
+  assert.match(await lab.raft('backup run T', 1), 'the disk is full')
+  assert.ok(before.every((path) => existsSync(join(lab.folder, path))))
+})
+
+test('status tells of the missing twins of a scheduled run, until one has room', async () => {
+  const findings = () => `${backupFindings(lab.node.status()).map(({ kind }) => kind)}`
+  await dropTwins()
+  capacity = usedBytes() + 250_000
+  await lab.raft(`backup schedule T --cron @yearly`)
+  assert.is(await eventually('a finding', () => findings() || undefined), 'backup-copies-missing')
+  capacity = Infinity
+  await lab.raft('backup schedule T')
+  await eventually(
+    'all twins',
+    async () => !(await lab.raft('backup verify T')).includes('only once'),
+  )
+  assert.is(findings(), '')
+})
+
+test.run()

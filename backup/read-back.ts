@@ -29,6 +29,8 @@ const LEAST = { bytes: 32 * 1024 * 1024, seconds: 5 }
 interface Reading {
   readonly before: ReadBack | undefined
   readonly listing?: Listing | undefined
+  /** It suits a run that has just read the state itself. */
+  readonly readsOnlyChunks?: boolean
   readonly bytesPerSecond: number | undefined
   readonly signal: AbortSignal
 }
@@ -58,9 +60,7 @@ export async function readBack(
         return void damaged.delete(path)
       }
       damaged.add(path)
-      const content = await contentOf(client, repository, path, signal)
-      if (content === null) return
-      await repository.write(path, content)
+      if (!(await replaceFile(client, repository, path, signal))) return
     }
     damaged.delete(path)
   }
@@ -82,10 +82,14 @@ export async function readBack(
 
 /** Returns the paths that follow those of the last run, in a circle. */
 function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[] {
-  const { before, bytesPerSecond = Infinity } = reading
+  const { before, bytesPerSecond = Infinity, readsOnlyChunks } = reading
   const { after = '', atMs = Date.now() } = before ?? {}
   const paths = [...files.keys()]
-    .filter((path) => path.length < 200 && (twinOf(path) !== null || isChunkName(basename(path))))
+    .filter(
+      (path) =>
+        path.length < 200 &&
+        (twinOf(path) === null ? isChunkName(basename(path)) : !readsOnlyChunks),
+    )
     .sort()
   const totalBytes = paths.reduce((sum, path) => sum + (files.get(path) ?? 0), 0)
   let leftBytes = Math.max(
@@ -102,6 +106,18 @@ function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[]
     share.push(path)
   }
   return share
+}
+
+/** Writes a damaged file anew. Returns false, or throws, if nothing else has its content. */
+export async function replaceFile(
+  client: Client,
+  repository: Repository,
+  path: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const content = await contentOf(client, repository, path, signal)
+  if (content !== null) await repository.write(path, content)
+  return content !== null
 }
 
 /** Returns null, or throws, if nothing else has the content of the file. */

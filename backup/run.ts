@@ -92,6 +92,8 @@ export class BackupRun {
   listing: Listing | undefined
   /** Whether the backup has chunks that the target lacked. */
   hasNewChunks = false
+  /** The time of the backup before this one, if the target has one. */
+  previousMs: number | undefined
   readonly #client: Client
   readonly #repository: Repository
   readonly #options: RunOptions
@@ -175,6 +177,7 @@ export class BackupRun {
         // Another node may have made this tick's backup, and been lost before it could say so.
         const [last] = await repository.backups(newest).catch(() => [])
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
+        this.previousMs = last?.atMs
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
         // An unread segment needs its twin, which that backup may lack.
         if (last && !last.hasTwins) this.#readsAll = true

@@ -108,6 +108,7 @@ export class Backups {
     return this.#call('verify', options, rules, async (signal) =>
       verifyBackups(await this.#open(options, signal), {
         repairs: options.repair === true,
+        withCluster: async (work) => work(this.#client),
         stage: stageOf(options),
         signal,
       }),

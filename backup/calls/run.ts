@@ -1,8 +1,14 @@
 /** Makes one backup on request, and tells the cluster of it. */
+import { randomBytes } from 'node:crypto'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
+import { counted } from '../../diagnosis/objects.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { persistently, statusAtStart } from '../cluster-calls.ts'
-import { BackupRun, requireWhole } from '../run.ts'
+import { exclusively } from '../exclusive.ts'
+import { readBack } from '../read-back.ts'
+import { PATHS, type Repository } from '../repository.ts'
+import { BackupRun, type RunOptions, requireWhole } from '../run.ts'
 import type { Settings } from '../schedule.ts'
 import { settingsOn } from '../settings.ts'
 import type { Stage } from '../state-copy.ts'
@@ -41,5 +47,42 @@ export async function runBackup(client: Client, given: Running): Promise<MadeBac
     ({ message }: Error) =>
       warnings.push(`the backup is whole, but status will not show it: ${message}`),
   )
+  warnings.push(...(await checkChunks(client, repository, running, { stop, bytesPerSecond })))
   return { id, atMs, index, stateBytes, chunkBytes, sentBytes: running.sentBytes, warnings }
+}
+
+/**
+ * Reads a share of the chunks back, as a scheduled run does, and returns warnings. Nothing records
+ * where the last run by hand has stopped, so the share begins at a random chunk.
+ */
+async function checkChunks(
+  client: Client,
+  repository: Repository,
+  { listing, previousMs }: BackupRun,
+  { stop, bytesPerSecond }: RunOptions,
+): Promise<string[]> {
+  // The first backup shares no chunk with another.
+  if (previousMs === undefined) return []
+  const after = PATHS.chunk(randomBytes(ID_DIGITS / 2).toString('hex'))
+  const before = { after, atMs: previousMs, damaged: [] }
+  try {
+    const { damaged, unreadable } = await exclusively(client, repository, stop, ({ signal }) =>
+      readBack(client, repository, {
+        before,
+        listing,
+        readsOnlyChunks: true,
+        bytesPerSecond,
+        signal,
+      }),
+    )
+    if (damaged.length > 0)
+      return [
+        `${counted(damaged.length, 'damaged chunk')} on the target could not be replaced. \`backup verify\` names the files and backups that are affected`,
+      ]
+    if (unreadable) throw unreadable
+    return []
+  } catch (error) {
+    stop.throwIfAborted()
+    return [`the backup is made, but chunks could not be read back: ${(error as Error).message}`]
+  }
 }

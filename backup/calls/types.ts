@@ -54,7 +54,7 @@ export interface PruneBackupsOptions extends BackupTarget {
 }
 
 export interface VerifyBackupsOptions extends BackupTarget, BackupProgress {
-  /** Replaces each damaged file of keys and metadata from its second copy. */
+  /** Replaces damaged keys and metadata from their second copy, and chunks from the cluster. */
   readonly repair?: boolean | undefined
 }
 
@@ -155,6 +155,8 @@ export interface VerifiedBackups {
   readonly newer: readonly number[]
   /** How many files `repair` has written. */
   readonly repaired: number
+  /** Why `repair` could not replace damaged chunks from the cluster, such as that it is down. */
+  readonly repairFailure?: string
   /** How many files have no second copy, because of an earlier version or a lack of room. */
   readonly singleCopies: number
 }

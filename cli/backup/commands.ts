@@ -71,10 +71,11 @@ const ACTIONS: readonly CommandSpec[] = [
     help: 'read all backups, and name what is damaged; exit code 1 if anything is',
     flags: {
       ...KEY,
-      repair: 'replace each damaged file of keys and metadata from its second copy',
+      repair:
+        'replace damaged keys and metadata from their second copy, and chunks from the cluster',
       ...CLIENT,
     },
-    isOffline: ({ args }) => args.length > 0,
+    isOffline: ({ args, flags }) => args.length > 0 && !flags.repair,
     load: async () => (await import('./verify.ts')).verify,
   },
   {

@@ -4,12 +4,18 @@ import { verifyBackups } from '../../backup/calls/verify.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { EXIT, type Run, report, switchFlag } from '../command.ts'
+import { withFiles } from '../objects/requests.ts'
 import { openRepository, stageOf } from './given.ts'
 
 export const verify: Run = async (invocation) => {
   const repository = await openRepository(invocation, invocation.args[0])
-  const options = { repairs: switchFlag(invocation, 'repair'), stage: stageOf(invocation) }
-  const verified = await verifyBackups(repository, options)
+  const repairs = switchFlag(invocation, 'repair')
+  const verified = await verifyBackups(repository, {
+    repairs,
+    withCluster: (work) => withFiles(invocation, 'admin', work),
+    stage: stageOf(invocation),
+  })
+  const { repairFailure } = verified
   const { isWhole, backups, chunks, damaged, damagedCopies, unreadable, newer, repaired } = verified
   const lines = damaged.map(({ backup, file, problem }) =>
     escapeControls(`backup ${backup}: ${file === null ? '' : `${file}: `}${problem}`),
@@ -21,8 +27,10 @@ export const verify: Run = async (invocation) => {
     )
   if (damaged.length > lost.length)
     lines.push(
-      'All else can be restored. Scheduled runs replace a damaged chunk that the cluster still has; after you delete its file, the next run does.',
+      `All else can be restored.${repairs ? '' : ' To replace each damaged chunk that the cluster still has, repeat this command with --repair.'}`,
     )
+  if (repairFailure !== undefined)
+    lines.push(escapeControls(`Chunks could not be replaced from the cluster: ${repairFailure}`))
   if (damagedCopies.length > 0)
     lines.push(
       ...damagedCopies,
@@ -55,6 +63,7 @@ export const verify: Run = async (invocation) => {
       unreadable: unreadable.length,
       damagedCopies,
       repaired,
+      ...(repairFailure !== undefined && { repairFailure }),
       ...(newer.length > 0 && { newer }),
     },
     lines,

@@ -1,11 +1,13 @@
 /** The library's calls for backups. They must agree with the commands. */
 import { randomBytes } from 'node:crypto'
-import { renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Backups, type UndoOptions, undoKeys } from '../../../node/admin.ts'
-import { BackupLab, command } from '../../support/backup-lab.ts'
+import { BackupLab, command, filesIn, flipBit, outputOf } from '../../support/backup-lab.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
+import { temporaryDirectory } from '../../support/storage/storage.ts'
 import { eventually } from '../../support/wait.ts'
 
 const env = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy' }
@@ -63,10 +65,41 @@ test('a schedule keeps omitted settings, and the other calls use its target', as
   assert.is((await backups.verify()).isWhole, true)
   mock.damage(mock.keys('chunks/')[0])
   mock.damage(mock.keys('segments/')[0])
-  const { isWhole, damaged, repaired } = await backups.verify({ repair: true })
+  const named = { target: mock.url, key: null, env, repair: true }
+  const { isWhole, damaged, repaired } = await new Backups().verify(named)
   assert.equal([isWhole, damaged.map(({ file }) => file), repaired], [false, ['vault/file'], 1])
+  const withCluster = await backups.verify(named)
+  assert.equal([withCluster.isWhole, withCluster.repaired], [true, 1])
   await backups.unschedule()
   assert.match((await failureOf(backups.list())).message, 'a target is required')
+})
+
+test('a run by hand and `verify --repair` replace a damaged chunk that the cluster has', async () => {
+  const folder = `${lab.folder}-chunks`
+  const target = `${folder} --no-encryption`
+  await lab.put('vault/second', randomBytes(50_000))
+  await lab.raft(`backup init ${target}`)
+  await lab.raft(`backup run ${target}`)
+  const chunks = filesIn(folder).filter((path) => path.startsWith('chunks/'))
+  const damage = () => {
+    for (const path of chunks) flipBit(join(folder, path))
+  }
+  for (const remedy of [`run ${target}`, `verify ${target} --repair`]) {
+    damage()
+    assert.match(await lab.raft(`backup verify ${target}`, 1), 'vault/second')
+    await lab.raft(`backup ${remedy}`)
+    await lab.raft(`backup verify ${target}`)
+  }
+  damage()
+  const withoutCluster = `backup verify ${target} --repair --data ${temporaryDirectory()}`
+  assert.match(await outputOf(withoutCluster, 1), /vault\/second.*could not be replaced/s)
+  // A chunk that nothing can replace stays, and is named.
+  const lost = `chunks/ab/${'ab'.repeat(12)}-0000`
+  mkdirSync(join(folder, 'chunks/ab'), { recursive: true })
+  writeFileSync(join(folder, lost), 'damaged')
+  assert.match(await lab.raft(`backup run ${target}`), 'could not be replaced')
+  assert.ok(filesIn(folder).includes(lost))
+  await lab.raft('files rm vault/second')
 })
 
 test('a dry run only reads, also where the cluster has a bucket of the same name', async () => {

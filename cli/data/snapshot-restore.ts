@@ -9,6 +9,7 @@ import type { Text } from '../../base/pure/advice.ts'
 import { archive, holdsNode, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
+import { INSTANCES_PREFIX } from '../../functions/workerd/cluster/registry.ts'
 import { withNodeSettings } from '../../locate/named-cluster.ts'
 import { copyId, successorId } from '../../node/founding/succession.ts'
 import { importBackup } from '../../node/preview/import.ts'
@@ -106,6 +107,9 @@ export async function restoreFrom(
     const next = isDrill ? randomId() : successorId(offer.clusterId, randomId())
     const clusterId = destination.invites ? next : copyId(next)
     const completed = await complete?.(old, { path, clusterId })
+    // The old cluster's instances would keep their Durable Objects until their leases expire. None
+    // of them runs in this cluster, so the first call may take those objects over.
+    old.applied.changes?.endLeasesUnder?.(Buffer.from(INSTANCES_PREFIX))
     const marked = withNotes(completed?.state ?? old, { [DRILL_NOTE]: isDrill || null })
     const [placed, layout] = isDrill ? [marked, []] : withFormerLayout(marked)
     const [state, key] = destination.invites ? withInvitation(placed) : [placed, null]

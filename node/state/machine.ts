@@ -46,6 +46,8 @@ export interface ChangeHistory {
   readonly catalog?: Catalog | null
   /** @internal Whether the key exists in this node's state. */
   hasKey?(key: Uint8Array): boolean
+  /** @internal Ends each lease that has keys only under the prefix. Only a restore may call it. */
+  endLeasesUnder?(prefix: Uint8Array): void
   /** @internal Only the key-value machine has claims. */
   claimStatusOf?(request: ClaimRequest): ClaimStatus
   /** @internal The id under which etcd clients know the lease of an item or an event. */

@@ -32,7 +32,7 @@ export interface Listed {
   readonly revision: number
 }
 
-const PREFIX = `${FUNCTIONS_PREFIX}.instances/`
+export const INSTANCES_PREFIX = `${FUNCTIONS_PREFIX}.instances/`
 
 export class Registry {
   readonly #client: () => Client
@@ -52,7 +52,7 @@ export class Registry {
    * revision, or null.
    */
   async put(instance: Instance, lease: number, revision: number): Promise<number | null> {
-    const key = PREFIX + instance.address
+    const key = INSTANCES_PREFIX + instance.address
     const outcome = await this.#client().txn({
       if: [[key, 'revision', '=', revision]],
       do: [['put', key, encrypt(instance, key, this.#sharedKey), { lease }]],
@@ -65,7 +65,7 @@ export class Registry {
     const { instances, revision: listed } = await this.list()
     const steps = []
     for (const instance of instances.filter((one) => one.name === name)) {
-      const key = PREFIX + instance.address
+      const key = INSTANCES_PREFIX + instance.address
       const { lease, revision = 0 } = (await this.#client().getItem(key)) ?? {}
       if (instance.rest !== 'quiet' || !lease || revision > listed) return
       steps.push({
@@ -83,18 +83,18 @@ export class Registry {
 
   /** Deletes the key, unless another host has taken the address meanwhile. */
   async remove(address: string, lease: number): Promise<void> {
-    const item = await this.#client().getItem(PREFIX + address)
+    const item = await this.#client().getItem(INSTANCES_PREFIX + address)
     if (item?.lease === lease) await this.#client().cas(item.key, { revision: item.revision }, null)
   }
 
   async block(address: string, lease: number): Promise<void> {
-    const key = `${PREFIX}${address}/blocked`
+    const key = `${INSTANCES_PREFIX}${address}/blocked`
     await this.#client().put(key, encrypt(address, key, this.#sharedKey), { lease })
   }
 
   async list(): Promise<Listed> {
     const blocked: string[] = []
-    const listing = this.#client().list(PREFIX, { from: PREFIX })
+    const listing = this.#client().list(INSTANCES_PREFIX, { from: INSTANCES_PREFIX })
     const instances: Instance[] = []
     for await (const { key, value } of listing) {
       const entry = decrypt(value, key, this.#sharedKey)
@@ -106,6 +106,7 @@ export class Registry {
 
   /** Resolves at the first change after `revision`. */
   async changed(revision: number, signal: AbortSignal): Promise<void> {
-    for await (const _ of this.#client().watch(PREFIX, { from: revision + 1, signal })) return
+    for await (const _ of this.#client().watch(INSTANCES_PREFIX, { from: revision + 1, signal }))
+      return
   }
 }

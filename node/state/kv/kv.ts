@@ -436,6 +436,14 @@ export class KvMachine implements StateMachine, ChangeHistory {
     return operation !== given ? Math.max(level, USERS_LEVEL) : level
   }
 
+  endLeasesUnder(prefix: Uint8Array): void {
+    const { leases } = this.#keyspace
+    const isUnder = (key: Uint8Array): boolean => prefix.every((byte, at) => key[at] === byte)
+    for (const id of leases.ids())
+      if (leases.keysOf(id) > 0 && leases.everyKey(id, isUnder))
+        runWhole(this.#keyspace.endLease(id))
+  }
+
   /** Throws DeniedError for a query in the envelope of a user that may not ask it. */
   query(given: Uint8Array, logTimeMs = 0): Uint8Array {
     const start = headBytesOf(given)

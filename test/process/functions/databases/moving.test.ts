@@ -1,13 +1,13 @@
 // timeout: 300 s
 // long
 // alone
-/** Queries wait while their database moves to another node. */
+/** Queries wait while their database moves to another node, and a restore frees all objects. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp } from '../../../support/process/harness.ts'
+import { cleanUp, raft, TOPIC, temporaryDirectory } from '../../../support/process/harness.ts'
 import type { AppNode } from '../workerd/app-cluster.ts'
-import { call, sqlApp, startNodes } from './sql-app.ts'
+import { BOXES, call, sqlApp, startNodes } from './sql-app.ts'
 
 const INSERT = call('sql', 'INSERT INTO notes VALUES (1)')
 const COUNT = call('sql', 'SELECT count(*) FROM notes')
@@ -40,6 +40,23 @@ test('no write fails or runs twice while its owner stops, and no read after a ki
   await first.until(COUNT, undefined, 'app')
   await second.killAll()
   assert.equal(await third.ask(COUNT, 'app'), [[count]])
+})
+
+test('the first call to an object after a restore succeeds', async () => {
+  const [old] = await startNodes({})
+  await old.raft('deploy', sqlApp('app', undefined, BOXES))
+  await old.until(call('box', 'one', 'put', 'key', 'value'), undefined, 'app')
+  const [target, data] = [[temporaryDirectory(), '--no-encryption'], temporaryDirectory()]
+  await old.raft('backup', 'init', ...target)
+  await old.raft('backup', 'run', ...target)
+  await old.killAll()
+  const restore = ['backup', 'restore', ...target, '--topic', TOPIC, '--data', data]
+  const { code, stderr } = await raft(restore)
+  assert.is(code, 0, stderr)
+  const restored = old.with({ data })
+  await restored.node.running.waitForEvent('functions', undefined, 90_000)
+  await restored.until(call('ping'), undefined, 'app')
+  assert.is(await restored.ask(call('box', 'one', 'get', 'key'), 'app'), 'value')
 })
 
 test.run()

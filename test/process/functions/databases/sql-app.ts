@@ -18,6 +18,7 @@ export default {
     const [verb, args] = [pathname.split('/').at(-1), JSON.parse(decodeURIComponent(search.slice(1)))]
     if (verb === 'download') return new Response((await env.FILES.get(...args)).body)
     const verbs = {
+      ping() {},
       sql: (text) => env.DB.prepare(text).raw(),
       async repeat(text, times) { while (times-- > 0) await env.DB.prepare(text).run() },
       batch: (...texts) => env.DB.batch(texts.map((one) => env.DB.prepare(one))),

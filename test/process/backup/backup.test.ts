@@ -66,7 +66,7 @@ test('backups are incremental and encrypted, and are read without a cluster', as
   assert.ok((await run()).sentBytes > 5e6)
   await cluster.put('later', 20_000)
   assert.ok((await run()).sentBytes < 60_000)
-  await cluster.shows(/old; no schedule/)
+  await cluster.shows(/old in \S+; no schedule/)
   assert.equal(
     files('').filter((path) => readFileSync(path).includes('plaintext')),
     [],

@@ -29,7 +29,6 @@ export class Room {
   #freedBytes = 0
   /** The listed twins that it has not yet examined, with their sizes. */
   #spare: [path: string, size: number][] = []
-  readonly #examined = new Set<string>()
 
   constructor(repository: Repository, mayRemove: boolean) {
     this.#repository = repository
@@ -69,12 +68,14 @@ export class Room {
   async #freeUpTo(totalBytes: number, neededBytes: number, signal: AbortSignal): Promise<void> {
     const repository = this.#repository
     let lackingBytes = neededBytes
+    // A twin is written before its first file, so one that must stay now may go the next time.
+    const examined = new Set<string>()
     while (this.#mayRemove && this.#freedBytes < totalBytes) {
-      if (this.#spare.length === 0) this.#spare = await this.#listSpare()
+      if (this.#spare.length === 0) this.#spare = await this.#listSpare(examined)
       if (this.#spare.reduce((sum, [, size]) => sum + size, 0) < lackingBytes) return
       const [path, size = 0] = this.#spare.pop() ?? []
       if (path === undefined) return
-      this.#examined.add(path)
+      examined.add(path)
       // The twin of a damaged file is the only copy.
       if ((await repository.readOne(`${twinOf(path)}`).catch(nullIfUnusable)) === null) continue
       const isFreed = await repository.target.remove(path, signal).catch(nullIfUnusable)
@@ -87,10 +88,10 @@ export class Room {
   }
 
   /** The largest comes last, and goes first, so that few files lose their twin. */
-  async #listSpare(): Promise<[string, number][]> {
+  async #listSpare(examined: ReadonlySet<string>): Promise<[string, number][]> {
     const { target } = this.#repository
     return [...(await target.list('segments/')), ...(await target.list('states/'))]
-      .filter(([path]) => isSpareTwin(path) && !this.#examined.has(path))
+      .filter(([path]) => isSpareTwin(path) && !examined.has(path))
       .sort(([, one], [, other]) => one - other)
   }
 }

@@ -79,6 +79,8 @@ export class TwinCheck {
       if (first !== null || !isTargetFull(error)) throw error
     }
     if (first === null && !hasTwin && (await repository.target.read(twin)) === null) this.single++
-    else this.damaged.push(`${first ?? second}`)
+    // A run may have added the twin since it was looked for.
+    else if (first !== null || (await problemIn(twin)) !== null)
+      this.damaged.push(`${first ?? second}`)
   }
 }

@@ -64,7 +64,7 @@ test('a backup that fits without twins is made, and a later run adds them', asyn
   await dropTwins()
   await putKeys('new/', 10)
   await lab.put('photos/a', randomBytes(100_000))
-  capacity = usedBytes() + 350_000
+  capacity = usedBytes() + 480_000
   assert.match(await lab.raft('backup run T'), NO_ROOM)
   assert.match(await lab.raft('backup verify T'), /2 backups and 1 chunk are whole.*only once/s)
   capacity = Infinity

@@ -13,6 +13,7 @@ import {
 } from './finding.ts'
 import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
+import { BACKUP_KEY_FILE } from './outlook.ts'
 
 export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus): Text {
   const held =
@@ -64,13 +65,23 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
     ageMs === null
       ? 'There is no whole backup yet.'
       : `The last whole one is ${durationText(ageMs)} old.`
+  const remedies =
+    where !== '' && backup.memberId !== undefined && runner === undefined
+      ? [
+          step('If that folder still exists, mount it on a member, and run there', there(AGAIN)),
+          step(
+            'Otherwise begin anew, in a folder of this machine or in a bucket',
+            onCluster(`${AGAIN} <target> --key-file ${BACKUP_KEY_FILE} --new`),
+          ),
+        ]
+      : [step('Fix the cause. A failed run is repeated by itself'), again]
   if (failure)
     add(
       'backup-failed',
       advice`The backup to ${target} has failed: ${receivedText(failure)}. ${last}`,
       ...(backup.isInherited
         ? [step(`If the old cluster is gone for good, run${where}`, there(`${AGAIN} --take-over`))]
-        : [step('Fix the cause. A failed run is repeated by itself'), again]),
+        : remedies),
     )
   else if (backup.isLate)
     add(

@@ -110,12 +110,18 @@ function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boo
 
 /** Finds a newer member that seems to be the same node as `old`, restarted without its data. */
 function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
+  // Machines in different homes often have the same private address. There it counts only with the
+  // same host name, which a default name has before its digits.
+  const isOneNetwork = members.every(({ carrier }) => (carrier ?? 'direct') === 'direct')
+  const hostOf = (name: string): string => name.replace(/-[\da-f]{4}$/, '')
   return members.find(({ memberId, link, nodeId, name, url, role }) => {
     if (memberId <= old.memberId || link === 'down') return false
     // If both are voters, they are more likely two machines that were configured with the same name
     // than one node that lost its data.
     if (role === 'voter' && old.role === 'voter') return false
-    return nodeId === old.nodeId || name === old.name || (url !== null && url === old.url)
+    const isSamePlace =
+      url !== null && url === old.url && (isOneNetwork || hostOf(name) === hostOf(old.name))
+    return nodeId === old.nodeId || name === old.name || isSamePlace
   })
 }
 

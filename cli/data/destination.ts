@@ -248,14 +248,18 @@ export function startLines(invocation: Invocation, destination: Destination): Te
   const authorities = env.NODE_EXTRA_CA_CERTS
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
     : ''
+  // It drops these too, and the nodes would then announce themselves on the public DHT.
+  const [dht, bootstrap] = [env.RAFT_P2P_DHT, invocation.flags.bootstrap ?? env.RAFT_P2P_BOOTSTRAP]
+  const discovery =
+    dht === 'off' ? ' --dht off' : bootstrap ? ` --bootstrap ${pastable(`${bootstrap}`)}` : ''
   const fresh = advice`sudo ${authorities}${afterSudo('service')}`
   const owner =
     service === null && env.SUDO_USER && statSync(path).uid === 0 ? ' --run-as root' : ''
   return [
     'Start this node. Add its usual flags, such as --s3, --functions and --https; `join` takes the same:',
-    advice`  ${service ?? fresh} install --topic-file ${pastable(join(path, INVITATION_FILE))} ${dataFlag(path)}${flags}${owner}`,
+    advice`  ${service ?? fresh} install --topic-file ${pastable(join(path, INVITATION_FILE))} ${dataFlag(path)}${flags}${discovery}${owner}`,
     `Copy that ${INVITATION_FILE} to each other machine, and run there, with its usual flags:`,
-    advice`  ${fresh} install --topic-file ${INVITATION_FILE}`,
+    advice`  ${fresh} install --topic-file ${INVITATION_FILE}${discovery}`,
     oldData,
   ]
 }

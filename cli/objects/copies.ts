@@ -66,7 +66,7 @@ export const check: Run = async (invocation) => {
     const damaged: DamagedFile[] = []
     const single: DamagedFile[] = []
     let checked = 0
-    const task = { label: 'checking', unit: 'keys', total: null } as const
+    const task = { label: 'checking', unit: 'files', total: null } as const
     await withProgress(invocation, task, async (advance) => {
       for (const bucket of buckets) {
         for (let after: string | null = ''; after !== null; ) {

@@ -106,7 +106,7 @@ const removeFolder: Run = async (invocation) => {
   const outcome = planned ?? new PlannedVersions()
   let removed = 0
   await withFiles(invocation, 'write', (client) =>
-    withProgress(invocation, { label: 'removing', unit: 'keys', total: null }, async (advance) => {
+    withProgress(invocation, { label: 'removing', unit: 'files', total: null }, async (advance) => {
       for await (const page of pagesOf(client, path, '', true)) {
         const files = page.files.filter((one) => planned?.admits(one.key, versionOf(one)) ?? true)
         if (files.length === 0) continue

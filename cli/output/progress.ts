@@ -8,7 +8,7 @@ import { atAnyEnd } from '../signals.ts'
 
 export interface Task {
   readonly label: string
-  readonly unit: 'bytes' | 'keys'
+  readonly unit: 'bytes' | 'keys' | 'files'
   /**
    * The total amount, or null if it is unknown. The line then shows the amount so far, and no bar.
    */

@@ -141,6 +141,11 @@ export const uninstall: Run = async (invocation) => {
       'The service is removed. Its node had left the cluster.',
       ...remains,
     ])
+  if (!holdsNode(nodeDisk, data))
+    return report(invocation, { data }, [
+      'The service is removed. Its directory holds no node, as after `leave` or `rejoin`.',
+      ...remains,
+    ])
   return report(invocation, { data }, [
     'The service is removed. The node has stopped, and keeps its data and its membership.',
     ...remains,

@@ -37,7 +37,8 @@ export function undo(kind: UndoKind): Run {
           await confirmOnTerminal(invocation, invocation.json ? lines : [])
           return isAsked(invocation)
         },
-        inStage: (stage, work) => withProgress(invocation, { ...stage, unit: 'keys' }, work),
+        inStage: (stage, work) =>
+          withProgress(invocation, { ...stage, unit: kind === 'files' ? 'files' : 'keys' }, work),
         warn: (text) => warn(invocation.io, text),
         atExit: atAnyEnd,
       })

@@ -193,6 +193,10 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a lost disk whose vote has moved': [
     { ...N3_GONE, n3: { ...DOWN, role: 'learner' }, n4: { ...lacks(3), name: 'n3', role: 'voter' } },
     'degraded 3 disk-lost(n3)', 'members remove 3'],
+  'a stand-by with the same address in another home':
+    [{ ...N3_GONE, n4: { ...lacks(3), url: 'ws://h2', carrier: 'punched' } }, 'degraded 2 member-down(n3)'],
+  'the folder of the backups was on a removed member':
+    [{ backup: { ...BACKUP, failure: 'removed', memberId: 9 } }, 'degraded 3 backup-failed()', '--new'],
   'another stand-by': [{ ...N3_GONE, n4: lacks(3) }, 'degraded 2 member-down(n3)'],
   'the worst comes first':
     [{ n1: raises('certificate', 'clone') }, 'degraded 3 clone() certificate(n1)', 'rejoin --data <its directory>'],

@@ -4,8 +4,6 @@
  */
 import type { CommandError } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
-import { CHUNK_BYTES } from '../objects/catalog/records.ts'
-import { PARALLEL_CHUNKS } from './cluster-calls.ts'
 import { isSpareTwin, nullIfUnusable, type Repository, twinOf } from './repository.ts'
 
 export function isTargetFull(error: unknown): boolean {
@@ -55,8 +53,8 @@ export class Room {
         if (isSpareTwin(path)) continue
         // What a parallel write has freed meanwhile counts too.
         await this.#turns.run(() => {
-          // The parallel writes that have failed together may have left this much free.
-          const freeBytes = CHUNK_BYTES * PARALLEL_CHUNKS + this.#freedBytes - freedBefore
+          // Less is free than this write needs. No twin must go for a run that fails anyway.
+          const freeBytes = bytes + this.#freedBytes - freedBefore
           return this.#freeUpTo(freedBefore + bytes, (dueBytes?.() ?? 0) - freeBytes, signal)
         })
         if (this.#freedBytes === freedBefore) throw error

@@ -63,6 +63,16 @@ const TABLE: Record<string, Row> = {
   'a full disk': {
     kind: 'backup-failed',
     target: 'disk',
+    async provoke(site) {
+      await site.cluster.put('new', 3e5)
+      assert.throws(() => writeFileSync(join(site.location, 'film'), Buffer.alloc(3e6)))
+      return again(site)
+    },
+    fix: ({ location }) => rmSync(join(location, 'film')),
+  },
+  'a disk with room for a backup without its twins': {
+    kind: 'backup-copies-missing',
+    target: 'disk',
     provoke(site) {
       assert.throws(() => writeFileSync(join(site.location, 'film'), Buffer.alloc(3e6)))
       return again(site)

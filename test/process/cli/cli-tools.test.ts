@@ -219,7 +219,7 @@ tools('join on a terminal tells its story, and its shell may change the cluster'
       () => pattern.test(running.stdout),
     )
   await shows(/eve listens on ws:.*Founded a new cluster.*eve leads.*eve is ready\. Try: PUT/s)
-  assert.match(running.stdout, /Warning: .*tokens in clear/)
+  assert.match(running.stdout, /tokens in clear text, unless/)
   assert.not.match(running.stdout, /election\.started|role\.changed/)
   running.write('MEMBERS ADD zoe\r')
   await shows(/no node that waits for admission is called zoe/)

@@ -51,7 +51,9 @@ export function serveFlags(options: NodeOptions): string[] {
 export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
   const { listen, keepsServers, log } = beside
   const host = new HostProcess(node.directory, beside)
-  node.beforeStop = () => host.stop()
+  // The hook is set before the first `await`, because `--stay-left` wraps it right after this call.
+  let stop = (): Promise<void> => host.stop()
+  node.beforeStop = () => stop()
   // Bun and Deno cannot pass sockets to a child process.
   if ('Bun' in globalThis || 'Deno' in globalThis) return host.open()
   const server = createServer({ ...SOCKET_SETTINGS, pauseOnConnect: true })
@@ -78,7 +80,7 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
   })
   server.on('connection', wake)
   node.wakeHost = wake
-  node.beforeStop = async () => {
+  stop = async () => {
     server.close()
     await Promise.all([placeholder.close(), host.stop()])
   }

@@ -93,7 +93,7 @@ local('every command finds a node with --data DIR, which guards loopback too', a
     'a stopped node is found as well',
   )
   // Without the directory, the command that is advised would start another node in a slot.
-  assert.match(archived.stdout, new RegExp(`raft-p2p join \\S+ --data ${data}\n`))
+  assert.match(archived.stdout, new RegExp(`raft-p2p start --new --data ${data}\n`))
 })
 
 local('a node in its slot, on an address of its own that is not loopback', async () => {

@@ -13,9 +13,9 @@ import { cleanUpDemos, DEMO_COMMAND, DemoProcess } from './demo-process.ts'
 const demo = suite('the end of a demo')
 demo.after(cleanUpDemos)
 
-/** Each node has a host of functions. */
+/** A node starts its host of functions only at the first deploy. */
 const runs = (started: DemoProcess, nodes: number) =>
-  eventually(`${nodes} nodes`, () => started.processes().length === 1 + 2 * nodes)
+  eventually(`${nodes} nodes`, () => started.processes().length === 1 + nodes)
 
 demo('plain commands find it, its shell is an admin, and after SIGTERM nothing stays', async () => {
   const started = new DemoProcess()

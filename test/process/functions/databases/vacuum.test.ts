@@ -118,12 +118,14 @@ test('Durable Objects lose what was deleted, and keep their alarms', async () =>
 test('Ctrl-C starts the function again, and after kill -9 the status says how to', async () => {
   for (const signal of ['SIGINT', 'SIGKILL'] as const) {
     await sql('INSERT INTO visits VALUES (NULL)')
-    const running = vacuumOn('node')
-    await asAdmin(app.node, (admin) =>
-      eventually('the stop', async () => (await admin.get('functions/shop'))?.includes('isPause')),
-    )
-    running.child.kill(signal)
-    await running.ended()
+    // The stop is so short that a client must be connected before it, and ask without a pause.
+    await asAdmin(app.node, async (admin) => {
+      const running = vacuumOn('node')
+      while (!(await admin.get('functions/shop'))?.includes('isPause'))
+        assert.is(running.exit, null, running.tail())
+      running.child.kill(signal)
+      await running.ended()
+    })
     if (signal === 'SIGKILL') {
       const status = async () => (await app.attempt(['status', '--json'])).stdout
       await eventually('the finding', async () => (await status()).includes('functions start shop'))

@@ -99,8 +99,12 @@ NodeBackups.prototype.tick = async function () {
 
 async function scheduled(): Promise<void> {
   await eventually('the schedule', () => backups)
-  await tick.call(backups)
-  await sleep(1)
+  // A node skips a tick while it has committed entries to apply, as it may on a busy machine. A run
+  // that has been made, or has failed, is not due again.
+  for (let left = 3; left > 0; left--) {
+    await tick.call(backups)
+    await sleep(1)
+  }
 }
 
 /** Only an injected fault, or an unmounted disk, may fail a command. */
@@ -231,7 +235,8 @@ test('each backup that the retention promises restores whole, through a year', a
     for (const endDay = world.day + 365; world.day < endDay; world.day += dice.between(1, 7)) {
       await live()
       await scheduled()
-      assert.is(made.at(-1)?.day, world.day, 'the schedule has backed up today')
+      const shown = JSON.stringify(node.status().backup)
+      assert.is(made.at(-1)?.day, world.day, `the schedule must have backed up today: ${shown}`)
       world.day++
       if (events.length === 0) events.push(...dice.shuffle(Object.values(EVENTS)))
       await events.pop()?.()

@@ -209,7 +209,7 @@ step('bad input gets an error that names it', async () => {
   await fails('files put absent films', 1, /there is no file absent/)
   await fails('files put - films/dir/', 2, /stdin has no file name/)
   await fails('files put note.txt s3://films/x', 2, /must be BUCKET\/KEY/)
-  await fails('files put note.txt nowhere/x', 3, /bucket does not exist/)
+  await fails('files put note.txt nowhere/x', 3, /bucket nowhere does not exist/)
   await fails(`files put note.txt films/${'k'.repeat(1025)}`, 1, /1 to 1024 bytes/)
   await fails('files get films/absent', 3, /no object with this key/)
   await fails('files get films/piped no/folder/', 1, /there is no folder/)

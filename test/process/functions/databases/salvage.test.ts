@@ -33,7 +33,7 @@ test('rows and files that were on both machines come back, and their age is show
     new NodeProcess({ ...voter.node.options, ...own }),
     `http://${address}`,
   )
-  await standBy.node.running.waitForEvent('functions', undefined, 90_000)
+  await standBy.node.ready(90_000)
   const { memberId, clusterId } = await statusOf(standBy)
   const id = `${memberId}`
   await voter.raft('deploy', sqlApp('shop'))
@@ -52,7 +52,7 @@ test('rows and files that were on both machines come back, and their age is show
   // garbage.
   await voter.raft('layout', 'set', id, '--capacity', '2MiB', '--yes')
   standBy.node.restart()
-  await standBy.node.running.waitForEvent('functions', undefined, 90_000)
+  await standBy.node.ready(90_000)
   await sleep(5000)
   await voter.killAll()
 
@@ -63,7 +63,7 @@ test('rows and files that were on both machines come back, and their age is show
     /2 files or databases may be only on a lost .* ago.*raft-p2p files salvage/s,
   )
   standBy.node.restart()
-  await standBy.node.running.waitForEvent('functions', undefined, 90_000)
+  await standBy.node.ready(90_000)
   await standBy.raft(
     'layout',
     'set',

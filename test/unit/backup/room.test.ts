@@ -77,7 +77,9 @@ test('twins of earlier backups give up their room, except that of a damaged file
   // The new backup shares none of these segments, so it does not repair them.
   await putKeys('old/', 100)
   const before = twins()
-  const needed = before.filter((path) => path.startsWith('segments/')).slice(0, 2)
+  // The largest twins go first, so these two would certainly be removed.
+  const sizeOf = (path: string) => statSync(join(lab.folder, path)).size
+  const needed = before.toSorted((one, other) => sizeOf(other) - sizeOf(one)).slice(0, 2)
   for (const path of needed) flipBit(join(lab.folder, path.replace('.copy', '')))
   capacity = usedBytes() + 620_000
   assert.match(await lab.raft('backup run T'), NO_ROOM)

@@ -30,6 +30,8 @@ export type WriteAnswer =
 export interface SessionWriterOptions extends SessionLimits {
   /** Writes without an answer, beyond which `overloaded` is answered. */
   readonly pendingMax: number
+  /** Writers that are given the same object count their unanswered writes together. */
+  readonly pending?: { count: number }
   /** How long opening a session may take. */
   readonly openTimeoutMs: number
   readonly now?: () => number
@@ -59,12 +61,13 @@ export class SessionWriter {
   #cancelOpening: (() => void) | null = null
   /** Writes that wait for a session, in the order in which they came. */
   readonly #waiting = new Set<Write>()
-  #pending = 0
+  readonly #pending: { count: number }
   #closed = false
 
   constructor(service: Pick<Service, 'request'>, options: SessionWriterOptions) {
     this.#service = service
     this.#options = options
+    this.#pending = options.pending ?? { count: 0 }
     this.#now = options.now ?? (() => performance.now())
   }
 
@@ -84,10 +87,10 @@ export class SessionWriter {
       settled: false,
       cancel: () => {},
     }
-    this.#pending++
+    this.#pending.count++
     if (this.#closed) {
       this.#failLater(write, errorBody('closing', 'the node is stopping'))
-    } else if (this.#pending > this.#options.pendingMax) {
+    } else if (this.#pending.count > this.#options.pendingMax) {
       this.#failLater(
         write,
         errorBody('overloaded', 'too many writes are pending on this node; try again later'),
@@ -257,7 +260,7 @@ export class SessionWriter {
   #settle(write: Write): boolean {
     if (write.settled) return false
     write.settled = true
-    this.#pending--
+    this.#pending.count--
     return true
   }
 }

@@ -45,6 +45,7 @@ import {
   writeKvOperation,
   writeKvQuery,
 } from '../../../protocol/protocol.ts'
+import { SMALL_WRITE_BYTES_MAX } from '../../../protocol/request-limits.ts'
 import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
@@ -102,7 +103,11 @@ export class Store {
   /** Whether the setting `access` is `strict`. */
   isStrict = false
   readonly #service: Service
-  readonly #writer: SessionWriter
+  /**
+   * On a full line, sessions take turns and each keeps its order. Large writes have their own, or
+   * one caller's bulk data would hold up the small writes of all others.
+   */
+  readonly #writers: Readonly<Record<'small' | 'large', SessionWriter>>
 
   constructor(service: Service, limits: GatewayLimits) {
     this.limits = limits
@@ -113,10 +118,15 @@ export class Store {
     )
     this.longReads = new LongReads(service, limits)
     this.#service = service
-    this.#writer = new SessionWriter(service, {
+    const options = {
       pendingMax: limits.pendingWritesMax,
+      pending: { count: 0 },
       openTimeoutMs: limits.requestTimeoutMs,
-    })
+    }
+    this.#writers = {
+      small: new SessionWriter(service, options),
+      large: new SessionWriter(service, options),
+    }
     this.users = new UserStore({
       service,
       write: (call, operation) => this.#submit(call, operation),
@@ -153,7 +163,7 @@ export class Store {
 
   /** Refuses the writes that wait for a session, and all later ones that need it. Idempotent. */
   close(): void {
-    this.#writer.close()
+    for (const writer of Object.values(this.#writers)) writer.close()
   }
 
   /**
@@ -321,8 +331,8 @@ export class Store {
   }
 
   /**
-   * Writes under the call's idempotency key if it has one, and otherwise in the node's shared
-   * session. Returns the state machine's result.
+   * Writes under the call's idempotency key if it has one, and otherwise in one of the node's
+   * shared sessions. Returns the state machine's result.
    */
   async #submit(call: Call, operation: Uint8Array): Promise<Uint8Array> {
     const { requestTimeoutMs: timeoutMs } = this.limits
@@ -332,11 +342,9 @@ export class Store {
     const name = call.idempotencyKey
     if (name !== undefined)
       return writeKeyed(this.#serviceOf(call), call, { name, operation, timeoutMs })
+    const writer = this.#writers[operation.length > SMALL_WRITE_BYTES_MAX ? 'large' : 'small']
     const answer = await call.askMachine('write', (done) =>
-      this.#writer.write(
-        { operation: call.user?.enclose(operation) ?? operation, timeoutMs },
-        done,
-      ),
+      writer.write({ operation: call.user?.enclose(operation) ?? operation, timeoutMs }, done),
     )
     if (!answer.ok) throw new Refusal(answer.error)
     if (answer.body[0] === DENIED) throw new Refusal(PERMISSION_DENIED)

@@ -73,6 +73,32 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   })
 })
 
+inLab('a small write over HTTP passes the bulk writes of other callers', async () => {
+  const town = await buildTown()
+  const [, second] = await moveIn(town)
+  await town.lines.set(HOMES, { uplinkMbit: 5 })
+  // Each half of the bulk data takes over 3 s. The second half has idempotency keys.
+  const program = `
+    const put = (key, bytes, isKeyed) => fetch('http://127.0.0.1:${LAB_PORT}/v1/kv/' + key, {
+      method: 'PUT', body: require('node:crypto').randomBytes(bytes),
+      headers: isKeyed ? { 'idempotency-key': key } : {},
+    }).then(({ status }) => status)
+    const behind = async (isKeyed) => {
+      let left = 40
+      const bulk = Array.from({ length: left }, (_, at) =>
+        put('bulk' + isKeyed + at, 25_000, isKeyed).finally(() => left--))
+      await Promise.race(bulk)
+      const status = await put('small' + isKeyed, 1, isKeyed)
+      const passed = left
+      return { passed, statuses: [...new Set([status, ...await Promise.all(bulk)])] }
+    }
+    behind(false).then(async (plain) => console.log(JSON.stringify([plain, await behind(true)])))`
+  const running = second.host.run([process.execPath, '-e', program])
+  assert.is((await running.ended(120_000)).code, 0, running.stderr)
+  for (const { passed, statuses } of JSON.parse(running.stdout))
+    assert.ok(passed >= 8 && statuses.every((one: number) => one < 300), running.stdout)
+})
+
 inLab('a write at a stand-by is answered while it falls behind an import', async () => {
   const town = await buildTown()
   const [first, second] = await moveIn(town)

@@ -91,8 +91,12 @@ export class WorkerdProcess implements Running {
   readonly #rpcSockets = new Set<Duplex>()
   #membership: Membership | null = null
   #placement: Placement | null = null
-  /** While the version before hands its objects over, work waits for this. */
+  /**
+   * While the version before, or a host that stops, hands its objects over, work waits for this.
+   */
   #held: Promise<void> | null = null
+  /** How many hosts that stop are among the causes of that wait. */
+  #moves = 0
   readonly #open = new OpenWork(this.#watchdog)
   readonly #isServer: boolean
   #hasEnded = false
@@ -163,9 +167,13 @@ export class WorkerdProcess implements Running {
           },
         })
         this.#watchdog.watch(this, () => this.#check())
-        this.#held = Promise.resolve(membership?.predecessorsLeft()).then(() => {
-          this.#held = null
-        })
+        this.#holdUntil(membership?.predecessorsLeft())
+        // A stub cannot wait for its object as a database does, so the requests wait here.
+        if (record.bindings.workerd?.classes.length)
+          membership?.followObjects((callable) => {
+            this.#moves++
+            this.#holdUntil(callable.finally(() => this.#moves--))
+          })
         if (membership === null || !isPlaceable(record)) return
         const runGuest = this.#runGuest.bind(this)
         const placement = engine.placementOf({
@@ -255,7 +263,8 @@ export class WorkerdProcess implements Running {
   /** The sender is awake while its request is open, so the function cannot fall asleep. */
   #runGuest(incoming: IncomingMessage, outgoing: ServerResponse, more: Extras): boolean {
     const forwarder = this.#forwarderFor(incoming, 'default')
-    if (this.#isRetired || forwarder === null) return false
+    // The sender may be the host that stops, which cannot wait for the end of its own hand-over.
+    if (this.#isRetired || this.#moves > 0 || forwarder === null) return false
     if (this.rest?.isQuiet) void this.rest.rouse()
     this.#work('requests', (done) =>
       incoming.socket.destroyed ? done() : forwarder.request(incoming, outgoing, done, more),
@@ -269,6 +278,13 @@ export class WorkerdProcess implements Running {
       .ask(path, body)
       .finally(done)
       .finally(() => this.#membership?.gate.opened())
+  }
+
+  #holdUntil(end: Promise<void> | undefined): void {
+    const held = Promise.all([this.#held, end]).then(() => {
+      if (this.#held === held) this.#held = null
+    })
+    this.#held = held
   }
 
   #work(kind: 'requests' | 'sockets', begin: (done: () => void) => void): void {

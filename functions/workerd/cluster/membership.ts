@@ -191,10 +191,30 @@ export class Membership {
   followMoves(tell: (isMoving: boolean) => void): void {
     let wasMoving = false
     this.#follow(() => {
-      const isMoving =
-        !this.#isReplaced && this.#others.some(({ stage }) => stage === STAGES.drained)
+      const isMoving = this.#moving.length > 0
       if (isMoving !== wasMoving) tell(isMoving)
       wasMoving = isMoving
+    })
+  }
+
+  /**
+   * Tells whenever such a hand-over moves objects. `callable` resolves when calls reach them again,
+   * which is when the process no longer takes their old instance for alive.
+   */
+  followObjects(tell: (callable: Promise<void>) => void): void {
+    const seen = new Set<string>()
+    this.#follow(() => {
+      for (const one of this.#moving) {
+        if (one.isEmpty || seen.has(one.address)) continue
+        seen.add(one.address)
+        const hasLeft = (): boolean => this.#moving.every(({ address }) => address !== one.address)
+        tell(
+          this.#peers.until(hasLeft, HOLD_MS_MAX).then(async () => {
+            await pause(TRUST_MS + NOTICE_MS)
+            if (hasLeft()) seen.delete(one.address)
+          }),
+        )
+      }
     })
   }
 
@@ -225,6 +245,7 @@ export class Membership {
     // A node that stops tells the others first, because its host may be killed before it is
     // drained.
     const isLeaving = !this.#isReplaced && this.#others.some(({ stage }) => stage === STAGES.ready)
+    if (isLeaving && this.#claims === 0) this.#instance = { ...this.#instance, isEmpty: true }
     const noticed = isLeaving && announce(STAGES.drained).then(() => pause(NOTICE_MS))
     await Promise.all([noticed, peers.until(() => isDrained(this.#isReplaced), DRAIN_MS_MAX)])
     if (this.#isReplaced && (await announce(STAGES.drained))) {
@@ -283,6 +304,10 @@ export class Membership {
 
   get #isReplaced(): boolean {
     return this.#all.some((one) => one.version > this.#instance.version)
+  }
+
+  get #moving(): Instance[] {
+    return this.#isReplaced ? [] : this.#others.filter(({ stage }) => stage === STAGES.drained)
   }
 
   get #older(): Instance[] {

@@ -19,6 +19,8 @@ export interface Instance {
   readonly member: number
   readonly address: string
   readonly stage: number
+  /** Set in the stage `drained` if the instance has never had an object, so that none moves. */
+  readonly isEmpty?: true
   /** It is absent while the instance takes work (rest.ts). */
   readonly rest?: 'quiet' | 'asleep' | undefined
   /** It is equal for hosts that share their loopback addresses. */

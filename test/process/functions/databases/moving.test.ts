@@ -42,6 +42,30 @@ test('no write fails or runs twice while its owner stops, and no read after a ki
   assert.equal(await third.ask(COUNT, 'app'), [[count]])
 })
 
+test('no call to a Durable Object fails or runs twice while its owner stops', async () => {
+  const [first, second] = await startNodes({}, {}, {})
+  await first.raft('deploy', sqlApp('app', undefined, BOXES))
+  await second.until(call('ping'), undefined, 'app')
+  await first.until(call('box', 'one', 'put', 'key', 0), undefined, 'app')
+  let [count, isOver] = [0, false]
+  const write = async (): Promise<void> => {
+    for (; !isOver; await sleep(20)) {
+      assert.is(await second.ask(call('box', 'one', 'get', 'key'), 'app'), count)
+      await second.ask(call('box', 'one', 'put', 'key', count + 1), 'app')
+      count++
+    }
+  }
+  const stop = async (): Promise<void> => {
+    while (count < 10 && !isOver) await sleep(50)
+    await first.node.stop()
+    for (const enough = count + 10; count < enough && !isOver; ) await sleep(50)
+  }
+  const end = (): void => {
+    isOver = true
+  }
+  await Promise.all([write().finally(end), stop().finally(end)])
+})
+
 test('the first call to an object after a restore succeeds', async () => {
   const [old] = await startNodes({})
   await old.raft('deploy', sqlApp('app', undefined, BOXES))

@@ -20,6 +20,8 @@ export interface UndoOptions {
   readonly to?: string | undefined
   /** Only adds what is missing, and changes or removes nothing. It is not for apps. */
   readonly missingOnly?: boolean | undefined
+  /** Takes only the key or file of this name, and none that begins with it. It is not for apps. */
+  readonly exact?: boolean | undefined
   /** Restores from a backup instead of a point. `{}` means the scheduled target. */
   readonly from?: Omit<BackupTarget, 'signal'> | undefined
   /** Takes no point first, as on full disks. The undo cannot be undone then. */
@@ -40,7 +42,7 @@ export interface UndoOptions {
     | undefined
 }
 
-const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly'>> = {
+const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly' | 'exact'>> = {
   at: {
     wanted: 'the number of a point or backup, or a Date',
     fits: (value) => Number.isSafeInteger(value instanceof Date ? value.getTime() : value),
@@ -69,7 +71,7 @@ export function undoFiles(db: Client, path: string, options?: UndoOptions): Prom
 export function undoApp(
   db: Client,
   name: string,
-  options?: Omit<UndoOptions, 'missingOnly'>,
+  options?: Omit<UndoOptions, 'missingOnly' | 'exact'>,
 ): Promise<UndoResult> {
   return undo(db, 'app', name, options)
 }
@@ -115,7 +117,11 @@ async function undo(
 /** An unknown option is refused, because a misspelt `dryRun` would change data. */
 function wantedOf(kind: UndoKind, subject: string, options: UndoOptions): Wanted {
   const where = `the undo of ${kind === 'app' ? 'an app' : kind}`
-  checkFields(where, options, kind === 'app' ? APP_RULES : { ...APP_RULES, missingOnly: FLAG })
+  checkFields(
+    where,
+    options,
+    kind === 'app' ? APP_RULES : { ...APP_RULES, missingOnly: FLAG, exact: FLAG },
+  )
   if (typeof subject !== 'string')
     throw new TypeError(`${where} takes a string after the client, but got ${typeof subject}`)
   const { at, from } = options
@@ -126,6 +132,7 @@ function wantedOf(kind: UndoKind, subject: string, options: UndoOptions): Wanted
     to: options.to ?? subject,
     when: typeof at === 'number' ? { id: at } : at ? { untilMs: at.getTime() } : null,
     isMissingOnly: Boolean(options.missingOnly),
+    isExact: Boolean(options.exact),
     isWithoutPoint: Boolean(options.withoutPoint),
     isDryRun: Boolean(options.dryRun),
     targetFlags: {

@@ -75,6 +75,8 @@ export interface Pass {
   /** Whether a dry run reads the data that it would send, to find damage. */
   readonly readsData?: boolean
   readonly isMissingOnly: boolean
+  /** Whether only the key that equals the prefix counts. It sorts before all longer ones. */
+  readonly isExact?: boolean
   readonly signal?: AbortSignal
 }
 

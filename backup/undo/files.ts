@@ -61,6 +61,7 @@ export async function restoreFiles(
     below(prefix, state.items('catalog', prefix)),
     present(pass, to, exists && !isMissingOnly),
   )) {
+    if (pass.isExact && rest.length > 0) break
     const key = to.key + Buffer.from(rest).toString()
     if (app?.only?.has(key) === false) continue
     batch.add(key, old?.value ?? null, now)

@@ -38,6 +38,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
     below(from, source.state.items('keys', from)),
     below(to, present(pass, to)),
   )) {
+    if (pass.isExact && rest.length > 0) break
     const key = Buffer.concat([Buffer.from(to), rest])
     if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
     const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null

@@ -192,7 +192,7 @@ export class Restoration {
     how: Pick<Pass, 'planned' | 'readsData' | 'signal'>,
   ): Promise<Tally> {
     const { frontEnd, access, wanted } = this.#job
-    const { kind, from, to, isMissingOnly } = wanted
+    const { kind, from, to, isMissingOnly, isExact } = wanted
     return frontEnd.inStage({ label, total: this.plan.total || null }, async (advance) => {
       const tally = new Tally(advance)
       const ended = linkedSignal(how.signal, frontEnd.signal)
@@ -202,6 +202,7 @@ export class Restoration {
         source: this.#source,
         tally,
         isMissingOnly,
+        isExact,
         ...how,
         signal: ended.signal,
       }

@@ -19,6 +19,8 @@ export interface Wanted {
   readonly to: string
   readonly when: When | null
   readonly isMissingOnly: boolean
+  /** Whether `from` and `to` each name one key or file, and no prefix. */
+  readonly isExact: boolean
   readonly isWithoutPoint: boolean
   readonly isDryRun: boolean
   /** The flags that name the backup's target and key in an advised command. */
@@ -26,12 +28,17 @@ export interface Wanted {
 }
 
 /** Throws UsageError. */
-export function checkWanted({ kind, from, to }: Wanted): void {
+export function checkWanted({ kind, from, to, isExact }: Wanted): void {
   if (kind === 'keys' && to.startsWith(FUNCTIONS_PREFIX))
     throw new UsageError(
       `the keys under ${FUNCTIONS_PREFIX} belong to functions; use undo app, or --to`,
     )
   for (const name of kind === 'keys' ? [] : [from, to]) (kind === 'app' ? checkName : pathOf)(name)
+  for (const name of isExact ? [from, to] : [])
+    if ((kind === 'files' ? pathOf(name).key : name) === '')
+      throw new UsageError(
+        `an exact undo needs ${kind === 'files' ? 'BUCKET/KEY' : 'a key'}, but got "${name}"`,
+      )
 }
 
 /** Returns the command for the same undo from the point or backup of this number. */
@@ -39,6 +46,7 @@ export function commandAt(wanted: Wanted, id: number, moreFlags: Flags = {}): Te
   const { kind, from, to } = wanted
   const all: Flags = {
     to: to !== from && to,
+    exact: wanted.isExact,
     'missing-only': wanted.isMissingOnly,
     ...wanted.targetFlags,
     'without-point': wanted.isWithoutPoint,

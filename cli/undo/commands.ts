@@ -50,6 +50,7 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
         help: 'bring back the keys that begin with this prefix',
         ...undoOf('keys', {
           'to PREFIX': 'restore under this prefix, and leave the original',
+          exact: 'take only the key of this name, and none that begins with it',
           ...MISSING_ONLY,
         }),
       },
@@ -58,6 +59,7 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
         help: 'bring back the objects at BUCKET or BUCKET/PREFIX',
         ...undoOf('files', {
           'to PATH': 'restore under this path, and leave the original',
+          exact: 'take only the object of this name, and none that begins with it',
           ...MISSING_ONLY,
         }),
       },

@@ -56,6 +56,7 @@ function wantedOf(kind: UndoKind, invocation: Invocation): Wanted {
     to: textFlag(invocation, 'to') ?? from,
     when: whenOf(invocation),
     isMissingOnly: switchFlag(invocation, 'missing-only'),
+    isExact: switchFlag(invocation, 'exact'),
     isWithoutPoint: switchFlag(invocation, 'without-point'),
     isDryRun: switchFlag(invocation, 'dry-run'),
     targetFlags: Object.fromEntries(TARGET_FLAGS.map((flag) => [flag, flags[flag]])),

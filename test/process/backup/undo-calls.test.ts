@@ -58,6 +58,30 @@ test('a file returns from a backup', async () => {
   assert.equal(await db.files.stat('copy', 'a'), await db.files.stat('photos', 'a'))
 })
 
+test('an exact undo leaves the names that begin with the given one', async () => {
+  const write = async (text: string, ...names: string[]) => {
+    for (const name of names)
+      await Promise.all([db.put(name, text), db.files.put('photos', name, text)])
+  }
+  const read = async (name: string) => [
+    await db.get(name),
+    (await db.files.stat('photos', name))?.size,
+  ]
+  await write('old', 'x.jpg', 'x.jpg.xmp')
+  const { id } = JSON.parse(await lab.raft('points take --json'))
+  await write('newer', 'x.jpg', 'x.jpg.xmp', 'x.jpg.bak')
+  await undoKeys(db, 'x.jpg', { at: id, exact: true })
+  await lab.raft(`undo files photos/x.jpg --exact --at ${id} --yes`)
+  assert.equal(await Promise.all(['x.jpg', 'x.jpg.xmp', 'x.jpg.bak'].map(read)), [
+    ['old', 3],
+    ['newer', 5],
+    ['newer', 5],
+  ])
+  await undoFiles(db, 'photos/x.jpg', { at: id, exact: true, to: 'photos/x' })
+  assert.equal([(await read('x'))[1], (await read('x.jpg'))[1]], [3, 3])
+  assert.is(await outcomeOf(undoFiles(db, 'photos', { at: id, exact: true })), 'usage')
+})
+
 test('a signal or a wrong option leaves the keys', async () => {
   await db.put('config/a', 'new')
   const stop = new AbortController()

@@ -17,7 +17,7 @@ import { ADDRESS_FIELDS, findKind } from './targets/kinds.ts'
 /**
  * The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup on the
  * scheduled target, or without a schedule on any. `targets` has the other targets, and `places`
- * says where the folders among all of them are.
+ * says where the folders among all of them are. `verified` has the result of `backup verify`.
  */
 export const BACKUP_NOTES = {
   schedule: 'backup schedule',
@@ -25,6 +25,7 @@ export const BACKUP_NOTES = {
   good: 'backup good',
   targets: 'backup targets',
   places: 'backup places',
+  verified: 'backup verified',
 } as const
 
 export const TARGETS_MAX = 8
@@ -116,6 +117,9 @@ export const isOutcome = objectOf({
   hasNewDamage: optional(flag),
 })
 export type Outcome = Checked<typeof isOutcome>
+
+/** What `backup verify` has last found on the target of the schedule that has this `sinceMs`. */
+export const isVerified = objectOf({ sinceMs: integer(0), damagedFiles: integer(1) })
 
 /** A member below this level ignores `isAppendOnly`, and prunes. */
 const APPEND_ONLY_LEVEL = 5

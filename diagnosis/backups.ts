@@ -116,10 +116,13 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
   if (damagedFiles)
     add(
       'backup-damaged',
-      `${target} has ${counted(damagedFiles, 'damaged file')} that the cluster cannot replace, so some backups are not whole.`,
-      step(`To see what they have lost, run${where}`, there('backup verify')),
+      `${target} has ${counted(damagedFiles, 'damaged file')}, so some backups are not whole.`,
       step(
-        'Check that disk. Then back up again, which ends this warning and keeps them',
+        `To replace what the cluster still has, and to see what is lost, run${where}`,
+        there('backup verify --repair'),
+      ),
+      step(
+        'Check that disk. If damage remains, back up again, which ends this warning and keeps those backups',
         onCluster(AGAIN),
       ),
     )

@@ -35,7 +35,7 @@ export const KINDS = {
   'backup-copies-missing': { severities: ['warning'], meaning:
     'The scheduled target has no room for all second copies of keys and metadata. The backups are whole.' },
   'backup-damaged': { severities: ['warning'], meaning:
-    'Files on the scheduled target have changed, and the cluster no longer has their content.' },
+    'Files on the scheduled target have changed. `backup verify` has found them, or a run could not replace them.' },
   'backup-failed': { severities: ['warning'], meaning:
     'The last scheduled backup has failed.' },
   'backup-late': { severities: ['warning'], meaning:

@@ -47,7 +47,7 @@ import type {
   VerifiedBackups,
   VerifyBackupsOptions,
 } from './types.ts'
-import { verifyBackups } from './verify.ts'
+import { noteDamage, verifyBackups } from './verify.ts'
 
 /** Unlike FLAG and TEXT these tolerate no other type, so that `secrets: 'no'` writes no secret. */
 const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
@@ -105,14 +105,19 @@ export class Backups {
    */
   verify(options: VerifyBackupsOptions = {}): Promise<VerifiedBackups> {
     const rules = { ...TARGET, repair: BOOLEAN, onProgress: FUNCTION }
-    return this.#call('verify', options, rules, async (signal) =>
-      verifyBackups(await this.#open(options, signal), {
+    return this.#call('verify', options, rules, async (signal) => {
+      const repository = await this.#open(options, signal)
+      const withCluster = async (work: (client: Client) => Promise<void>): Promise<void> =>
+        work(this.#client)
+      const verified = await verifyBackups(repository, {
         repairs: options.repair === true,
-        withCluster: async (work) => work(this.#client),
+        withCluster,
         stage: stageOf(options),
         signal,
-      }),
-    )
+      })
+      if (options.target == null) await noteDamage(withCluster, repository, verified)
+      return verified
+    })
   }
 
   /** Removes old backups, and the data that only they need. */

@@ -1,6 +1,7 @@
 /** Reads each file of each backup once, and names the objects that damage affects. */
 import { CommandError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { PARALLEL_CHUNKS, statusAtStart } from '../cluster-calls.ts'
@@ -79,6 +80,24 @@ export async function verifyBackups(
     ...(chunks.failure !== undefined && { repairFailure: chunks.failure }),
     singleCopies: twins.single,
   }
+}
+
+/**
+ * Tells the cluster what was found, so that `status` shows it. A node before 0.6.0 refuses that,
+ * and the caller has the result in any case, so this never rejects.
+ */
+export async function noteDamage(
+  withCluster: NonNullable<Verifying['withCluster']>,
+  { location, id }: Repository,
+  { damaged, unreadable, newer }: VerifiedBackups,
+): Promise<void> {
+  const damagedFiles = new Set(damaged.map(({ problem }) => problem)).size
+  // What could not be read may be the damage that an earlier check has found.
+  if (damagedFiles === 0 && unreadable.length + newer.length > 0) return
+  const found = { location, repository: id, damagedFiles }
+  await withCluster(async (client) => {
+    await callAdmin(client, 'backup.verified', found)
+  }).catch(() => {})
 }
 
 /**

@@ -1,7 +1,8 @@
 /** `backup verify`. */
 
-import { verifyBackups } from '../../backup/calls/verify.ts'
+import { noteDamage, verifyBackups } from '../../backup/calls/verify.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { EXIT, type Run, report, switchFlag } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
@@ -10,11 +11,15 @@ import { openRepository, stageOf } from './given.ts'
 export const verify: Run = async (invocation) => {
   const repository = await openRepository(invocation, invocation.args[0])
   const repairs = switchFlag(invocation, 'repair')
+  const withCluster = (work: (client: Client) => Promise<void>): Promise<void> =>
+    withFiles(invocation, 'admin', work)
   const verified = await verifyBackups(repository, {
     repairs,
-    withCluster: (work) => withFiles(invocation, 'admin', work),
+    withCluster,
     stage: stageOf(invocation),
   })
+  // A command that names its target works without a cluster.
+  if (invocation.args[0] === undefined) await noteDamage(withCluster, repository, verified)
   const { repairFailure } = verified
   const { isWhole, backups, chunks, damaged, damagedCopies, unreadable, newer, repaired } = verified
   const lines = damaged.map(({ backup, file, problem }) =>

@@ -14,6 +14,7 @@ import {
   isSchedule,
   isUsedTarget,
   isUsedTargets,
+  isVerified,
   isWanted,
   levelProblem,
   type Outcome,
@@ -74,6 +75,13 @@ export class NodeBackups implements Feature {
     },
     'backup.done': (done) =>
       this.#noteDone(done.atMs, isUsedTarget(done) ? isUsedTarget.pick(done) : null),
+    'backup.verified': async ({ damagedFiles, ...target }) => {
+      const { schedule } = this.#stored
+      if (!schedule || !isSameTarget(schedule, target) || damagedFiles === this.#verifiedDamage)
+        return {}
+      const { sinceMs } = schedule
+      return this.#note('verified', damagedFiles === 0 ? null : { sinceMs, damagedFiles })
+    },
     'backup.schedule': ({ schedule }) => {
       if (schedule === null) return this.#replace(null)
       if (isWanted(schedule)) return this.#begin(isWanted.pick(schedule))
@@ -102,7 +110,8 @@ export class NodeBackups implements Feature {
     const ofOwner = isShared(schedule) || owner ? outcome.failure : ORPHANED
     const isInherited = schedule.clusterId !== clusterId
     const failure = isInherited ? INHERITED : ofOwner
-    const damagedFiles = outcome.hasNewDamage && outcome.readBack?.damaged.length
+    const damagedFiles =
+      this.#verifiedDamage || (outcome.hasNewDamage && outcome.readBack?.damaged.length)
     const isLate = nowMs > nextMs + Math.min(LATE_MS.max, Math.max(LATE_MS.min, nextMs - endedMs))
     return {
       backup: {
@@ -178,6 +187,13 @@ export class NodeBackups implements Feature {
               ...(outcome?.readBack && { readBack: outcome.readBack }),
             },
     }
+  }
+
+  get #verifiedDamage(): number {
+    const found = noteValue(this.#parts.runtime.notes[BACKUP_NOTES.verified] ?? '', isVerified)
+    return found !== null && found.sinceMs === this.#stored.schedule?.sinceMs
+      ? found.damagedFiles
+      : 0
   }
 
   get #places(): readonly Place[] {

@@ -125,6 +125,14 @@ export const BACKUP_OPERATIONS = {
     },
     result: unchecked<unknown>(),
   },
+  'backup.verified': {
+    ...ADMIN_WRITE,
+    summary: 'report how many damaged files a command has found on a target',
+    command: null,
+    level: POINTS_LEVEL,
+    args: { location: TEXT, repository: TEXT, damagedFiles: whole('a number of files') },
+    result: unchecked<unknown>(),
+  },
 } as const satisfies Rows
 
 /** node/functions/node-functions.ts runs them, mostly for the host beside the node. */

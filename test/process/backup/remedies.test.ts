@@ -128,6 +128,14 @@ const TABLE: Record<string, Row> = {
       await again(site)
     },
   },
+  'damage that `backup verify` has found': {
+    kind: 'backup-damaged',
+    target: 's3',
+    async provoke(site) {
+      site.s3.damage(site.s3.keys('chunks/')[0])
+      await site.run('backup verify', 1)
+    },
+  },
 }
 
 test.after.each(removeAll)

@@ -236,7 +236,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a failed prune': [{ backup: { ...BACKUP, pruneFailure: '403' } }, 'degraded 3 backup-prune-failed()', '--prune off'],
   'an unreadable target': [{ backup: { ...BACKUP, readFailure: '403' } }, 'degraded 3 backup-unreadable()'],
   'a target without room for twins': [{ backup: { ...BACKUP, lacksRoom: true } }, 'degraded 3 backup-copies-missing()'],
-  'a damaged target': [{ backup: { ...BACKUP, damagedFiles: 2 } }, 'degraded 3 backup-damaged()', 'backup verify'],
+  'a damaged target': [{ backup: { ...BACKUP, damagedFiles: 2 } }, 'degraded 3 backup-damaged()', 'backup verify --repair'],
   'a late backup': [{ backup: { ...BACKUP, isLate: true } }, 'degraded 3 backup-late()'],
   'a point was evicted': [
     { points: { schedule: 'on', count: 1, bytes: 9, newestAgeMs: 9, evictedMsAgo: 9 } },

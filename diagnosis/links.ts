@@ -146,11 +146,12 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
       (hasVote ? ' The vote is still with the old member.' : ''),
     steps: [
       step(`If a volume on ${old.name} is merely unmounted: stop the node, mount it, start it`),
+      // The zone comes first, because the next step would otherwise warn that it ends.
+      ...(zone && !own ? [step('Give the new member the zone of the old one', rezone)] : []),
       step(
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         onCluster(`members ${change}`),
       ),
-      ...(zone && !own ? [step('Give the new member the zone of the old one', rezone)] : []),
       ...(before !== undefined && before < 0.9 * now
         ? [
             step(

@@ -389,7 +389,7 @@ export class Runtime implements Service, TransportEvents {
     const peer = nodeKey.slice(0, 8)
     const relay = link.relayKey === null ? {} : { relay: link.relayKey.slice(0, 8) }
     this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: link.carrier, ...relay })
-    this.#alarms.refusals.linked(nodeKey)
+    this.#alarms.refusals.linked(nodeKey, name)
     const news = this.#peers.linkUp(link)
     this.#founding.linkUp(nodeKey, hello)
     this.#greeted(link, news)

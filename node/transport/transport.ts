@@ -89,6 +89,8 @@ export interface Refusal {
   readonly url: string | null
   readonly nodeKey: string | null
   readonly detail: string
+  /** Set for `wrong-cluster`: the name of the other side. */
+  readonly name?: string
   /** Set for `wrong-cluster`: the cluster that the other side belongs to. */
   readonly clusterId: string | null
   /** The other side has refused this node, and not the other way round. */

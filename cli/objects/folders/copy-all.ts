@@ -106,7 +106,8 @@ export async function copyAll(
     }
   }
   const total = jobs.reduce((sum, { size }) => sum + size, 0)
-  const label = `${role === 'read' ? 'downloading' : 'uploading'} ${counted(jobs.length, 'file')}`
+  const files = jobs.filter(({ path, size }) => size > 0 || !path.endsWith('/'))
+  const label = `${role === 'read' ? 'downloading' : 'uploading'} ${counted(files.length, 'file')}`
   const count = Math.min(CONNECTIONS_MAX, Math.ceil(jobs.length / JOBS_PER_CONNECTION))
   await withProgress(invocation, { label, unit: 'bytes', total }, (advance) =>
     onConnections(copy, role, count, (client) => work(client, advance)),

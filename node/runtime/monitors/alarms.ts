@@ -167,6 +167,7 @@ interface Refusal {
   readonly kind: AlarmKind
   /** Empty when the peer was refused before it showed its key. */
   readonly nodeKey: string
+  name: string | undefined
   readonly detail: Text
   lastMs: number
 }
@@ -185,16 +186,21 @@ export class RefusalAlarms {
   }
 
   refused(
-    info: { readonly reason: string; readonly nodeKey: string | null; readonly detail: Text },
+    info: {
+      readonly reason: string
+      readonly nodeKey: string | null
+      readonly name?: string
+      readonly detail: Text
+    },
     nowMs: number,
   ): void {
     const kind = KIND_OF[info.reason]
     if (kind === undefined) return
     const nodeKey = info.nodeKey ?? ''
     const known = this.#refused.find((one) => one.kind === kind && one.nodeKey === nodeKey)
-    if (known !== undefined) known.lastMs = nowMs
+    if (known !== undefined) Object.assign(known, { lastMs: nowMs, name: info.name ?? known.name })
     else if (this.#refused.length < PEERS_MAX) {
-      this.#refused.push({ kind, nodeKey, detail: info.detail, lastMs: nowMs })
+      this.#refused.push({ kind, nodeKey, name: info.name, detail: info.detail, lastMs: nowMs })
       this.#show(kind)
     }
   }
@@ -203,11 +209,15 @@ export class RefusalAlarms {
    * Forgets the refusals of a peer that is now linked, except `clone`: a node and its copy share a
    * key, and one of the two is always linked. A node without an invitation is linked for a moment
    * at each attempt, so that refusal ends only with `admitted`.
+   *
+   * A node that has left a second cluster with `rejoin` has a new key, and only its name tells. If
+   * a namesake still runs there, its next attempt raises the alarm again.
    */
-  linked(nodeKey: string): void {
-    this.#keep(
-      ({ nodeKey: key, kind }) => key !== nodeKey || kind === 'clone' || kind === 'not-invited',
-    )
+  linked(nodeKey: string, name?: string): void {
+    this.#keep(({ kind, ...peer }) => {
+      if (kind === 'second-cluster' && name !== undefined && peer.name === name) return false
+      return peer.nodeKey !== nodeKey || kind === 'clone' || kind === 'not-invited'
+    })
   }
 
   /** Forgets the missing invitation of each peer that is now a member together with this node. */

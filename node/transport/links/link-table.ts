@@ -282,7 +282,9 @@ export class LinkTable implements LinkEvents {
     if (!this.#reasons.has(link)) this.#reasons.set(link, 'protocol-error')
     const isStray = reason === 'wrong-key' && this.#options.isStrayDial(link)
     if (!isStray && this.#isNewRefusal(link, reason)) {
-      this.#emit((events) => events.refused({ reason, url, nodeKey, detail, clusterId, isByPeer }))
+      const named = clusterId === null ? {} : { name: link.hello.name }
+      const refusal = { reason, url, nodeKey, detail, clusterId, isByPeer, ...named }
+      this.#emit((events) => events.refused(refusal))
     }
     this.#remove(link)
     if (nodeKey !== null && link.hasHello) this.#options.refused(nodeKey)

@@ -51,6 +51,15 @@ refusals(
   },
 )
 
+refusals('it goes when the node of the other cluster is linked under a new key', () => {
+  const { rule, shown } = lab()
+  rule.refused({ reason: 'wrong-cluster', nodeKey: 'old', name: 'birch', detail: 'of birch' }, 0)
+  rule.linked('new', 'cedar')
+  assert.equal(shown(), ['second-cluster: of birch'])
+  rule.linked('new', 'birch')
+  assert.equal(shown(), [])
+})
+
 refusals('a copy is not gone because the original is linked', () => {
   const { rule, refused, shown } = lab()
   refused('clone', 'a', 'two of a', 0)

@@ -121,11 +121,15 @@ inLab(
   async () => {
     // The host of n2 is frozen, so that the program gets the port before it does.
     const { hostPid } = n2
+    const instances = async () => [
+      ...(await list(await n1.node.url(), 'functions/.instances/')).keys(),
+    ]
+    const others = await instances()
     process.kill(hostPid, 'SIGSTOP')
     const deployed = n1.attempt(['deploy', STATEFUL_APP])
     try {
       await n1.until('object-write/a?kept')
-      const [key = ''] = (await list(await n1.node.url(), 'functions/.instances/')).keys()
+      const key = (await instances()).find((one) => !others.includes(one)) ?? ''
       await serveOn(lab.hosts[1] as NatHost, Number(key.split(':')[1]))
     } finally {
       process.kill(hostPid, 'SIGCONT')

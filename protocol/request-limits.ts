@@ -18,6 +18,3 @@ export const MESSAGE_REQUESTS_MAX = 16_384
  * `--max-steps`, and its ceiling.
  */
 export const STEPS_MAX = { default: 128, ceiling: 10_000 } as const
-
-/** A write up to this size that has no session of its own does not wait behind larger ones. */
-export const SMALL_WRITE_BYTES_MAX = 2048

@@ -1,6 +1,6 @@
 /**
  * A session numbers writes, so that the replicated state can tell a repeat from a new write (thesis
- * 6.3). The client library has one, and each node has two for HTTP requests. The number and the
+ * 6.3). The client library has one, and each node has one for HTTP requests. The number and the
  * bytes of a write never change once it was sent.
  */
 import { type Command, SESSION_KEY_BYTES } from './protocol.ts'

@@ -3,7 +3,6 @@
  * until the links have room. It affects only the order of writes from different sessions. Pure.
  */
 import type { Command } from '../../protocol/protocol.ts'
-import { SMALL_WRITE_BYTES_MAX } from '../../protocol/request-limits.ts'
 import { agreedIndex } from '../raft/quorum.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Index, PeerId } from '../raft/types.ts'
@@ -23,14 +22,6 @@ interface WritePaceParts {
 const LARGE_BYTES = 256 * 1024
 const PATIENCE_TICKS_MAX = 100
 const AMPLE = Number.POSITIVE_INFINITY
-
-/**
- * Writes under an idempotency key have no session and no order, and share the number 0 with the
- * openings of sessions. The large ones take turns with those, as if they were one more session.
- */
-function flowOf({ kind, session, operation }: Command): number {
-  return kind === 'keyed' && operation.length > SMALL_WRITE_BYTES_MAX ? -1 : session
-}
 
 export class WritePace {
   readonly #parts: WritePaceParts
@@ -68,7 +59,7 @@ export class WritePace {
     // The node's own requests have a limit of their own.
     if (requester.type === 'own') requester.isHeld = true
     else if (this.#queue.bytes >= this.#parts.bytesMax) return 'overloaded'
-    this.#queue.push(flowOf(command), write, bytes.length)
+    this.#queue.push(command.session, write, bytes.length)
     return 'held'
   }
 
@@ -100,7 +91,7 @@ export class WritePace {
     return writes.flatMap((write) => {
       const { command, requester, bytes } = write
       if (requester.type === 'own') return Object.assign(requester, { isHeld: false })
-      this.#queue.push(flowOf(command), write, bytes.length)
+      this.#queue.push(command.session, write, bytes.length)
       return []
     })
   }

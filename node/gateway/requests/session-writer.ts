@@ -30,8 +30,6 @@ export type WriteAnswer =
 export interface SessionWriterOptions extends SessionLimits {
   /** Writes without an answer, beyond which `overloaded` is answered. */
   readonly pendingMax: number
-  /** Writers that are given the same object count their unanswered writes together. */
-  readonly pending?: { count: number }
   /** How long opening a session may take. */
   readonly openTimeoutMs: number
   readonly now?: () => number
@@ -61,13 +59,12 @@ export class SessionWriter {
   #cancelOpening: (() => void) | null = null
   /** Writes that wait for a session, in the order in which they came. */
   readonly #waiting = new Set<Write>()
-  readonly #pending: { count: number }
+  #pending = 0
   #closed = false
 
   constructor(service: Pick<Service, 'request'>, options: SessionWriterOptions) {
     this.#service = service
     this.#options = options
-    this.#pending = options.pending ?? { count: 0 }
     this.#now = options.now ?? (() => performance.now())
   }
 
@@ -87,10 +84,10 @@ export class SessionWriter {
       settled: false,
       cancel: () => {},
     }
-    this.#pending.count++
+    this.#pending++
     if (this.#closed) {
       this.#failLater(write, errorBody('closing', 'the node is stopping'))
-    } else if (this.#pending.count > this.#options.pendingMax) {
+    } else if (this.#pending > this.#options.pendingMax) {
       this.#failLater(
         write,
         errorBody('overloaded', 'too many writes are pending on this node; try again later'),
@@ -260,7 +257,7 @@ export class SessionWriter {
   #settle(write: Write): boolean {
     if (write.settled) return false
     write.settled = true
-    this.#pending.count--
+    this.#pending--
     return true
   }
 }

@@ -45,17 +45,17 @@ import {
   writeKvOperation,
   writeKvQuery,
 } from '../../../protocol/protocol.ts'
-import { SMALL_WRITE_BYTES_MAX } from '../../../protocol/request-limits.ts'
 import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { refusalOfAppKeys } from './app-keys.ts'
+import { BulkWindow, SMALL_WRITE_BYTES_MAX } from './bulk-window.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
 import { writeKeyed } from './idempotent-writes.ts'
 import { LongReads } from './long-reads.ts'
 import { ReadScheduler } from './read-scheduler.ts'
-import { conditionFailed, invalidField, Refusal, refuse } from './refusal.ts'
+import { conditionFailed, errorBody, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
 import { PERMISSION_DENIED } from './users/user-service.ts'
@@ -92,6 +92,9 @@ interface Refusable {
   readonly refused?: ResultRefusal
 }
 
+const NOT_SENT =
+  'earlier large writes were not answered in time; nothing was written. Try again, with fewer at once'
+
 export class Store {
   readonly limits: GatewayLimits
   /** The read budget of the node, over all front ends. */
@@ -103,11 +106,8 @@ export class Store {
   /** Whether the setting `access` is `strict`. */
   isStrict = false
   readonly #service: Service
-  /**
-   * On a full line, sessions take turns and each keeps its order. Large writes have their own, or
-   * one caller's bulk data would hold up the small writes of all others.
-   */
-  readonly #writers: Readonly<Record<'small' | 'large', SessionWriter>>
+  readonly #writer: SessionWriter
+  readonly #bulk = new BulkWindow()
 
   constructor(service: Service, limits: GatewayLimits) {
     this.limits = limits
@@ -118,15 +118,10 @@ export class Store {
     )
     this.longReads = new LongReads(service, limits)
     this.#service = service
-    const options = {
+    this.#writer = new SessionWriter(service, {
       pendingMax: limits.pendingWritesMax,
-      pending: { count: 0 },
       openTimeoutMs: limits.requestTimeoutMs,
-    }
-    this.#writers = {
-      small: new SessionWriter(service, options),
-      large: new SessionWriter(service, options),
-    }
+    })
     this.users = new UserStore({
       service,
       write: (call, operation) => this.#submit(call, operation),
@@ -163,7 +158,7 @@ export class Store {
 
   /** Refuses the writes that wait for a session, and all later ones that need it. Idempotent. */
   close(): void {
-    for (const writer of Object.values(this.#writers)) writer.close()
+    this.#writer.close()
   }
 
   /**
@@ -330,21 +325,56 @@ export class Store {
     return refusal === null ? this.#submit(call, operation) : Promise.reject(new Refusal(refusal))
   }
 
+  /** Returns the state machine's result. */
+  #submit(call: Call, operation: Uint8Array): Promise<Uint8Array> {
+    return operation.length > SMALL_WRITE_BYTES_MAX
+      ? this.#sendInTurn(call, operation)
+      : this.#send(call, operation, this.limits.requestTimeoutMs)
+  }
+
+  async #sendInTurn(call: Call, operation: Uint8Array): Promise<Uint8Array> {
+    const { requestTimeoutMs } = this.limits
+    const endMs = performance.now() + requestTimeoutMs
+    let leave = (_isAnswered: boolean): void => {}
+    let timer: NodeJS.Timeout | undefined
+    let isAnswered = false
+    try {
+      await call.wait<void>((resolve, reject) => {
+        timer = setTimeout(
+          () => reject(new Refusal(errorBody('timeout', NOT_SENT))),
+          requestTimeoutMs,
+        )
+        leave = this.#bulk.enter(operation.length, resolve)
+      }, false)
+      const body = await this.#send(
+        call,
+        operation,
+        Math.max(1, Math.ceil(endMs - performance.now())),
+      )
+      isAnswered = true
+      return body
+    } finally {
+      clearTimeout(timer)
+      leave(isAnswered)
+    }
+  }
+
   /**
-   * Writes under the call's idempotency key if it has one, and otherwise in one of the node's
-   * shared sessions. Returns the state machine's result.
+   * Writes under the call's idempotency key if it has one, and otherwise in the node's shared
+   * session.
    */
-  async #submit(call: Call, operation: Uint8Array): Promise<Uint8Array> {
-    const { requestTimeoutMs: timeoutMs } = this.limits
+  async #send(call: Call, operation: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     // A node that knows no users may merely lag. It catches up, or it would forward a user's write
     // without an envelope.
     if (call.user?.isUnchecked) await this.#prepareEncoded(call, new Uint8Array(0), 'linearizable')
     const name = call.idempotencyKey
     if (name !== undefined)
       return writeKeyed(this.#serviceOf(call), call, { name, operation, timeoutMs })
-    const writer = this.#writers[operation.length > SMALL_WRITE_BYTES_MAX ? 'large' : 'small']
     const answer = await call.askMachine('write', (done) =>
-      writer.write({ operation: call.user?.enclose(operation) ?? operation, timeoutMs }, done),
+      this.#writer.write(
+        { operation: call.user?.enclose(operation) ?? operation, timeoutMs },
+        done,
+      ),
     )
     if (!answer.ok) throw new Refusal(answer.error)
     if (answer.body[0] === DENIED) throw new Refusal(PERMISSION_DENIED)

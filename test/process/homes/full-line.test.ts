@@ -99,6 +99,38 @@ inLab('a small write over HTTP passes the bulk writes of other callers', async (
     assert.ok(passed >= 8 && statuses.every((one: number) => one < 300), running.stdout)
 })
 
+inLab('a large write that was given up is not applied after a later one', async () => {
+  const town = await buildTown()
+  const [first, second] = await moveIn(town)
+  await town.lines.set(HOMES, { uplinkMbit: 5 })
+  const start = ({ host }: Home, body: string) =>
+    host.run([
+      process.execPath,
+      '-e',
+      `const url = 'http://127.0.0.1:${LAB_PORT}/v1/kv/'
+      const put = (key, bytes, signal) =>
+        fetch(url + key, { method: 'PUT', body: require('node:crypto').randomBytes(bytes), signal })
+          .then(({ ok }) => ok, () => false)
+      void (async () => { ${body} })()`,
+    ])
+  const bulk = start(
+    first,
+    `const endMs = Date.now() + 8000
+    for (let at = 0; at < 30; at++) (async () => { while (Date.now() < endMs) await put('b' + at, 25_000) })()`,
+  )
+  const writer = start(
+    second,
+    `await put('w', 1)
+    await put('w', 3000)
+    await put('k', 900_000, AbortSignal.timeout(2000))
+    while (!(await put('k', 1)));
+    while (!(await put('last', 3000)));
+    console.log((await (await fetch(url + 'k')).arrayBuffer()).byteLength)`,
+  )
+  await Promise.all([bulk.ended(60_000), writer.ended(120_000)])
+  assert.is(writer.stdout, '1\n', writer.stderr)
+})
+
 inLab('a write at a stand-by is answered while it falls behind an import', async () => {
   const town = await buildTown()
   const [first, second] = await moveIn(town)
@@ -116,7 +148,7 @@ inLab('over punched links, beside an upload and the traffic of another program',
   const homes = await moveIn(town)
   const [first, second] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
-  // A punched link may stall for seconds here (docs/reference/known-issues.md).
+  // A request can take five seconds here, over any link (docs/guide/locks.md).
   await undisturbed(homes, '30s', async () => {
     // The router's buffer fills, because the machine's own limit is far higher.
     const stop = await saturateUplink(first.host, town.server, FAST.uplinkMbit)

@@ -1,0 +1,69 @@
+/**
+ * Lets large writes enter the node's shared session only as fast as they are answered. A session
+ * keeps its order, so on a thin line one caller's bulk data would hold up the small writes of all
+ * others. A second session would not do: a write that its caller has given up could then be applied
+ * after a later one.
+ */
+
+/** A write up to this size never waits. */
+export const SMALL_WRITE_BYTES_MAX = 2048
+const WINDOW_BYTES_MIN = 128 * 1024
+/** The window is twice what was answered in about this time, so it holds a second of the line. */
+const RECENT_MS = 500
+/** Further writes go on at once, and meet the node's usual limits. */
+const WAITING_BYTES_MAX = 32 * 1024 * 1024
+
+interface Write {
+  readonly bytes: number
+  readonly begin: () => void
+}
+
+export class BulkWindow {
+  readonly #now: () => number
+  readonly #waiting = new Set<Write>()
+  #waitingBytes = 0
+  #openBytes = 0
+  #recentBytes = 0
+  #answeredMs = 0
+
+  constructor(now = (): number => performance.now()) {
+    this.#now = now
+  }
+
+  /**
+   * Calls `begin` when the write may be sent, which can be at once. The result must be called once,
+   * when the write is answered or given up.
+   */
+  enter(bytes: number, begin: () => void): (isAnswered: boolean) => void {
+    if (this.#openBytes === 0 && this.#now() - this.#answeredMs > 2 * RECENT_MS)
+      this.#recentBytes = 0
+    const write = { bytes, begin }
+    this.#waiting.add(write)
+    this.#waitingBytes += bytes
+    this.#release()
+    return (isAnswered) => {
+      if (this.#waiting.delete(write)) this.#waitingBytes -= bytes
+      else this.#openBytes -= bytes
+      if (isAnswered) this.#count(bytes)
+      this.#release()
+    }
+  }
+
+  #count(bytes: number): void {
+    const nowMs = this.#now()
+    this.#recentBytes = this.#recentBytes * Math.exp((this.#answeredMs - nowMs) / RECENT_MS) + bytes
+    this.#answeredMs = nowMs
+  }
+
+  #release(): void {
+    const windowBytes = Math.max(WINDOW_BYTES_MIN, 2 * this.#recentBytes)
+    for (const write of this.#waiting) {
+      const fits = this.#openBytes === 0 || this.#openBytes + write.bytes <= windowBytes
+      if (!fits && this.#waitingBytes <= WAITING_BYTES_MAX) return
+      this.#waiting.delete(write)
+      this.#waitingBytes -= write.bytes
+      this.#openBytes += write.bytes
+      write.begin()
+    }
+  }
+}

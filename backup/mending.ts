@@ -11,7 +11,7 @@ import {
   twinOf,
 } from './repository.ts'
 
-type Write = (path: string, content: Uint8Array) => Promise<void>
+export type Write = (path: string, content: Uint8Array) => Promise<void>
 
 /** Returns false if neither the file nor its twin is whole. */
 export async function mend(repository: Repository, path: string, write: Write): Promise<boolean> {

@@ -4,7 +4,15 @@
  */
 import type { CommandError } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
-import { isSpareTwin, nullIfUnusable, type Repository, twinOf } from './repository.ts'
+import { mendListed, type Write } from './mending.ts'
+import {
+  isSpareTwin,
+  nullIfUnusable,
+  PATHS,
+  type Repository,
+  twinOf,
+  withTwin,
+} from './repository.ts'
 
 export function isTargetFull(error: unknown): boolean {
   return (error as CommandError | undefined)?.code === 'disk-full'
@@ -21,6 +29,7 @@ export class Room {
   /** The twins that it has skipped or removed. Once there is one, it writes no more. */
   readonly omitted = new Set<string>()
   readonly #repository: Repository
+  readonly #own = new Set<string>()
   readonly #turns = new Semaphore(1)
   #mayRemove: boolean
   #isFull = false
@@ -31,6 +40,27 @@ export class Room {
   constructor(repository: Repository, mayRemove: boolean) {
     this.#repository = repository
     this.#mayRemove = mayRemove
+  }
+
+  /** Notes a file that only the new backup has. */
+  own(path: string): void {
+    this.#own.add(path)
+  }
+
+  /**
+   * Call it if the backup does not fit after all, and has no manifest. The twins that were removed
+   * for it get their room back, as far as that succeeds.
+   */
+  async giveBack(write: Write, signal: AbortSignal): Promise<void> {
+    if (this.#freedBytes === 0) return
+    const repository = this.#repository
+    // Writes that ran beside the failed one must not remove further twins.
+    this.#mayRemove = false
+    for (const backup of await repository.backups(await repository.names()))
+      for (const { id } of await repository.segmentsOf(backup)) this.#own.delete(PATHS.segment(id))
+    for (const path of [...this.#own].flatMap(withTwin))
+      await repository.target.remove(path, signal)
+    await mendListed(repository, await repository.files(), write)
   }
 
   /**

@@ -39,6 +39,7 @@ import {
   paddedSize,
   type Repository,
   type StoredBackup,
+  twinOf,
   withTwin,
 } from './repository.ts'
 import { isTargetFull, Room } from './room.ts'
@@ -181,7 +182,9 @@ export class BackupRun {
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
         // An unread segment needs its twin, which that backup may lack.
         if (last && !last.hasTwins) this.#readsAll = true
-        copied = await persistently(() => this.#copyState(id, last, turn.signal), turn)
+        copied = await persistently(() => this.#copyState(id, last, turn.signal), turn).catch(
+          (error) => this.#giveUp(error, turn.signal),
+        )
       }
       tokens ??= await taken()
       return this.#complete(copied, tokens, turn)
@@ -194,11 +197,13 @@ export class BackupRun {
     let listed = await this.#list()
     if (!this.#readsAll) requireTwins(copied.segments, listed.files, this.#room.omitted)
     const absent = absentChunks(listed.files, blobs)
-    const missing = await this.#copyChunks(absent, signal)
+    const missing = await this.#copyChunks(absent, signal).catch((error) =>
+      this.#giveUp(error, signal),
+    )
     // Files may have vanished while the chunks were sent.
     this.hasNewChunks ||= absent.length > 0
     if (absent.length > 0) listed = await this.#list()
-    const manifest: Manifest = {
+    let manifest: Manifest = {
       ...state,
       chunkBytes: blobs.reduce((sum, { size }) => sum + size, 0),
       missing: missing.slice(0, MISSING_LISTED_MAX),
@@ -210,6 +215,15 @@ export class BackupRun {
     await this.#requireStored(copied, missing, listed.files)
     const names = await this.#requireNewest(copied)
     await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
+    if (manifest.hasTwins && this.#room.omitted.size > 0) {
+      // The manifest itself has cost twins, which `backup verify` must not take for damage.
+      manifest = { ...manifest, hasTwins: false }
+      // Its twin is replaced too, or mending might prefer the outdated one.
+      const [path, bytes] = [PATHS.manifest(name), encodeManifest(manifest)]
+      await this.#sendOne(path, bytes, signal)
+        .then(() => this.#write(`${twinOf(path)}`, bytes, signal))
+        .catch(() => {})
+    }
     if (!turn.isAlone && copied.isSegmented) {
       // A whole backup stays even beside a rival, because a prune may have kept no other.
       await this.#requireStored(copied, missing, await repository.files())
@@ -233,6 +247,14 @@ export class BackupRun {
       else this.mendFailure = error
     })
     return { ...manifest, name, id }
+  }
+
+  /** Throws the error of a run that has no manifest yet. */
+  async #giveUp(error: unknown, signal: AbortSignal): Promise<never> {
+    const write = (path: string, bytes: Uint8Array): Promise<void> =>
+      this.#write(path, bytes, signal)
+    if (isTargetFull(error)) await this.#room.giveBack(write, signal).catch(() => {})
+    throw error
   }
 
   async #list(): Promise<Omit<Listing, 'names'>> {
@@ -284,7 +306,10 @@ export class BackupRun {
       ...{ client, repository, name, signal, stage: this.#stage },
       readsAll: this.#readsAll,
       pace: (bytes) => this.#pace(bytes, signal),
-      send: (path, bytes) => this.#send(path, bytes, signal),
+      send: (path, bytes) => {
+        this.#room.own(path)
+        return this.#send(path, bytes, signal)
+      },
       sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
     }
     return { id, name, atMs, ...(await this.#copyInFormat(copying, newest)) }

@@ -96,6 +96,28 @@ test('no twin goes for files that would not fit anyway', async () => {
   assert.ok(before.every((path) => existsSync(join(lab.folder, path))))
 })
 
+test('a run whose keys do not fit gives the twins their room back', async () => {
+  await putKeys('new/', 600)
+  const before = filesIn(lab.folder)
+  capacity = usedBytes() + 100_000
+  assert.match(await lab.raft('backup run T', 1), 'the disk is full')
+  assert.equal(filesIn(lab.folder).sort(), before.sort())
+  assert.match(await lab.raft('backup verify T'), 'are whole')
+})
+
+test('twins that went for the manifest alone are no damage', async () => {
+  const { write: limited } = FolderTarget.prototype
+  FolderTarget.prototype.write = function (path, parts) {
+    if (path.startsWith('backups/') && capacity === Infinity) capacity = usedBytes()
+    return limited.call(this, path, parts)
+  }
+  await putKeys('new/', 1)
+  await lab.raft('backup run T').finally(() => {
+    FolderTarget.prototype.write = limited
+  })
+  assert.match(await lab.raft('backup verify T'), /are whole.*stored only once/s)
+})
+
 test('status tells of the missing twins of a scheduled run, until one has room', async () => {
   const findings = () => `${backupFindings(lab.node.status()).map(({ kind }) => kind)}`
   await dropTwins()

@@ -20,6 +20,8 @@ import { LINK_HAS_WORKED, liesElsewhere, offlineText, reconnectStep, unreachedOf
 
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
+/** A new node needs about this long to be admitted, and to learn of the other members. */
+const STARTING_MS = 30_000
 
 /**
  * Returns whether this node deliberately makes no links: it runs on a copied data directory, or
@@ -191,7 +193,9 @@ function outOfReach(
   const members = gone.map(({ name }) => name)
   const names = listed(members)
   const forMs = Math.min(...gone.map((to) => missingLink(status, { from: status, to })?.forMs ?? 0))
-  const time = forMs === 0 ? '' : ` for ${durationText(forMs)}`
+  // A node knows nothing of the time before its start.
+  const bound = status.uptimeMs - forMs < STARTING_MS ? 'at least ' : ''
+  const time = forMs === 0 ? '' : ` for ${bound}${durationText(forMs)}`
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
   const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = step(

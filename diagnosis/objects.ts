@@ -73,8 +73,12 @@ export function roomText(status: NodeStatus): string | null {
   const metadata = `${sizeText(room.metadataBytes)} for metadata`
   if (room.limit === 'max-state')
     return `${metadata}, or about ${sizeText(room.bytes)} of such files, limited by ${stateLimitText(status)}`
+  const meanwhile = room.limit === 'chunks' ? roomMeanwhile(status, room.bytes) : null
+  if (meanwhile !== null) return `${meanwhile}; ${metadata}`
   const names = disks
     .filter(({ memberId }) => room.memberIds.includes(memberId))
+    // A member that is down is given no room, which limits nothing if the others have all copies.
+    .filter(({ memberId }) => room.bytes === 0 || memberOf(status, memberId)?.link !== 'down')
     .map(({ memberId, fault }) => {
       const member = memberOf(status, memberId)
       return `${member?.name}${member?.link === 'down' ? ' (down)' : fault ? ' (failed)' : ''}`
@@ -89,6 +93,26 @@ export function roomText(status: NodeStatus): string | null {
       ? `, and ${sizeText(aloneBytes)} with one copy`
       : ''
   return `${sizeText(room.bytes)} for files with all copies, limited by ${limit}${alone}; ${metadata}`
+}
+
+/** Returns the room of uploads that go on although no file can get all its copies, or null. */
+function roomMeanwhile(status: NodeStatus, roomBytes: number): string | null {
+  const objects = objectsOf(status)
+  if (objects === null || roomBytes > 0) return null
+  const usable = usableOf(status, objects)
+  const [present, down] = [
+    usable.filter(({ link }) => link !== 'down'),
+    usable.filter(({ link }) => link === 'down'),
+  ]
+  if (down.length === 0 || !takeUploads(present, objects)) return null
+  const leastBytes = Math.min(
+    ...objects.disks
+      .filter(({ memberId }) => present.some((one) => one.memberId === memberId))
+      .map((disk) => disk.roomBytes ?? 0),
+  )
+  if (leastBytes === 0) return null
+  const names = `${listed(down.map(({ name }) => name))} ${down.length > 1 ? 'are' : 'is'}`
+  return `${sizeText(leastBytes)} for files, with ${counted(present.length, 'copy', 'copies')} while ${names} down`
 }
 
 /** Example: "50 GiB, 1,000 objects, 2 zones". */

@@ -45,7 +45,7 @@ export function natText({ name, network: { nat, outsideAddress, lan } }: Speaker
 }
 
 export const LINK_HAS_WORKED =
-  'The link has worked before, so a node, a machine or an internet connection is down.'
+  'The cluster has had a link there before, so a node, a machine or an internet connection is down.'
 
 export function offlineText(name: string): string {
   return `The internet connection of ${name} seems to be down: no machine outside its network answers.`

@@ -15,7 +15,7 @@ import { counted, objectsOf } from './objects.ts'
 
 /** Example: "home (n1, n2): if it is lost, the quorum does not survive; the data survives". */
 export function zoneText(status: NodeStatus, zone: ZoneStatus): string {
-  return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorumText(status, zone)}; ${dataText(zone)}`
+  return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorumText(status, zone)}; ${dataText(status, zone)}`
 }
 
 /** `quorumSurvives` counts no voter without a zone, because that may stand in the lost one. */
@@ -27,16 +27,31 @@ function quorumText({ members, zones = [] }: NodeStatus, zone: ZoneStatus): stri
     (one) => !zones.some(({ memberIds }) => memberIds.includes(one.memberId)),
   )
   if (unzoned.length === 0 || left.length <= voters.length / 2) return 'the quorum does not survive'
-  const names = listed(unzoned.map(({ name }) => name))
-  return `the quorum survives, provided that ${names} ${unzoned.length > 1 ? 'are' : 'is'} elsewhere`
+  return `the quorum survives, ${ifElsewhere(unzoned)}`
 }
 
-function dataText({ waitingBytes, waitingEntries }: ZoneStatus): string {
+function ifElsewhere(members: readonly MemberStatus[]): string {
+  const names = listed(members.map(({ name }) => name))
+  return `provided that ${names} ${members.length > 1 ? 'are' : 'is'} elsewhere`
+}
+
+/** No copy on a member without a zone counts in `zone`, for the same reason. */
+function dataText(status: NodeStatus, zone: ZoneStatus): string {
+  const { waitingBytes, waitingEntries } = zone
+  const unzoned = status.members.filter(
+    ({ memberId, link, isOftenAway }) =>
+      link !== 'down' &&
+      !isOftenAway &&
+      !status.zones?.some((one) => one.memberIds.includes(memberId)),
+  )
+  const hasCopyOutside = (objectsOf(status)?.fewestCopies ?? 0) > zone.memberIds.length
+  if (waitingBytes > 0 && unzoned.length > 0 && hasCopyOutside)
+    return `the files survive, ${ifElsewhere(unzoned)}`
   if (waitingBytes > 0)
     return `data is lost, as ${sizeText(waitingBytes)} wait for a copy in another zone`
   if (waitingEntries === null) return 'no other zone is known to have the data'
   if (waitingEntries === 0) return 'the data survives'
-  return `all but the last ${counted(waitingEntries, 'log entry', 'log entries')} is in another zone`
+  return `another zone has all data, except for the last ${counted(waitingEntries, 'change')}`
 }
 
 export function zoneFindings(status: NodeStatus): Finding[] {

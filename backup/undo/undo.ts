@@ -23,7 +23,7 @@ import { ifKnown, insist } from './requests.ts'
 import { type Job, NO_POINT, Restoration } from './restoration.ts'
 import { requireRoom } from './room.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
-import type { Wanted, When } from './wanted.ts'
+import { commandAt, SCHEDULED, type Wanted, type When } from './wanted.ts'
 
 const IN_BACKUPS =
   'A backup may have what no point has: add --from TARGET, or --from backup for the scheduled target.'
@@ -88,8 +88,9 @@ async function chooseBackup(
 async function choosePoint(
   access: Access,
   all: readonly PointInfo[],
-  { kind, to, when }: Wanted,
+  wanted: Wanted,
 ): Promise<PointInfo> {
+  const { kind, to, when } = wanted
   const stopped = kind === 'app' && !when ? (await recordAt(access, to))?.stopped : undefined
   if (stopped?.is === 'restoring' && stopped.point === NO_POINT)
     throw new CommandError('unsafe', stoppedText(to, stopped))
@@ -100,11 +101,16 @@ async function choosePoint(
   if (point !== undefined) return point
   const which =
     meant === null ? '' : 'id' in meant ? ` ${meant.id}` : ` up to ${timeText(meant.untilMs)}`
+  const { backup } = await access.client.status()
+  const ofBackup =
+    backup?.cron !== undefined && backup.ageMs !== null
+      ? advice`To go back to the last backup: ${commandAt(wanted, null, { from: SCHEDULED })}\n`
+      : ''
   throw new CommandError(
     'not-found',
     `there is no restore point${which}`,
     meant === null
-      ? advice`The first is taken an hour after they are turned on, or by: ${onCluster('points take')}`
+      ? advice`${ofBackup}The first point is taken an hour after they are turned on, or by: ${onCluster('points take')}`
       : advice`List them with: ${onCluster('points')}`,
   )
 }

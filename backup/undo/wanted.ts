@@ -41,8 +41,8 @@ export function checkWanted({ kind, from, to, isExact }: Wanted): void {
       )
 }
 
-/** Returns the command for the same undo from the point or backup of this number. */
-export function commandAt(wanted: Wanted, id: number, moreFlags: Flags = {}): Text {
+/** Returns the command for the same undo from the point or backup of this number, or the newest. */
+export function commandAt(wanted: Wanted, id: number | null, moreFlags: Flags = {}): Text {
   const { kind, from, to } = wanted
   const all: Flags = {
     to: to !== from && to,
@@ -56,7 +56,7 @@ export function commandAt(wanted: Wanted, id: number, moreFlags: Flags = {}): Te
     if (typeof value !== 'string') return value ? ` --${flag}` : ''
     return ` --${flag}${value.startsWith('-') ? '=' : ' '}${pastable(value)}`
   })
-  const rest = `--at ${id}${flags.join('')}`
+  const rest = `${id === null ? '' : ` --at ${id}`}${flags.join('')}`.trimStart()
   return from.startsWith('-')
     ? advice`${onCluster(`undo ${kind} ${rest}`)} -- ${pastable(from)}`
     : onCluster(`undo ${kind} ${pastable(from)} ${rest}`)

@@ -52,9 +52,9 @@ export const verify: Run = async (invocation) => {
     lines.push(
       `A later version has written backup ${newer.join(', ')}. Upgrade raft-p2p on this machine, and verify again.`,
     )
+  if (repaired > 0) lines.push(`Wrote ${counted(repaired, 'file')} anew from a whole copy.`)
   if (isWhole)
     lines.push(`OK ${counted(backups, 'backup')} and ${counted(chunks, 'chunk')} are whole.`)
-  if (repaired > 0) lines.push(`Wrote ${counted(repaired, 'file')} anew from a whole copy.`)
   if (verified.singleCopies > 0)
     lines.push(
       'Some keys and metadata are stored only once, by an earlier version or for lack of room. The next run, or --repair, adds the second copy if it fits.',

@@ -84,9 +84,13 @@ export async function chunksOnLeaving(
 ): Promise<string[]> {
   const members = [status.memberId ?? 0]
   const warnings = copyLosses(status, members).map(({ text }) => text)
-  if (warnings.length === 0 || !switchFlag(invocation, 'drain')) return warnings
-  await checkDrain(client, members)
-  return ['Its chunks move to the other members first.']
+  if (warnings.length === 0) return []
+  if (switchFlag(invocation, 'drain')) {
+    await checkDrain(client, members)
+    return ['Its chunks move to the other members first.']
+  }
+  const refusal = await checkDrain(client, members).then(() => null, failureOf)
+  return refusal === null ? warnings : [...warnings, `It cannot be drained: ${refusal.message}`]
 }
 
 function drainOf(members: readonly number[]): LayoutChange {
@@ -105,6 +109,8 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
   if (warning === undefined) return
   if (!switchFlag(invocation, 'drain')) {
     const refusal = await checkDrain(client, members).then(() => null, failureOf)
+    // The question has said this already.
+    if (refusal !== null && isAsked(invocation)) return
     if (refusal !== null)
       return warn(
         invocation.io,

@@ -270,9 +270,10 @@ export class NodeObjects implements Feature {
 
   #noteProgress(): void {
     const host = this.#host
-    const noting = host.read((catalog) =>
-      this.#progress.note(host.nowMs(), ...missingBytesOf(host, catalog)),
-    )
+    const noting = host.read((catalog) => {
+      this.#progress.among(host.view().members)
+      this.#progress.note(host.nowMs(), ...missingBytesOf(host, catalog))
+    })
     // A node that stops, or is in quarantine, cannot read its catalog.
     noting.catch(() => {})
   }

@@ -17,6 +17,7 @@ interface Sample {
 export class RepairProgress {
   #samples: Sample[] = []
   #bytesLeft = 0
+  #members = ''
 
   /**
    * Call it every few seconds, with the size of all copies that are missing, and that of the chunks
@@ -29,6 +30,13 @@ export class RepairProgress {
     if (bytesLeft === 0) this.#samples = []
     else this.#samples.push({ atMs, doneBytes, oneCopyBytes })
     while (atMs - (this.#samples[1]?.atMs ?? atMs) >= WINDOW_MS) this.#samples.shift()
+  }
+
+  /** Starts anew when a member has come or gone: the earlier rate says nothing about the next. */
+  among(members: readonly { readonly memberId: number; readonly isReachable: boolean }[]): void {
+    const present = members.map(({ memberId, isReachable }) => `${memberId} ${isReachable}`).join()
+    if (present !== this.#members) this.#samples = []
+    this.#members = present
   }
 
   /** Undefined unless copies are missing, and repair advances or has only just begun. */

@@ -146,6 +146,17 @@ test('the table has every finding of backups and points', () =>
     new Set(Object.keys(KINDS).filter((kind) => /^(backup|points)-/.test(kind))),
   ))
 
+test('without a point, the hint of an undo leads to the scheduled backup', async () => {
+  const site = await Site.of('folder')
+  await site.run('config set restore-points=off')
+  await site.run('put k old')
+  await site.schedule('backup schedule T --cron @yearly')
+  await site.run('put k new')
+  const refused = await site.run('undo keys k --exact', 3)
+  await site.run(`${/last backup: \S+ (undo .* --from backup)/.exec(refused)?.[1]}`)
+  assert.match(await site.run('get k'), 'old')
+})
+
 for (const [name, { kind, target, provoke, fix }] of Object.entries(TABLE))
   (target !== 'disk' || canMount() ? test : test.skip)(`${kind}: ${name}`, async () => {
     const site = await Site.of(target === 's3' ? 's3' : 'folder')

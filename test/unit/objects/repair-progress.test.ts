@@ -41,4 +41,15 @@ test('the copies of new uploads do not hide that repair has stalled', () => {
   assert.is(progress.status?.bytesLeft, 9e8)
 })
 
+test('the time in which a member was down does not count for the rate', () => {
+  const progress = new RepairProgress()
+  progress.among([{ memberId: 3, isReachable: false }])
+  for (let second = 0; second <= 90; second += 3) progress.note(1000 * second, 9e6 - second)
+  progress.among([{ memberId: 4, isReachable: true }])
+  progress.note(93_000, 9e6)
+  progress.among([{ memberId: 4, isReachable: true }])
+  progress.note(96_000, 6e6)
+  assert.equal(progress.status, { bytesLeft: 6e6, bytesPerSecond: 1e6 })
+})
+
 test.run()

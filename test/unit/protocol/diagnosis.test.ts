@@ -14,6 +14,8 @@ import type { ShellClient, View } from '../../../cli/output/types.ts'
 import { backupText } from '../../../diagnosis/backups.ts'
 import { diagnose, withVerdictOf } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
+import { roomText } from '../../../diagnosis/objects.ts'
+import { zoneText } from '../../../diagnosis/zones.ts'
 import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
@@ -460,6 +462,31 @@ diagnosis('the removal of a member names the backups, domains and zone that end 
     ],
   )
   assert.equal(dutyLosses(status, [2, 3]), [])
+})
+
+diagnosis('the room is that of the uploads that go on while a member is down', () => {
+  const disks = [1, 2, 3].map((memberId) => ({ ...DISK, memberId, roomBytes: memberId * 2 ** 30 }))
+  const room = { bytes: 0, limit: 'chunks', memberIds: [3], metadataBytes: 2 ** 20 } as const
+  assert.is(
+    roomText(statusOf({ ...N3_GONE, ...stores({ disks, room }) })),
+    '1.0 GiB for files, with 2 copies while n3 is down; 1.0 MiB for metadata',
+  )
+  assert.match(`${roomText(statusOf({ ...ALONE, ...stores({ disks, room }) }))}`, /^0 B for files/)
+})
+
+diagnosis('the copies on members without a zone survive it if those are elsewhere', () => {
+  const zone = { ...HOME, memberIds: [1], waitingBytes: 2e7 }
+  const textWith = (fewestCopies: number) =>
+    zoneText(statusOf({ ...stores({ fewestCopies }), zones: [zone] }), zone)
+  assert.match(textWith(3), /; the files survive, provided that n2 and n3 are elsewhere$/)
+  assert.match(textWith(1), '; data is lost')
+})
+
+diagnosis('a node that has just started does not know how long a member has been down', () => {
+  const problemAt = (uptimeMs: number) =>
+    `${diagnose(statusOf({ ...N3_GONE, uptimeMs })).findings[0]?.problem}`
+  assert.match(problemAt(12_000), 'out of reach for at least 9 s')
+  assert.match(problemAt(600_000), 'out of reach for 9 s')
 })
 
 diagnosis('says what the object data survives, and nothing about it without buckets', () => {

@@ -88,7 +88,7 @@ test('a member that was killed does not run, and one that returns gets time to l
   home.pass(5, { answers: true, members: MEMBERS })
   home.isLinked = false
   assert.is(home.pass(30, { members: MEMBERS }), null)
-  assert.match(plain(home.watch.cause ?? ''), /^The link has worked before[^.]*\.$/)
+  assert.match(plain(home.watch.cause ?? ''), /^The cluster has had a link there before[^.]*\.$/)
   home.isOffline = true
   assert.match(plain(home.watch.cause ?? ''), 'The internet connection of n1 seems to be down')
   home.isOffline = false

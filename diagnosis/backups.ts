@@ -66,9 +66,14 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
       ? 'There is no whole backup yet.'
       : `The last whole one is ${durationText(ageMs)} old.`
   const remedies =
-    where !== '' && backup.memberId !== undefined && runner === undefined
+    // A node before 0.6.0 names the removed member instead.
+    backup.isOfRemovedMember ||
+    (where !== '' && backup.memberId !== undefined && runner === undefined)
       ? [
-          step('If that folder still exists, mount it on a member, and run there', there(AGAIN)),
+          step(
+            'If that folder still exists, copy or mount it to the same path on a member, and run there',
+            there(AGAIN),
+          ),
           step(
             'Otherwise begin anew, in a folder of this machine or in a bucket',
             onCluster(`${AGAIN} <target> --key-file ${BACKUP_KEY_FILE} --new`),

@@ -22,6 +22,7 @@ import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
+import { dutyLosses } from '../../protocol/admin/plans.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { withHint } from '../cluster/changes.ts'
 import {
@@ -114,7 +115,13 @@ export const leave: Run = async (invocation) => {
   const { status, chunks } = await stateOf(invocation, node)
   const votes = await votesAfterLeaving(invocation, status)
   if (switchFlag(invocation, 'dry-run')) await tryLeaving(invocation, node, status, votes.oneVoter)
-  const remains = whatStays(path, serviceTopicPath(invocation.io.env, path))
+  const others = status.members.map((one) => one.memberId).filter((id) => id !== status.memberId)
+  const service = serviceCommand(invocation.io.env, path)
+  const remains = [
+    ...dutyLosses(status, others).map(({ text }) => text),
+    ...(service === null ? [] : [advice`Its service idles until: ${service} uninstall`]),
+    ...whatStays(path, serviceTopicPath(invocation.io.env, path)),
+  ]
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
     advice`To stop it and keep it a member: ${locally(`stop ${dataFlag(path)}`)}`,

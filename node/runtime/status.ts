@@ -173,6 +173,9 @@ function memberStatus(
   const seen = view?.members.find((other) => other.memberId === member.memberId)
   const learners = replica.committed?.configuration.learners ?? []
   const memory = parts.budget?.memoryOf(member)
+  // The leader's view can be a second old, and this node knows its own log better.
+  const { commitIndex, stableIndex } = replica.raft.log
+  const ownIndex = isSelf ? Math.min(commitIndex, stableIndex) : 0
   return {
     memberId: member.memberId,
     nodeId: member.nodeKey,
@@ -184,7 +187,10 @@ function memberStatus(
     version: isSelf ? parts.version : link && versionOf(link),
     ...(memory && { memory }),
     matchIndex: seen?.matchIndex ?? null,
-    lag: view === null || seen === undefined ? null : Math.max(0, view.lastIndex - seen.matchIndex),
+    lag:
+      view === null || seen === undefined
+        ? null
+        : Math.max(0, view.lastIndex - Math.max(seen.matchIndex, ownIndex)),
     link: isSelf ? 'self' : link === null ? 'down' : 'direct',
     ...carrierOf(parts, link),
     rttMs: link?.rttMs ?? null,

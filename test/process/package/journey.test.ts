@@ -220,6 +220,7 @@ step('a dead machine is replaced, and the question names its backups', async () 
   await untilWhole('n3')
   const { members } = JSON.parse(await on('n3').run(`${RAFT} status --json`))
   const dead = members.find((one: { name: string }) => one.name.startsWith('n1-')).name
+  await until('n1', `${RAFT} leave --dry-run`, /Scheduled backups end.*idles until: .* uninstall/s)
   lab.hosts[0]?.cut()
   await on('n1').powerOff()
   assert.not.match(await until('n3', `${RAFT} status`, /out of reach/), /forward/i)
@@ -228,7 +229,8 @@ step('a dead machine is replaced, and the question names its backups', async () 
   const replace = `${RAFT} members replace ${dead}`
   await until('n4', `${replace} --dry-run`, /Scheduled backups end/)
   await on('n4').type(`${replace} --yes`)
-  await until('n4', `${RAFT} status`, /3 of 3 votes.*on a machine that was removed/s)
+  await until('n4', `${RAFT} status`, /3 of 3 votes.*on a machine that was removed.*begin anew/s)
+  await until('n4', `${RAFT} backup schedule`, /they are on a machine that was removed/)
   await until('n4', VISIT, /^visit number/)
 })
 

@@ -197,6 +197,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     'degraded 3 disk-lost(n3)', 'members remove 3'],
   'a stand-by with the same address in another home':
     [{ ...N3_GONE, n4: { ...lacks(3), url: 'ws://h2', carrier: 'punched' } }, 'degraded 2 member-down(n3)'],
+  'the folder of the backups was on a member that has left':
+    [{ backup: { ...BACKUP, failure: 'removed', isOfRemovedMember: true } }, 'degraded 3 backup-failed()', '--new'],
   'the folder of the backups was on a removed member':
     [{ backup: { ...BACKUP, failure: 'removed', memberId: 9 } }, 'degraded 3 backup-failed()', '--new'],
   'another stand-by': [{ ...N3_GONE, n4: lacks(3) }, 'degraded 2 member-down(n3)'],

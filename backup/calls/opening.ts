@@ -87,7 +87,14 @@ export async function missingFolder(
   more = '',
 ): Promise<CommandError | null> {
   if (isShared(schedule)) return null
-  const name = memberOf(await client.status(), schedule.member)?.name
+  const status = await client.status()
+  const name = memberOf(status, schedule.member)?.name
+  if (name === undefined && status.backup?.isOfRemovedMember && !status.backup.isInherited)
+    return new CommandError(
+      'not-found',
+      `the folder ${schedule.location} is on a machine that was removed, and this one has no ${CONFIG_FILE} at that path`,
+      `Copy or mount that folder to this path${more}`,
+    )
   if (name === undefined) return null
   const there = words ? advice`run: ${onMachine(name, words)}` : 'make the same call.'
   return new CommandError(

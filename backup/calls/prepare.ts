@@ -73,12 +73,6 @@ export async function findTarget(
     const anew = '. Only to begin anew without the earlier backups, add --new'
     const missing = scheduled && (await missingFolder(client, given, scheduled, anew))
     if (missing) throw missing
-    if (scheduled && status.backup?.isOfRemovedMember)
-      throw new CommandError(
-        'not-found',
-        `${location} must have the earlier backups, but they are on a machine that was removed`,
-        `Copy or mount that folder to this path${anew}`,
-      )
     if (scheduled || isMoved || (wasUsed && action === 'schedule'))
       throw new CommandError(
         'not-found',

@@ -100,12 +100,14 @@ async function change(
   const dryRun = switchFlag(invocation, 'dry-run')
   const plan = await planOf(client, wanted)
   const { memberIds, movingBytes } = plan
-  const names = escapeControls(listed(namesOf(await client.status(), memberIds)))
+  const status = await client.status()
+  const names = escapeControls(listed(namesOf(status, memberIds)))
+  const repair = status.objects?.missingCopies ? ', including the copies that are missing now' : ''
   const losses = layoutLosses(plan)
   const effects = [
     movingBytes === 0
       ? 'This moves no data.'
-      : `This copies ${sizeText(movingBytes)} between the members.`,
+      : `This copies ${sizeText(movingBytes)} between the members${repair}.`,
     ...capacityLines(plan.usableBytes),
     ...linesOf(losses),
   ]

@@ -1,4 +1,5 @@
 /** Gives a cluster the chunks of which it has no reachable copy, from a backup. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { CommandError } from '../base/command-error.ts'
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
@@ -6,6 +7,8 @@ import { askFiles } from '../client/file-requests.ts'
 import { FILE_PIECE_BYTES } from '../protocol/objects.ts'
 import { persistently, SLOW } from './cluster-calls.ts'
 import { PATHS, type Repository } from './repository.ts'
+
+const LISTING_MS = { max: 15_000, step: 100 }
 
 /** `lost` counts the chunks that the target lacks too. The client must stay with its node. */
 export async function refillChunks(
@@ -20,16 +23,34 @@ export async function refillChunks(
       await askFiles(client, 'refillChunk', { chunk, start }, { ...SLOW, body })
     }
   }
+  let last = { after: '', sent: new Set<string>() }
   for (let after = ''; ; ) {
+    const sent = new Set<string>()
     const { chunks, next } = await callAdmin(client, 'chunks.lost', { after })
     for (const chunk of chunks) {
       const bytes = await chunkOrNull(repository, chunk)
-      if (bytes !== null) await persistently(() => send(chunk, bytes))
+      if (bytes !== null) await persistently(() => send(chunk, bytes)).then(() => sent.add(chunk))
       counts[bytes === null ? 'lost' : 'refilled']++
       advance(bytes?.length ?? 0)
     }
-    if (next === null) return counts
+    if (sent.size > 0) last = { after, sent }
+    if (next === null) break
     after = next
+  }
+  await untilListed(client, last.after, last.sent)
+  return counts
+}
+
+/** Members list themselves as holders a moment later, and until then the files seem unreadable. */
+async function untilListed(
+  client: Client,
+  after: string,
+  sent: ReadonlySet<string>,
+): Promise<void> {
+  const endMs = performance.now() + LISTING_MS.max
+  for (; sent.size > 0 && performance.now() < endMs; await sleep(LISTING_MS.step)) {
+    const { chunks } = await callAdmin(client, 'chunks.lost', { after })
+    if (!chunks.some((one) => sent.has(one))) return
   }
 }
 

@@ -61,11 +61,13 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   const [first, second, third] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
   await undisturbed(homes, '10s', async () => {
+    // Each key is new, because an overwrite may be refused here (docs/reference/known-issues.md).
     const writers = homes.map(({ s3 }, at) =>
-      repeat(() => s3('PUT', `s${at}`, Buffer.of(at)), 1000),
+      repeat(() => s3('PUT', `s${at}-${Date.now()}`, Buffer.of(at)), 1000),
     )
     await second.run(['import', keysFile(1000, 5000)])
-    for (const stop of writers) assert.equal((await stop()).failures, [])
+    for (const { failures } of await Promise.all(writers.map((stop) => stop())))
+      assert.equal(failures, [], `${failures}`)
     const far = ['--connect', `ws://${first.host.address}:${LAB_PORT}`, '--topic', TOPIC]
     const { cli = CLI } = third.node.options
     const running = third.host.run([process.execPath, cli, 'import', keysFile(4, 1e6), ...far])

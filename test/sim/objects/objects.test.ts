@@ -29,6 +29,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 1, troubles: ['zones', 'uploads to two zones'] },
   { seed: 5, troubles: ['hung disk', 'slow disk'] },
   { seed: 2, troubles: ['zones', 'read-only disk', 'unmounted disk', 'change of layout'] },
+  { seed: 5, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
   { seed: 6, troubles: ['zones', 'new member', 'drain', 'replaced disk'] },
   { seed: 1, troubles: ['restore points', 'backups', 'flipped bits'] },
   { seed: 2, troubles: ['restore points', 'backups', 'kill of the leader', 'removal', 'restore'] },
@@ -36,6 +37,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 16, troubles: ['zones', 'power cut of a zone', 'drain'] },
   { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['growth'] },
+  { seed: 6, troubles: ['growth'] },
   { seed: 8, troubles: ['growth'] },
   { seed: 3, troubles: ['stale reads'] },
 ]

@@ -124,7 +124,9 @@ bad(
 
 bad('large requests of one connection wait for room, and all arrive', async () => {
   const lab = await openEtcd({ limits: { frameBytesMax: 1_100_000 } })
-  await lab.client.ask('KV/Put', KEY)
+  // These widen the node's window for large writes, so that only the connection's room is short.
+  for (let round = 0; round < 6; round++)
+    await lab.client.ask('KV/Put', { ...KEY, value: MEGABYTE })
   lab.service.holding = true
   const calls = Array.from({ length: 8 }, () =>
     lab.client.ask('KV/Put', { ...KEY, value: MEGABYTE }),

@@ -111,6 +111,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'backup/schedule.ts#isOutcome': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isSchedule': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isSettings': 'a shape of base/pure/shapes.ts',
+  'backup/schedule.ts#isVerified': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isUsedTarget': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isUsedTargets': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isWanted': 'a shape of base/pure/shapes.ts',

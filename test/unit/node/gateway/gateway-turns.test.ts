@@ -177,8 +177,8 @@ turns('transactions with a large body and a list', async () => {
   const unequal = `{"key":"k00000","target":"value","op":"!=","value":"${'v'.repeat(60_000)}"}`
   const body = `{"compare":[${unequal}],"then":[{"op":"list","prefix":"k"}]}`
   const ask = () => http(lab, '/v1/txn', { method: 'POST', headers, body })
-  // Opens the session of the node.
-  await ask()
+  // Opens the session of the node, and widens its window for large writes.
+  await http(lab, '/v1/kv/big', { method: 'PUT', headers, body: Buffer.alloc(2 ** 20) })
   for (const { json } of await withoutStall(lab, () => together(lab, ask))) {
     assert.equal(
       json.results[0].items.map(({ key }: { key: string }) => key),

@@ -81,6 +81,8 @@ test('a default that changes values lists the earlier points', async () => {
 test('a delete of more than the share can be undone', async () => {
   const cluster = await DiskCluster.of([{ args: ['--capacity', '20MB'] }])
   await cluster.putMany(3, 4e6)
+  // New chunks count twice for a moment (docs/reference/known-issues.md).
+  await sleep(5000)
   await cluster.run('points take')
   await cluster.run('files rm --recursive bucket')
   await cluster.run('points take')

@@ -246,7 +246,12 @@ export class OwnCopies {
     if (typeof capacity !== 'number') return true
     let bytes = catalog.bytesOn(self) + this.#writingBytes + size
     for (const unlisted of this.unlisted.values()) bytes += unlisted
-    return bytes <= capacity * (isAppState ? 1 + APP_SHARE : 1)
+    const bytesMax = capacity * (isAppState ? 1 + APP_SHARE : 1)
+    if (bytes <= bytesMax) return true
+    // A committed chunk stays in `unlisted` until repair has looked at it, so it counts twice.
+    for (const [name, unlisted] of this.unlisted)
+      if (unlisted > 0 && catalog.chunk(name)?.holders.includes(self)) bytes -= unlisted
+    return bytes <= bytesMax
   }
 }
 

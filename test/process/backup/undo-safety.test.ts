@@ -78,11 +78,15 @@ test('a default that changes values lists the earlier points', async () => {
   assert.not.match(await cluster.run('undo keys k/ --at 2 --dry-run'), 'older than')
 })
 
+test('uploads in quick succession fill the capacity, and no more', async () => {
+  const cluster = await DiskCluster.of([{ args: ['--capacity', '20MB'] }])
+  await cluster.putMany(9, 2e6)
+  assert.is(await cluster.put('beyond', 4e6), 507)
+})
+
 test('a delete of more than the share can be undone', async () => {
   const cluster = await DiskCluster.of([{ args: ['--capacity', '20MB'] }])
   await cluster.putMany(3, 4e6)
-  // New chunks count twice for a moment (docs/reference/known-issues.md).
-  await sleep(5000)
   await cluster.run('points take')
   await cluster.run('files rm --recursive bucket')
   await cluster.run('points take')

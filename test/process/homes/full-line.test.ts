@@ -61,9 +61,9 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   const [first, second, third] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
   await undisturbed(homes, '10s', async () => {
-    // Each key is new, because an overwrite may be refused here (docs/reference/known-issues.md).
+    // In some runs an overwrite gets 503 here, which docs/reference/known-issues.md lists.
     const writers = homes.map(({ s3 }, at) =>
-      repeat(() => s3('PUT', `s${at}-${Date.now()}`, Buffer.of(at)), 1000),
+      repeat(() => s3('PUT', `s${at}`, Buffer.of(at)), 1000),
     )
     await second.run(['import', keysFile(1000, 5000)])
     for (const { failures } of await Promise.all(writers.map((stop) => stop())))

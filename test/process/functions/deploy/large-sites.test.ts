@@ -205,7 +205,7 @@ step('one without the chunks serves the rest, and all once they are in reach', a
   // The line passes through the node, and so can come after the host's answer.
   await eventually(
     () => n3.log,
-    () => /2 assets cannot be read yet: .*it is on n\d/.test(n3.log),
+    () => /2 assets cannot be read yet: .*it is on n\d and n\d/.test(n3.log),
   )
   await restart(n1)
   await expectVersion(n3, 'site', 7)

@@ -149,7 +149,9 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
     steps: [
       step(`If a volume on ${old.name} is merely unmounted: stop the node, mount it, start it`),
       // The zone comes first, because the next step would otherwise warn that it ends.
-      ...(zone && !own ? [step('Give the new member the zone of the old one', rezone)] : []),
+      ...(zone && !own
+        ? [step('If the data is gone, first give the new member the zone of the old one', rezone)]
+        : []),
       step(
         `If the data is gone, ${hasVote ? 'pass the vote on' : 'remove the old member'}. On any node`,
         onCluster(`members ${change}`),

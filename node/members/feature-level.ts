@@ -4,7 +4,7 @@
  * level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Levels 1 to 5 are released (0.1.0 to 0.5.0), and so frozen: whatever is new needs level 6. These
+ * Levels 1 to 6 are released (0.1.0 to 0.6.0), and so frozen: whatever is new needs level 7. These
  * tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
  * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
  * AWAY_LEVEL in raft/change.ts, UNLOGGED_LEVEL in state/log-clock.ts, and LEVELS below.

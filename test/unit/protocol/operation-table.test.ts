@@ -66,7 +66,7 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   assert.is(at(1, stepLevels), `${both} get list`, hint)
   assert.is(at(2, levels), 'claim', hint)
   assert.is(at(2, stepLevels), '', hint)
-  for (const level of [3, 4, 5]) assert.is(at(level, [...levels, ...stepLevels]), '', hint)
+  for (const level of [3, 4, 5, 6]) assert.is(at(level, [...levels, ...stepLevels]), '', hint)
   assert.is(
     [...COMPARE_TARGETS, ...RELATIONS].join(' '),
     'value revision createRevision version lease = != < >',

@@ -39,6 +39,7 @@ import { rounds } from '../../../support/short-run.ts'
 import { CatalogModel } from '../../objects/catalog-model.ts'
 import { Level4Changes } from '../../objects/level-4-changes.ts'
 import { Level5Changes } from '../../objects/level-5-changes.ts'
+import { Level6Changes, longAppends } from '../../objects/level-6-changes.ts'
 import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
@@ -74,6 +75,7 @@ for (const [release, path, whole] of [
   ['0.3.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
   ['0.4.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
   ['0.5.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
+  ['0.6.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel
@@ -141,6 +143,29 @@ renewing('0.5.0: leases with logged and unlogged renewals, and outages', async (
   assert.ok(prolonged > 100, `only ${prolonged} time entries have changed a lease`)
 })
 
+// The values of the histories above have two bytes, so they never reach the limit on `append`.
+for (const [release, bytesMax] of [
+  ['0.5.0', 64 * 1024],
+  ['0.6.0', 1536 * 1024],
+] as const) {
+  const test = haveRelease(release) ? alike : alike.skip
+
+  test(`${release}: appends fill a value up to ${bytesMax} bytes`, async () => {
+    const released = await importRelease<{ KvMachine: typeof KvMachine }>(
+      release,
+      'node/state/kv/kv.js',
+    )
+    const [old, present] = [new released.KvMachine(), new KvMachine()]
+    for (const machine of [old, present]) machine.useLevel(RELEASES[release].featureLevel)
+    const grown = longAppends(bytesMax).map((bytes) => {
+      const before = present.hash()
+      assert.equal([present.apply(bytes), present.hash()], [old.apply(bytes), old.hash()])
+      return present.hash() !== before
+    })
+    assert.equal(grown, [true, true, true, false])
+  })
+}
+
 const NAMES = ['a', 'b', 'root']
 
 function drawUserChange(dice: Dice): UserChange {
@@ -201,6 +226,7 @@ for (const [release, changesOf] of [
   ['0.3.0', level3Changes],
   ['0.4.0', (dice: Dice) => new Level4Changes(dice)],
   ['0.5.0', (dice: Dice) => new Level5Changes(dice)],
+  ['0.6.0', (dice: Dice) => new Level6Changes(dice)],
 ] as const) {
   const test = haveRelease(release) ? alike : alike.skip
   const level = RELEASES[release].featureLevel

@@ -19,11 +19,9 @@ import {
   KEPT,
   LARGE_VALUE,
   ONE_COPY,
-  OWNER,
   WRITES,
 } from '../../fixtures/v5/contents.ts'
 import { pointsOf } from '../../fixtures/writing.ts'
-import { freePort } from '../../support/free-port.ts'
 import {
   cleanUp,
   eventually,
@@ -32,8 +30,8 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { startProxy } from '../../support/process/proxy.ts'
-import { endpointOf, raw, sdkClient, startS3Node } from '../../support/process/s3-cluster.ts'
-import { AppNode } from '../functions/workerd/app-cluster.ts'
+import type { AppNode } from '../functions/workerd/app-cluster.ts'
+import { checkBucket, started } from './fixture-node.ts'
 import { outputOf } from './versions.ts'
 
 const FIXTURES = join(ROOT, 'test/fixtures')
@@ -41,34 +39,8 @@ const expected = JSON.parse(readFileSync(join(FIXTURES, 'v5/expected.json'), 'ut
 
 test.after.each(cleanUp)
 
-async function started(data: string): Promise<AppNode> {
-  const address = `127.0.0.1:${await freePort()}`
-  const node = await startS3Node({ data, topic: 'demo', args: ['--functions', address] })
-  await node.ready()
-  return new AppNode(node, `http://${address}`)
-}
-
-/** The bucket has exactly these files. */
-async function checkFiles({ node }: AppNode, files: ReadonlyMap<string, Buffer>): Promise<void> {
-  const endpoint = await endpointOf(node)
-  const get = (key: string) => raw(endpoint, OWNER, { path: `/${BUCKET}/${key}` })
-  for (const [key, body] of files) {
-    // A restored node has a new member id, and must find its chunks first.
-    const read = () =>
-      get(key).then(
-        (one) => one.status === 200 && one.body,
-        () => false as const,
-      )
-    assert.ok(body.equals(await eventually(`the file ${key}`, read)), key)
-  }
-  for (const key of [...ERASED, ...KEPT].filter((one) => !files.has(one)))
-    assert.is((await get(key)).code, 'NoSuchKey', key)
-  const { Contents = [] } = await sdkClient(endpoint, OWNER).listObjectsV2({ Bucket: BUCKET })
-  assert.equal(
-    Contents.map(({ Key }) => Key),
-    [...files.keys()].sort(),
-  )
-}
+const checkFiles = (app: AppNode, files: ReadonlyMap<string, Buffer>) =>
+  checkBucket(app, files, [...ERASED, ...KEPT])
 
 /** Only a roaming token opens the link of a proxy without the topic. */
 async function checkRoamingUser({ node }: AppNode): Promise<void> {

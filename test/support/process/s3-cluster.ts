@@ -71,6 +71,9 @@ export async function asAdmin<T>(
   return work(admin).finally(() => admin.close())
 }
 
+/** With strict access, `NodeProcess.status` is refused for lack of a token. */
+export const adminStatusOf = (node: NodeProcess) => asAdmin(node, (admin) => admin.status())
+
 export async function addUser(admin: Client, name: string, grants: object): Promise<Credentials> {
   await admin.admin('users.add', { name, ...grants })
   const { accessKey, secretKey } = (await askFiles(admin, 'credentials', { user: name })).head

@@ -1,27 +1,33 @@
 /**
- * The backups that 0.4.0 (test/fixtures/backup-1) and 0.5.0 (test/fixtures/backup-2) wrote are read
- * whole, and this build seals as those releases did. format-4.test.ts and format-5.test.ts in
- * test/process/data/ restore them.
+ * The backups that 0.4.0 (test/fixtures/backup-1), 0.5.0 (test/fixtures/backup-2) and 0.6.0
+ * (test/fixtures/v6/backup) wrote are read whole, and this build seals as those releases did. The
+ * tests of their levels in test/process/data/ restore them.
  */
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PATHS, Repository } from '../../../backup/repository.ts'
+import { verifyBackups } from '../../../backup/calls/verify.ts'
+import { PATHS, Repository, twinOf } from '../../../backup/repository.ts'
 import { settingsOn } from '../../../backup/settings.ts'
+import type { Stage } from '../../../backup/state-copy.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
 import { encodeJson } from '../../../base/json.ts'
 import { chunksOfExtent } from '../../../objects/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import * as v4 from '../../fixtures/v4/contents.ts'
 import * as v5 from '../../fixtures/v5/contents.ts'
-import { filesIn, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
+import * as v6 from '../../fixtures/v6/contents.ts'
+import { filesIn, flipBit, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
 import { withMalformedField } from '../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const fixture = (path: string) => fileURLToPath(new URL(`../../fixtures/${path}`, import.meta.url))
-const textsOf = (keys: readonly string[]) =>
-  Object.fromEntries(keys.map((key) => [`${v5.BUCKET}/${key}`, `${v5.FILES.get(key)}`]))
+const textsOf = ({ BUCKET, FILES }: typeof v5 | typeof v6, keys = [...FILES.keys()]) =>
+  Object.fromEntries(keys.map((key) => [`${BUCKET}/${key}`, `${FILES.get(key)}`]))
+
+const stage: Stage = (_label, _total, work) => work(() => {})
 
 const FILES_OF_4 = {
   'before/by-acl': 'by-acl',
@@ -31,23 +37,29 @@ const FILES_OF_4 = {
 }
 const WRITTEN = [
   {
-    ...{ release: '0.4.0', level: 4, format: 1, key: v4.BACKUP_KEY, bucket: 'before' },
+    ...{ release: '0.4.0', level: 4, folder: 'backup-1', key: v4.BACKUP_KEY, bucket: 'before' },
     item: ['before/key', 'before'],
     files: { encrypted: FILES_OF_4, plain: FILES_OF_4 },
     folders: ['backups', 'chunks', 'states'],
   },
   {
-    ...{ release: '0.5.0', level: 5, format: 2, key: v5.BACKUP_KEY, bucket: v5.BUCKET },
+    ...{ release: '0.5.0', level: 5, folder: 'backup-2', key: v5.BACKUP_KEY, bucket: v5.BUCKET },
     item: ['own/key', 'value'],
-    files: { encrypted: textsOf(['closed/first', 'inline']), plain: textsOf([...v5.FILES.keys()]) },
+    files: { encrypted: textsOf(v5, ['closed/first', 'inline']), plain: textsOf(v5) },
+    folders: ['backups', 'chunks', 'segments', 'states'],
+  },
+  {
+    ...{ release: '0.6.0', level: 6, folder: 'v6/backup', key: v6.BACKUP_KEY, bucket: v6.BUCKET },
+    item: ['own/key', 'value'],
+    files: { encrypted: textsOf(v6, ['packed']), plain: textsOf(v6) },
     folders: ['backups', 'chunks', 'segments', 'states'],
   },
 ] as const
 type Written = (typeof WRITTEN)[number]
 
-async function opened({ format, key }: Written, kind: 'encrypted' | 'plain') {
+async function opened({ folder, key }: Written, kind: 'encrypted' | 'plain') {
   const location = temporaryDirectory()
-  unpackFixture(fixture(`backup-${format}/${kind}`), location)
+  unpackFixture(fixture(`${folder}/${kind}`), location)
   const repository = await Repository.open({ location, key: kind === 'plain' ? null : key })
   const [name = ''] = await repository.names()
   return { repository, backup: await repository.backup(name) }
@@ -119,13 +131,36 @@ test('a restore writes packs only if the release of the backup can read them', a
   }
 })
 
-test('0.5.0: the settings of the schedule are on its target', async () => {
-  const { repository } = await opened(WRITTEN[1], 'encrypted')
-  assert.equal(await settingsOn(repository), {
-    cron: v5.FAR_CRON,
-    keep: '1d:14d,7d:84d',
-    isAppendOnly: true,
+for (const written of [WRITTEN[1], WRITTEN[2]])
+  test(`${written.release}: the settings of the schedule are on its target`, async () => {
+    const { repository } = await opened(written, 'encrypted')
+    assert.equal(await settingsOn(repository), {
+      cron: v5.FAR_CRON,
+      keep: '1d:14d,7d:84d',
+      isAppendOnly: true,
+    })
   })
-})
+
+for (const kind of ['encrypted', 'plain'] as const) {
+  test(`0.6.0: each file of the ${kind} backup but a chunk is read from its twin, and repaired`, async () => {
+    const { repository, backup } = await opened(WRITTEN[2], kind)
+    const paths = filesIn(repository.location).filter((one) => !/^(chunks|raft-p2p)/.test(one))
+    assert.equal(paths.map(twinOf).sort(), paths)
+    const verified = (repairs: boolean) => verifyBackups(repository, { repairs, stage })
+    for (const path of paths) {
+      const [file, content] = [join(repository.location, path), await repository.read(path)]
+      flipBit(file)
+      assert.equal(await repository.read(path), content, path)
+      const { damaged, damagedCopies } = await verified(false)
+      assert.equal([damaged, damagedCopies.length], [[], 1], path)
+      assert.is((await verified(true)).repaired, 1, path)
+      assert.equal(await repository.readOne(path), content, path)
+    }
+    // Without `hasTwins`, a missing twin would pass as that of an earlier release.
+    rmSync(join(repository.location, `${twinOf(PATHS.manifest(backup.name))}`))
+    const { damagedCopies, singleCopies } = await verified(false)
+    assert.equal([damagedCopies.length, singleCopies], [1, 0])
+  })
+}
 
 test.run()

@@ -3,8 +3,7 @@
  * (test/fixtures/v5). test/process/data/format-5.test.ts serves that directory from a real node.
  */
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync, statSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { basename } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BACKUP_NOTES, isOutcome, isSchedule, isUsedTarget } from '../../../../backup/schedule.ts'
@@ -13,8 +12,7 @@ import { isMember } from '../../../../node/raft/configuration.ts'
 import { decodeTimeEntry, encodeLogTime } from '../../../../node/state/log-clock.ts'
 import type { Catalog } from '../../../../objects/catalog/catalog.ts'
 import { decodeOutcomes } from '../../../../objects/catalog/changes.ts'
-import { chunksOfExtent, type Extent } from '../../../../objects/catalog/records.ts'
-import { OwnCopies } from '../../../../objects/chunks/own-copies.ts'
+import { chunksOfExtent } from '../../../../objects/catalog/records.ts'
 import {
   BLOCK_BYTES,
   checkedIndex,
@@ -35,18 +33,12 @@ import {
   LARGE_VALUE,
   ONE_COPY,
 } from '../../../fixtures/v5/contents.ts'
-import { FakeHost } from '../../objects/fake-host.ts'
-import { checkKnown, openFixture } from './released-data.ts'
+import { checkKnown, chunksIn, openFixture, unusedIn } from './released-data.ts'
 
 const { data, entries, commands, record, applied, checkState, replayChanges } = await openFixture(5)
 const catalog = applied.changes?.catalog as Catalog
-const folder = join(data, 'objects.d')
-const host = new FakeHost()
-for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
-  if (statSync(join(folder, path)).isFile()) host.files.set(path, readFileSync(join(folder, path)))
-const packs = [...host.files].filter(([path]) => path.includes('/packs/'))
-const store = `${packs[0]?.[0].split('/')[0]}`
-const own = new OwnCopies(host)
+const { files, contentOf } = chunksIn(data, catalog)
+const packs = [...files].filter(([path]) => path.includes('/packs/'))
 
 /** Each fragment occurs only in the operations that use one addition of level 5. */
 const ADDITIONS = [
@@ -57,14 +49,6 @@ const ADDITIONS = [
   /"snapshotBytes"/,
   /"roaming":true/,
 ]
-const unusedIn = (operations: readonly Uint8Array[], additions: readonly RegExp[]) =>
-  additions.filter((one) => !operations.some((bytes) => one.test(`${Buffer.from(bytes)}`)))
-
-async function contentOf(extents: readonly Extent[]): Promise<Buffer> {
-  const read = ({ name, size }: { name: string; size: number }) =>
-    own.read({ store, name, size, crc: catalog.chunk(name)?.crc ?? 0 })
-  return Buffer.concat(await Promise.all(extents.flatMap(chunksOfExtent).map(read)))
-}
 
 test('random changes that use all of level 5 have the recorded results and hashes', () => {
   const done = Array.from(replayChanges())

@@ -10,11 +10,16 @@ import { readCommandBatch } from '../../../../node/state/command-batch.ts'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
 import { openSnapshots } from '../../../../node/storage/snapshots/snapshot-folder.ts'
 import { openWal } from '../../../../node/storage/wal/wal.ts'
+import type { Catalog } from '../../../../objects/catalog/catalog.ts'
+import { type Chunk, chunksOfExtent, type Extent } from '../../../../objects/catalog/records.ts'
+import { OwnCopies } from '../../../../objects/chunks/own-copies.ts'
 import { LIMITS } from '../../../../options/config.ts'
 import { decodeCommand } from '../../../../protocol/protocol.ts'
 import { unpackFixture } from '../../../fixtures/packed.ts'
+import { filesIn } from '../../../support/backup-lab.ts'
 import { withMalformedField } from '../../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
+import { FakeHost } from '../../objects/fake-host.ts'
 
 const jsonIn = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'))
 
@@ -22,7 +27,8 @@ export async function openFixture(level: number) {
   const fixture = fileURLToPath(new URL(`../../../fixtures/v${level}`, import.meta.url))
   const folder = temporaryDirectory()
   const { data } = unpackFixture(fixture, folder)
-  const { clusterId, stateHash, points } = jsonIn(fixture, 'expected.json')
+  const expected = jsonIn(fixture, 'expected.json')
+  const { clusterId, stateHash, points } = expected
   const { storageId } = jsonIn(data, 'identity.json')
   const log = openWal({ disk: nodeDisk, directory: join(data, 'wal'), storageId })
   const entries = log.recovered.entries.filter(({ index }) => index <= stateHash.index)
@@ -69,7 +75,30 @@ export async function openFixture(level: number) {
   }
 
   const record = newestRecord(entries, null)
-  return { data, entries, commands, record, applied, checkState, replayChanges }
+  return { data, expected, entries, commands, record, applied, checkState, replayChanges }
+}
+
+/** Reads the chunks in a data directory, as its node would. */
+export function chunksIn(data: string, catalog: Catalog) {
+  const [folder, host] = [join(data, 'objects.d'), new FakeHost()]
+  const paths = filesIn(folder)
+  for (const path of paths) host.files.set(path, readFileSync(join(folder, path)))
+  const store = `${paths.find((path) => path.includes('/packs/'))?.split('/')[0]}`
+  const own = new OwnCopies(host)
+  const read = async (chunks: readonly Pick<Chunk, 'name' | 'size' | 'crc'>[]) =>
+    Buffer.concat(await Promise.all(chunks.map((chunk) => own.read({ ...chunk, store }))))
+  const contentOf = (extents: readonly Extent[]) =>
+    read(
+      extents
+        .flatMap(chunksOfExtent)
+        .map(({ name, size }) => ({ name, size, crc: catalog.chunk(name)?.crc ?? 0 })),
+    )
+  return { files: host.files, read, contentOf }
+}
+
+/** Returns the patterns that occur in none of the operations. */
+export function unusedIn(operations: readonly Uint8Array[], patterns: readonly RegExp[]): RegExp[] {
+  return patterns.filter((one) => !operations.some((bytes) => one.test(`${Buffer.from(bytes)}`)))
 }
 
 export function checkKnown(name: string, value: object, fits: (value: unknown) => boolean): void {

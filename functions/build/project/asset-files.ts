@@ -11,7 +11,7 @@ import type { AssetFile, Manifest } from '../../bindings/asset-manifest.ts'
 import type { Upload } from '../../store/blob-files.ts'
 import { idOfBlob } from '../../store/blobs.ts'
 import { headerRules, redirectRules } from './asset-rules.ts'
-import { refuseForeignGuard } from './foreign-guards.ts'
+import { checkForeignGuards, isForeignGuard } from './foreign-guards.ts'
 import { IGNORE_FILE, IgnoreList } from './ignore-list.ts'
 import { decidingText } from './project-text.ts'
 import { type Secret, secretAt } from './secret-files.ts'
@@ -101,7 +101,7 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
   const isSinglePage = site !== undefined && !('/404.html' in files)
   const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b!?/m, '') : rules
   const redirects = redirectRules(needed, rulesFile, Object.keys(files), warnings)
-  const headers = headerRules(...special('_headers'), warnings)
+  const headers = headerRules(...special('_headers'), Object.keys(files), warnings)
   return { manifest: { files, redirects, headers }, blobs, warnings }
 }
 
@@ -114,11 +114,12 @@ function publishedIn(
 ): Map<string, number> {
   const list = new IgnoreList(directory, touch, site ? [] : NEVER_SERVED)
   const left = new Map<string, Secret>()
+  const guards: string[] = []
   const isIgnored = (name: string): boolean => {
     const path = join(directory, name)
     const listed = existsSync(path) && isFolder(path) ? `${name}/` : name
     if (list.ignores(name) || list.ignores(listed)) return true
-    refuseForeignGuard(path)
+    if (isForeignGuard(name)) guards.push(name)
     // A symbolic link may lead nowhere, or to itself.
     if (!existsSync(path) || site?.isExpected(name)) return true
     const reason = site
@@ -137,6 +138,7 @@ function publishedIn(
     sizes.delete(name)
   }
   list.refuseSlips([...sizes.keys()])
+  warnings.push(...checkForeignGuards(directory, guards, [...sizes.keys()]))
   const packed = [...sizes.keys()].filter((name) => UNSEARCHED.test(name) && !list.names(name))
   if (packed.length > 0)
     warnings.push(

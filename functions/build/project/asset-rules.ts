@@ -7,13 +7,15 @@
 import { UsageError } from '../../../base/command-error.ts'
 import type { HeaderRule, RedirectRule } from '../../bindings/asset-manifest.ts'
 import { match, patternOfRule } from '../../bindings/url-patterns.ts'
-import { unguarded } from './foreign-guards.ts'
+import { mayCover, unguarded } from './foreign-guards.ts'
 import { type Line, linesOf } from './project-text.ts'
 
 const STATUSES = [200, 301, 302, 303, 307, 308]
 const ADDRESS = /^(\/|https?:\/\/)/
 const PASSWORD = /(^|\s)["']?(basic[-_ ]?auth\w*|authorization)["']?(\s*[:=]|\s+\S+:)/i
-const FOR_SOME_VISITORS = /\s(Role=|40[13]\b)/i
+const NO_PASSWORDS = 'a password in _headers is not supported'
+const ROLE = /\sRole=/i
+const REFUSAL = /\s40[13]\b/
 
 /** `paths` are those of the published files. Throws UsageError. */
 export function redirectRules(
@@ -24,8 +26,9 @@ export function redirectRules(
 ): RedirectRule[] {
   const rules: RedirectRule[] = []
   for (const line of linesOf(text, file)) {
-    const rule = line.text.replace(/\s+#.*/, '')
-    if (FOR_SOME_VISITORS.test(rule) && (/\sRole=/i.test(rule) || hiddenBy(rule, paths)))
+    const rule = line.text.replace(/\s#.*/, '').trimEnd()
+    const [from = ''] = rule.split(/\s/, 1)
+    if (ROLE.test(rule) ? mayCover(from, paths) : REFUSAL.test(rule) && hiddenBy(rule, paths))
       throw unguarded(line.place, 'roles and the statuses 401 and 403 are not supported')
     try {
       rules.push(redirectOf(rule))
@@ -67,7 +70,7 @@ function redirectOf(rule: string): RedirectRule {
  * depends on a query, a country or a language.
  */
 function isFallback(rule: string): boolean {
-  const isForMissing = /^\S*[*:]\S*\s+\S+\s+(200|404|410)$|^\/\*\s+\S+$/.test(rule)
+  const isForMissing = /^[^\s*:]*[*:]\S*\s+\S+\s+(200|404|410)$|^\/\*\s+\S+$/.test(rule)
   return isForMissing || /\s[\w-]+=|^\/(\*)?\s/.test(rule)
 }
 
@@ -80,16 +83,23 @@ function hiddenBy(rule: string, paths: readonly string[]): string | undefined {
   return paths.find((path) => spellings(path).some((one) => match(pattern, one) !== null))
 }
 
-/** Throws UsageError. */
-export function headerRules(text: string, file: string, warnings: string[]): HeaderRule[] {
+/** `paths` are those of the published files. Throws UsageError. */
+export function headerRules(
+  text: string,
+  file: string,
+  paths: readonly string[],
+  warnings: string[],
+): HeaderRule[] {
   const all: { readonly rule: HeaderRule; readonly line: Line }[] = []
   let open: (typeof all)[number] | null = null
   for (const line of linesOf(text, file)) {
-    if (PASSWORD.test(line.text) && !/^access-control-|^vary\b/i.test(line.text))
-      throw unguarded(line.place, 'a password in _headers is not supported')
+    const isPassword = PASSWORD.test(line.text) && !/^access-control-|^vary\b/i.test(line.text)
+    const guarded = open === null || ADDRESS.test(line.text) ? '/*' : open.line.text
+    if (isPassword && mayCover(guarded, paths)) throw unguarded(line.place, NO_PASSWORDS)
     const isIndented = open !== null && indentOf(line) > indentOf(open.line)
     const warn = (problem: string): void => void warnings.push(`${line.place} ${problem}`)
     try {
+      if (isPassword) throw new Error(NO_PASSWORDS)
       if (ADDRESS.test(line.text)) {
         if (isIndented && isRestOfValue(line.text))
           throw new Error('it seems to continue the header above it, which must be on one line')
@@ -102,7 +112,7 @@ export function headerRules(text: string, file: string, warnings: string[]): Hea
         continue
       }
       // The same holds for a path that lacks its slash.
-      if (!isIndented && /^[^\s:!]*[/*.]\S*$/.test(line.text)) open = null
+      if (!isIndented && /^[^\s:!/*.]*[/*.]\S*$/.test(line.text)) open = null
       addHeader(open?.rule, line.text, warn)
     } catch (error) {
       warn(`is skipped: ${(error as Error).message}`)

@@ -1,6 +1,6 @@
 /** The one reader of a project's text files (rule 68). It takes every encoding of decode.ts. */
 
-import { lstatSync, readdirSync, readFileSync } from 'node:fs'
+import { lstatSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { failureOf, UsageError } from '../../../base/command-error.ts'
@@ -51,10 +51,19 @@ export function refuseMisnamed(path: string): void {
   const stemOf = (one: string): string =>
     one
       .toLowerCase()
-      .replace(/\.txt$|\s+$/, '')
+      .trimEnd()
+      .replace(/\.txt$/, '')
       .replace(/^[._]?assets?[-_.]?ignore$/, '.assetsignore')
       .replace(/^_header$/, '_headers')
-  const near = readdirSync(folder).find((one) => one !== name && stemOf(one) === name)
+  const isMeant = (one: string): boolean => {
+    const path = join(folder, one)
+    if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false
+    // A site may have a fragment of its pages named `_header`, which has no line with a path.
+    return !/^_header\b/i.test(one) || /^[ \t]*(\/|https?:)/m.test(sourceText(path))
+  }
+  const near = readdirSync(folder).find(
+    (one) => one !== name && stemOf(one) === name && isMeant(one),
+  )
   if (near === undefined) return
   throw new UsageError(
     `${join(folder, near)} has no effect, because its name must be ${name}`,

@@ -9,7 +9,7 @@ import { idOfBlob } from '../../../store/blobs.ts'
 import type { AssetFiles } from '../asset-files.ts'
 import { type Job, mainModule } from '../compile.ts'
 import type { Config } from '../config.ts'
-import { refuseForeignGuard } from '../foreign-guards.ts'
+import { checkPlatformFile } from '../foreign-guards.ts'
 import { IgnoreList } from '../ignore-list.ts'
 import { isPresent, projectText, refuseMisnamed } from '../project-text.ts'
 import type { Site } from '../translation.ts'
@@ -99,14 +99,18 @@ export async function sitePlanOf(
     output && `${count} ${count === 1 ? 'file' : 'files'} in ${relative('', output) || '.'}/`,
   ].filter(Boolean)
   const recognised = `${functions === null ? 'a static site' : 'a Pages project'} with ${parts.join(' and ')}`
-  const warnings = [...assetFiles.warnings, ...(imports ? unboundWarnings(imports, config) : [])]
+  const warnings = [
+    ...assetFiles.warnings,
+    ...(output === null ? [] : checkGuardAround(output, Object.keys(files), touch)),
+    ...(imports ? unboundWarnings(imports, config) : []),
+  ]
   const job = server && imports && withPlugin(server.job, imports.plugin)
   return { config, job, assetFiles, recognised, warnings }
 }
 
 /**
- * These files tell a site from a server or a Worker, whose folder is not for the public. Others
- * restrict access on another platform. Throws CommandError.
+ * These files tell a site from a server or a Worker, whose folder is not for the public. Throws
+ * CommandError.
  */
 function checkProject(output: string, touch: Touch): void {
   const manifest = join(output, 'package.json')
@@ -114,10 +118,15 @@ function checkProject(output: string, touch: Touch): void {
   if (!isListed && isPresent(manifest) && projectText(manifest).trim() !== '') tableOf(manifest)
   for (const name of hasWranglerFile(output, touch) ? [] : WRANGLER_NAMES)
     refuseMisnamed(join(output, name))
+}
+
+/** Netlify's file lies in the project, and is meant for its output. Throws CommandError. */
+function checkGuardAround(output: string, paths: readonly string[], touch: Touch): string[] {
   const project = USUAL_OUTPUTS.includes(basename(output))
     ? dirname(output)
     : projectAround(output, touch)
-  if (project !== output) refuseForeignGuard(join(project, 'netlify.toml'))
+  const file = join(project, 'netlify.toml')
+  return project !== output && isPresent(file) ? checkPlatformFile(file, paths) : []
 }
 
 function withPlugin({ options, ...job }: Job, plugin: Plugin): Job {

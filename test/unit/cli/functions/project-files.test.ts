@@ -185,6 +185,67 @@ test('a guard that would have no effect stops the deploy, and its password is no
   assert.is((await outcomeOf({ ...FILES, ...harmless })).rules.redirects?.[0]?.status, 301)
 })
 
+test('a guard stops the deploy only if it is meant for a published file', async () => {
+  const deny = 'Require all denied'
+  const section = (tag: string, argument: string, ...lines: string[]): string =>
+    `<${tag} ${argument}>\n${lines.join('\n')}\n</${tag}>\n`
+  const cases: (readonly [name: string, text: (folder: string) => string])[] = [
+    ['_headers', (folder) => `/${folder}/*\n  Basic-Auth: ada:hunter2`],
+    ['_headers', (folder) => `https://a.example/${folder.toUpperCase()}\n  Basic-Auth: a:hunter2`],
+    ['_redirects', (folder) => `/${folder}/* 200! Role=admin`],
+    ['netlify.toml', (one) => `[[headers]]\nfor = "/${one}/*"\nvalues = {Basic-Auth = "hunter2"}`],
+    ['netlify.toml', (one) => `[[redirects]]\nfrom = "/${one}/*"\nconditions = {Role = ["a"]}`],
+    ['staticwebapp.config.json', (one) => `{"routes":[{"route":"/${one}*","allowedRoles":["a"]}]}`],
+  ]
+  for (const [name, text] of cases) {
+    assert.match(await refusalOf({ ...FILES, [name]: text('privé') }), 'restricts access', name)
+    const { names, ...rest } = await outcomeOf({ ...FILES, [name]: text('admin') })
+    assert.ok(names.includes('/privé/notes.txt'))
+    assert.match(rest.warnings.join(), name)
+    assert.not.match(JSON.stringify(rest), 'hunter2')
+  }
+  const images = section('FilesMatch', '"\\.(png|txt)$"', 'Allow from all')
+  const password = 'AuthType Basic\n'
+  const exposed: (readonly [ProjectFiles, string | null])[] = [
+    [{ 'empty/.htaccess': deny }, null],
+    [{ 'inc/.htaccess': deny, 'inc/a.bak': '', '.assetsignore': '*.bak' }, null],
+    [{ '.htaccess': section('Files', '"config.ini"', deny) }, null],
+    [{ '.htaccess': password + section('Files', 'login.html', 'Require valid-user') }, null],
+    [
+      { '.htaccess': section('LimitExcept', 'GET HEAD', deny) + section('Limit', 'PUT', deny) },
+      null,
+    ],
+    [{ 'privé/.htaccess': `Deny from all\n${images}` }, null],
+    [{ 'a/.htaccess': deny, 'a/b/.htaccess': 'Require all granted', 'a/b/c': '' }, null],
+    [{ 'netlify.toml': '[build.environment]\nROLE = "web"' }, null],
+    [{ 'staticwebapp.config.json': '{"routes":[{"allowedRoles":[\n"anonymous"]}]}' }, null],
+    [{ 'a/.htaccess': deny, 'a/b/.htaccess': 'Options -Indexes', 'a/b/c': '' }, 'a/b/c'],
+    [{ '.htaccess': section('Files', '"*.txt"', deny) }, '[id].txt'],
+    [{ '.htaccess': section('Files', 'notes.tx?', deny) }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': password }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': section('Limit', 'GET', deny) }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': section('IfModule', 'mod_authz_core.c', deny) }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': `${deny}\n${images}` }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': `Deny from all\n${section('If', 'x', images)}` }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': `${deny}\n${section('FilesMatch', 'txt', deny)}` }, 'privé/notes.txt'],
+    [{ 'netlify.toml': 'Basic-Auth = broken' }, 'the files'],
+  ]
+  for (const kind of [KINDS.site, KINDS.assets]) {
+    for (const [files, name] of exposed) {
+      const expected = name === null ? 'accepted' : `so ${name} would be public`
+      assert.match(await refusalOf({ ...kind, ...files }), expected, JSON.stringify(files))
+    }
+  }
+  const template = { ...FILES, '.htaccess': section('FilesMatch', '"^notes"', deny) }
+  assert.match((await outcomeOf(template)).warnings.join(), 'so privé/notes.txt is public')
+})
+
+test('a folder or a page fragment is no misnamed project file', async () => {
+  for (const name of ['_header/logo.svg', '_Headers/a', 'assetignore/a', '_header', '_header.txt'])
+    assert.ok((await outcomeOf({ ...FILES, [name]: '<svg/>' })).names.includes(`/${name}`), name)
+  assert.match(await refusalOf({ ...FILES, _header: '/*\n  X-A: 1' }), 'its name must be _headers')
+})
+
 test('a line of _headers that is probably a slip gets a warning', async () => {
   const around = (line: string) => ({
     ...FILES,

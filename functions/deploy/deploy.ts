@@ -18,7 +18,7 @@ import { checkDerivedName, withOrigin } from './derived-name.ts'
 import { chooseEngine, destinationOf, localDestination } from './engine.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { deletedClasses, droppedSettings } from './losses.ts'
-import { checkTokens } from './published-tokens.ts'
+import { withoutOwnSecrets } from './own-secrets.ts'
 import { type Choices, checkRelease, release } from './release.ts'
 
 export interface AppSource {
@@ -78,13 +78,14 @@ export async function planDeploy(
   const code = engine === early.engine ? early : await codeFor(plan, engine)
   const isResumed = engine === 'workerd' && present.bindings.workerd === undefined
   const kept = isResumed ? await keptClasses(client, plan.name) : null
-  const project = withOrigin(projectOf(plan, code, present.bindings, kept), plan)
+  const searched = await withoutOwnSecrets(access, plan, code)
+  const project = withOrigin(projectOf(searched.plan, searched.code, present.bindings, kept), plan)
   const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
   warn(project.warnings)
   const { keepsRunning } = { ...present, ...choices }
   if (project.timersWarning && !keepsRunning && !(await keepsAllServers(access)))
     warn([project.timersWarning])
-  warn(await checkTokens(access, plan, code))
+  warn(searched.warnings)
   warn(droppedSettings(present, project, choices))
   const pause = await pauseWarning(client, present)
   if (pause !== null) warn([pause])

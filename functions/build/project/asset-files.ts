@@ -14,7 +14,13 @@ import { headerRules, redirectRules } from './asset-rules.ts'
 import { checkForeignGuards, isForeignGuard } from './foreign-guards.ts'
 import { IGNORE_FILE, IgnoreList } from './ignore-list.ts'
 import { decidingText } from './project-text.ts'
-import { type Secret, secretAt } from './secret-files.ts'
+import {
+  lookalikeWarning,
+  SEARCHED_BYTES_MAX,
+  type Secret,
+  secretByName,
+  secretInFile,
+} from './secret-files.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
 
 const MIB = 1024 * 1024
@@ -23,6 +29,11 @@ const FILE_BYTES_MAX = 25 * MIB
 const FILES_MAX = 20_000
 /** Each start of a process on workerd copies all of a function's assets to its working folder. */
 const TOTAL_BYTES_MAX = 1024 * MIB
+/**
+ * The search for secrets may leave files out, so a folder somewhat beyond the limits may still fit.
+ * One that exceeds them by this factor is refused before any file is read.
+ */
+const HOPELESS_FACTOR = 2
 const NAMES_SHOWN_MAX = 20
 /** The archives that file-contents.ts cannot unpack. */
 const UNSEARCHED = /\.(t?xz|t?bz2|t?zst|lz4|lzma|7z|rar)$/i
@@ -51,7 +62,9 @@ export interface AssetFiles {
 export interface SiteRules {
   /** Whether a file is no asset by convention, so that nobody needs to be told. */
   readonly isExpected: (name: string) => boolean
+  /** It judges a file or folder without reading it. */
   readonly reasonsAgainst: (name: string) => readonly Secret[]
+  readonly reasonsIn: (name: string) => readonly Secret[]
   /** Of the files that remain, it returns those that are withheld after all. */
   readonly withheldOf: (names: readonly string[]) => ReadonlyMap<string, Secret>
 }
@@ -65,7 +78,7 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
       'Build the site first',
     )
   }
-  const own = site ? null : secretAt(realpathSync(directory))
+  const own = site ? null : secretByName(realpathSync(directory))
   if (own !== null)
     throw new UsageError(`"assets.directory" must hold assets, but ${directory} is ${own.what}`)
   const special = (name: string): [text: string, path: string] => {
@@ -76,19 +89,8 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
   const warnings: string[] = []
   const files: Record<string, AssetFile> = {}
   const blobs: Upload[] = []
-  let totalBytes = 0
-  for (const [name, sizeBytes] of publishedIn(directory, touch, warnings, site)) {
+  for (const name of publishedIn(directory, touch, warnings, site)) {
     const path = join(directory, name)
-    totalBytes += sizeBytes
-    if (sizeBytes > FILE_BYTES_MAX) {
-      throw oversized(
-        `${path} has ${sizeBytes} bytes; an asset has at most ${FILE_BYTES_MAX / MIB} MiB`,
-      )
-    }
-    if (blobs.length === FILES_MAX || totalBytes > TOTAL_BYTES_MAX) {
-      const limit = `${FILES_MAX} files and ${TOTAL_BYTES_MAX / MIB} MiB`
-      throw oversized(`${directory} is too large; a function has at most ${limit} of assets`)
-    }
     if (/^_worker\.js($|\/)/.test(name) && !existsSync(join(directory, IGNORE_FILE))) {
       throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
     }
@@ -105,15 +107,28 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
   return { manifest: { files, redirects, headers }, blobs, warnings }
 }
 
-/** Returns the size of each file that is published, by its name. Throws CommandError. */
+/** Returns the names of the files that are published. Throws CommandError. */
 function publishedIn(
   directory: string,
   touch: Touch,
   warnings: string[],
   site?: SiteRules,
-): Map<string, number> {
+): string[] {
   const list = new IgnoreList(directory, touch, site ? [] : NEVER_SERVED)
   const left = new Map<string, Secret>()
+  const lookalikes: string[] = []
+  const isLeftOut = (name: string, listed: string, found: readonly (Secret | null)[]): boolean => {
+    const path = join(directory, name)
+    const reasons = found.filter((one) => one !== null)
+    const weak = reasons.find(({ certainty }) => certainty === 'unlikely')
+    const others = reasons.filter(({ certainty }) => certainty !== 'unlikely')
+    const reason = site
+      ? strongest(others.filter((one) => !list.asksFor(listed, one)))
+      : reasonAgainstAsset(path, others[0], list.names(listed), warnings)
+    if (reason !== undefined) left.set(name, reason)
+    else if (weak && !list.names(listed)) lookalikes.push(lookalikeWarning(name, weak))
+    return reason !== undefined
+  }
   const guards: string[] = []
   const isIgnored = (name: string): boolean => {
     const path = join(directory, name)
@@ -122,29 +137,59 @@ function publishedIn(
     if (isForeignGuard(name)) guards.push(name)
     // A symbolic link may lead nowhere, or to itself.
     if (!existsSync(path) || site?.isExpected(name)) return true
-    const reason = site
-      ? strongest(site.reasonsAgainst(name).filter((one) => !list.asksFor(listed, one)))
-      : reasonAgainstAsset(path, list.names(listed), warnings)
-    if (reason !== undefined) left.set(name, reason)
-    return reason !== undefined
+    return isLeftOut(name, listed, site?.reasonsAgainst(name) ?? [secretByName(path)])
   }
-  const sizes = new Map<string, number>()
-  for (const [name, sizeBytes] of walk(directory, '', isIgnored, touch)) {
-    // The caller refuses so many files, so the rest need not be read.
-    if (sizes.set(name, sizeBytes).size > FILES_MAX) return sizes
-  }
-  for (const [name, reason] of site?.withheldOf([...sizes.keys()]) ?? []) {
+  const all = walk(directory, '', isIgnored, touch)
+  const unread = withinLimits(directory, all, HOPELESS_FACTOR, () => true)
+  const kept = withinLimits(directory, unread, 1, (name) => {
+    const reasons = site?.reasonsIn(name) ?? [secretInFile(join(directory, name))]
+    return !isLeftOut(name, name, reasons)
+  })
+  for (const [name, reason] of site?.withheldOf([...kept.keys()]) ?? []) {
     left.set(name, reason)
-    sizes.delete(name)
+    kept.delete(name)
   }
-  list.refuseSlips([...sizes.keys()])
-  warnings.push(...checkForeignGuards(directory, guards, [...sizes.keys()]))
-  const packed = [...sizes.keys()].filter((name) => UNSEARCHED.test(name) && !list.names(name))
+  const names = [...kept.keys()]
+  list.refuseSlips(names)
+  warnings.push(...checkForeignGuards(directory, guards, names))
+  warnings.push(...lookalikes.slice(0, NAMES_SHOWN_MAX))
+  if (lookalikes.length > NAMES_SHOWN_MAX)
+    warnings.push(`${lookalikes.length - NAMES_SHOWN_MAX} more files have such text`)
+  const packed = names.filter((name) => UNSEARCHED.test(name) && !list.names(name))
   if (packed.length > 0)
     warnings.push(
       `these archives are published, but cannot be searched for secrets: ${packed.slice(0, NAMES_SHOWN_MAX).join(', ')}. To end this warning, name each in ${IGNORE_FILE}, with a ! before it to publish it`,
     )
   warnings.push(...reportOf(left, directory))
+  return names
+}
+
+/**
+ * Returns the size of each file that is kept, by its name. Throws UsageError as soon as they exceed
+ * `factor` times a limit.
+ */
+function withinLimits(
+  directory: string,
+  files: Iterable<readonly [name: string, sizeBytes: number]>,
+  factor: number,
+  isKept: (name: string) => boolean,
+): Map<string, number> {
+  const sizes = new Map<string, number>()
+  let totalBytes = 0
+  for (const [name, sizeBytes] of files) {
+    if (!isKept(name)) continue
+    if (sizeBytes > Math.min(factor * FILE_BYTES_MAX, SEARCHED_BYTES_MAX)) {
+      throw oversized(
+        `${join(directory, name)} has ${sizeBytes} bytes; an asset has at most ${FILE_BYTES_MAX / MIB} MiB`,
+      )
+    }
+    sizes.set(name, sizeBytes)
+    totalBytes += sizeBytes
+    if (sizes.size > factor * FILES_MAX || totalBytes > factor * TOTAL_BYTES_MAX) {
+      const limit = `${FILES_MAX} files and ${TOTAL_BYTES_MAX / MIB} MiB`
+      throw oversized(`${directory} is too large; a function has at most ${limit} of assets`)
+    }
+  }
   return sizes
 }
 
@@ -158,11 +203,11 @@ function strongest(reasons: readonly Secret[]): Secret | undefined {
  */
 function reasonAgainstAsset(
   path: string,
+  secret: Secret | undefined,
   isNamed: boolean,
   warnings: string[],
 ): Secret | undefined {
-  const secret = secretAt(path)
-  if (secret === null) return undefined
+  if (secret === undefined) return undefined
   if (secret.certainty !== 'possible' && !isNamed) return { ...secret, certainty: 'likely' }
   if (secret.certainty === 'certain' || !isNamed)
     warnings.push(`${path} is published, but holds ${secret.what}: list it in ${IGNORE_FILE}`)
@@ -172,7 +217,9 @@ function reasonAgainstAsset(
 function reportOf(left: ReadonlyMap<string, Secret>, folder: string): string[] {
   const ignoreFile = relative('', join(folder, IGNORE_FILE))
   return [true, false].flatMap((isCertain) => {
-    const all = [...left].filter(([, reason]) => (reason.certainty === 'certain') === isCertain)
+    const all = [...left]
+      .filter(([, reason]) => (reason.certainty === 'certain') === isCertain)
+      .sort(([one], [other]) => (one < other ? -1 : 1))
     const names = all.slice(0, NAMES_SHOWN_MAX).map(([name, { what }]) => `${name} (${what})`)
     if (all.length > names.length) names.push(`and ${all.length - names.length} more`)
     const unless = isCertain ? '' : `, unless ${ignoreFile} has a line !NAME`

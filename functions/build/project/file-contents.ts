@@ -71,10 +71,15 @@ function* entriesOfZip(bytes: Buffer, path: string): Generator<Entry> {
     const nameEnd = at + ZIP_HEAD_BYTES + bytes.readUInt16LE(at + 26)
     const [start, size] = [nameEnd + bytes.readUInt16LE(at + 28), bytes.readUInt32LE(at + 18)]
     const isDeflated = bytes.readUInt16LE(at + 8) === 8
-    const data = bytes.subarray(start, size === 0 && isDeflated ? undefined : start + size)
+    const next = bytes.indexOf(ZIP_ENTRY, start + size)
+    // The data may have the mark of an entry by chance. But if every entry were inflated up to the
+    // archive's end, the time would be quadratic.
+    const limit = next === -1 ? -1 : bytes.indexOf(ZIP_ENTRY, next + 1)
+    const end = size > 0 || !isDeflated ? start + size : limit === -1 ? bytes.length : limit
+    const data = bytes.subarray(start, end)
     const name = bytes.toString('latin1', at + ZIP_HEAD_BYTES, nameEnd)
     yield [`${path}/${name}`, isDeflated ? unpacked(inflateRawSync, data) : data]
-    at = bytes.indexOf(ZIP_ENTRY, start + size)
+    at = next
   }
 }
 

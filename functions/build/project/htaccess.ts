@@ -61,7 +61,8 @@ export function scopesIn(path: string): Scope[] {
       open.push({ ...within, isConditional: within.isConditional || isConditional })
     }
   }
-  // `AuthType` only says how to ask for a password. If the file has a `Require`, that says for what.
+  // `AuthType` only says how to ask for a password. If the file has a `Require`, that says for
+  // what.
   const isForAll = !lines.some(({ text }) => /^Require\s/i.test(text))
   return scopes.map((scope) =>
     isForAll || scope.lines.some(({ text }) => REQUIRE.test(text))

@@ -106,10 +106,10 @@ export class IgnoreList {
   #readingsOf(raw: string): string[][] {
     const bare = raw
       .replaceAll(/\p{Cf}/gu, '')
-      .replace(/\s+(#|\/\/).*/, '')
+      .replace(/\s(#|\/\/).*/, '')
       .replaceAll(/[^\S ]/g, ' ')
       .replaceAll(
-        /^(\s*- )?[\s"'`\u2018\u2019\u201c\u201d]*|[\s"'`\u2018\u2019\u201c\u201d,;]+$/g,
+        /^(\s*- )?[\s"'`\u2018\u2019\u201c\u201d]*|(?<![\s"'`\u2018\u2019\u201c\u201d,;])[\s"'`\u2018\u2019\u201c\u201d,;]+$/g,
         '',
       )
     const path = bare
@@ -118,13 +118,13 @@ export class IgnoreList {
       .replace(`${resolve(this.#folder)}/`, '/')
     const [first, ...rest] = path.replace(/^\//, '').split('/')
     const inner = first === basename(resolve(this.#folder)) ? `/${rest.join('/')}` : path
-    const [, before = '', choices, after = ''] = /^(.*)\{(.*,.*)\}(.*)$/.exec(path) ?? []
+    const [, before = '', choices, after = ''] = /^(.*)\{([^{},]*,[^{}]*)\}(.*)$/.exec(path) ?? []
     const readings = [
       ...[bare, path, inner, path.replace(/\/$/, ''), path.replaceAll(MISREAD, '?')].map((one) => [
         one,
       ]),
       [path.replaceAll(/[[\]]/g, '\\$&')],
-      path.split(/\s*[,;]\s*|\s+/),
+      path.split(/[\s,;]+/),
       ...(choices?.split(',').map((one) => [before + one.trim() + after]) ?? []),
     ]
     const isPattern = (one: string): boolean => /[^/]/.test(one) && one !== raw

@@ -1,7 +1,7 @@
 /** Recognises the files and folders that hold secrets, by name and by content (rule 68). */
 
-import { createPrivateKey } from 'node:crypto'
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { createPrivateKey, createPublicKey } from 'node:crypto'
+import { closeSync, existsSync, openSync, readFileSync, readSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { hasBackupKey } from '../../../backup/new-key.ts'
 import { CONFIG_FILE } from '../../../backup/target.ts'
@@ -12,22 +12,33 @@ export interface Secret {
   readonly what: string
   /**
    * `likely` content has the form of a secret that raft-p2p gives out. A `possible` one is often
-   * harmless, as a manual that quotes a sample key is.
+   * harmless, as a presentation named `talk.key` is. An `unlikely` one merely looks like a secret,
+   * as a sample in a manual does: it is published with a warning, unless it is one of the cluster's
+   * own (own-secrets.ts).
    */
-  readonly certainty: 'certain' | 'likely' | 'possible'
+  readonly certainty: 'certain' | 'likely' | 'possible' | 'unlikely'
 }
 
-const VARIABLES = /^\.env|^\.dev\.vars|\.env$/i
+const VARIABLES = /^\.env|^\.dev\.vars/i
 const TOPIC_NAME = /(^|\.)(topic|invitation)(\.txt)?$|[_-]topic(\.txt)?$/i
 const KEY_NAME = /\.(key|pem|p8|p12|pfx|ppk|jks|keystore)$|^id_(rsa|dsa|ecdsa|ed25519)$/i
 const PAGE_OR_CODE = /\.(html?|[cm]?js|map|wasm|pdf)$/i
+const MANUAL = /\.(mdx?|markdown|rst|adoc)$/i
+/** Random digits alone may be a key or a hash, so the name of their file decides. */
+const SECRET_NAME =
+  /secret|passw|credential|invit|topic|backup|admin|tokens?(?![a-z])|(?<![a-z])(api)?keys?(?![a-z])/i
+const HASH_NAME =
+  /version|build|commit|revision|release|latest|etag|digest|hash|checksum|fingerprint|integrity|manifest|verif|(?<![a-z])(id|rev|sha\d*)(?![a-z])/i
 const CHECKSUM_OR_PROOF = /(sha\d*|sums?|hash)(\.txt)?$|\/\.well-known\//i
 /** No command prints these characters beside a token, but hardly a page or script lacks them. */
 const SYNTAX = /[<(;]|=\s*["'`{]|\bexport default\b/
 
 /** A library for cryptography has the first line too, but no key after it. */
-const PRIVATE_KEY =
-  /-----BEGIN [A-Z\d ]{0,20}PRIVATE KEY( BLOCK)?-----(\s*$|(\s|\\[rn])+[A-Za-z\d+/])|^PuTTY-User-Key-File-|AGE-SECRET-KEY-1[A-Z\d]{58}/
+const PEM_KEY =
+  /-----BEGIN [A-Z\d ]{0,20}PRIVATE KEY(?: BLOCK)?-----(?=(?:\s|\\[rn]){1,999}[A-Za-z\d+/])(.*?)(?=-----|$)/gs
+/** The shortest key in PEM, for Ed25519, has 64 characters. */
+const PEM_CHARS_MIN = 64
+const OTHER_KEY = /^PuTTY-User-Key-File-|AGE-SECRET-KEY-1[A-Z\d]{58}/
 const PUBLIC_KEY = /-----BEGIN (CERTIFICATE|[A-Z ]{0,20}PUBLIC KEY)/
 /** A random topic has one letter case, unlike a piece of base64. */
 const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58}|rp1phrase:[\w%])/
@@ -42,44 +53,85 @@ const ROLE_TOKEN = new RegExp(
 /** A word of one letter case is rather a name or a checksum. */
 const BARE_TOKEN = new RegExp(String.raw`^["']?(?=.*[a-z])(?=.*[A-Z])(${TOKEN})["']?\s*$`, 'm')
 
-/** What the nodes store, and what the commands print, apart from tokens. */
+/** An invitation with a self-chosen topic, which is any text. */
+const BARE_INVITATION = /^[^\n]+\.[\da-f]{32}\s*$/
+/** The cache of self-chosen topics, which looks like a list of files with their hashes. */
+const TOPIC_CACHE = /^\[\["((?:[^"\\]|\\.){1,65536})","[\da-f]{64}"\]/
+const FILE_NAME = /^[\w./@~-]+\.[a-z\d]{2,5}$/
+/**
+ * A derived S3 secret has 40 hex digits. A chosen one, or one of AWS, is known only by the lines
+ * around it.
+ */
+const S3_FORMS = [
+  /secret_?(access_?)?key["']?\s*[=:]\s*["']?[\da-f]{40}\b/i,
+  /endpoint(_url)? ?= ?\S{1,999}\s+((export aws_(default_)?)?region ?= ?'?us-east-1'?\s+){1,2}(export )?(aws_)?access_key_id ?=/i,
+  /us-east-1'?\s+(export )?(aws_)?access_key_id ?= ?'?A[KS]IA(?!\w{0,16}EXAMPLE)/i,
+  /"secretKey":\s*"(?:[^"\\]|\\.){1,999}",\s*"region":\s*"us-east-1",\s*"endpoints"/,
+]
+/** Every manual of an S3 client has such lines. */
+const S3_SAMPLE = /region ?= ?'?us-east-1'?\s+(export )?(aws_)?access_key_id ?=/i
+const NODE_KEY = /"secretKey":\s*"([\da-f]{64})([\da-f]{64})"/g
+/** Each check costs a key derivation. */
+const NODE_KEYS_CHECKED_MAX = 100
+const ED25519_IN_PKCS8 = '302e020100300506032b657004220420'
+
+/**
+ * What the nodes store, and what the commands print, apart from tokens and S3 keys. Each pattern
+ * must take linear time, because a file may be one line of 32 MiB.
+ */
 const FORMS: readonly (readonly [what: string, Secret['certainty'], RegExp])[] = [
   ["a cluster's snapshot", 'certain', /RP2SNP\r\n/],
   ["a node's log", 'certain', /RP2WAL\r\n/],
-  ["a node's key", 'certain', /"secretKey":\s*"[\da-f]{128}"/],
-  ['a topic', 'certain', /^\[\["(?:[^"\\]|\\.)+","[\da-f]{64}"\]/],
-  ['saved contexts', 'certain', /^\{\s*"current":[^[]*"contexts":\s*\[/],
-  ["a node's chunks", 'likely', /^RP[CI]1/],
+  ['saved contexts', 'certain', /^\{\s*"current":[^[]*"contexts":\s*\[.*?"flags":\s*\{/s],
+  ["a node's chunks", 'likely', /^RP[CI]1.{0,28}[^\s -~]/s],
   ["a node's log", 'likely', /^(segment \S+ |\{"type":"segment",).*\bstorageId\b/],
   ['an export of keys', 'likely', /^\{"format":"raft-p2p-keys"/],
+  ['an invitation', 'likely', /^[^\n]+\.[\da-f]{32}\.i[\da-f]{32}\s*$/],
   [
     'an invitation',
     'likely',
-    /^(\{\s*"invite":\s*")?[^\n]+\.[\da-f]{32}(\.i[\da-f]{32})?(\s*$|",\s*"clusterId")/,
-  ],
-  ['S3 keys', 'likely', /secret_?(access_?)?key["']?\s*[=:]\s*["']?[\da-f]{40}\b/i],
-  [
-    'S3 keys',
-    'likely',
-    /region ?= ?'?us-east-1'?\s+(export )?(aws_)?access_key_id ?=.*\s+(export )?(aws_)?secret_access_key|"secretKey":\s*".+",\s*"region":\s*"us-east-1",\s*"endpoints"/i,
+    /^\{\s*"invite":\s*"[^\n]+\.[\da-f]{32}(\.i[\da-f]{32})?",\s*"clusterId"/,
   ],
 ]
 const KEY_BYTES_MAX = 16 * 1024
 /** A larger file cannot be deployed anyway. */
-const SEARCHED_BYTES_MAX = 32 * 2 ** 20
+export const SEARCHED_BYTES_MAX = 32 * 2 ** 20
+/** Babylon.js keeps textures in files named `*.env`, which begin with these bytes. */
+const TEXTURE = Buffer.from('86168796f6d69636', 'hex')
 
 /** Follows a symbolic link, but judges only the last name in `path`. */
 export function secretAt(path: string): Secret | null {
+  return secretByName(path) ?? secretInFile(path)
+}
+
+/** Judges a file by its name, and a folder also by the names in it. */
+export function secretByName(path: string): Secret | null {
   const name = basename(path)
-  if (VARIABLES.test(name)) return { what: 'local variables', certainty: 'certain' }
+  if (VARIABLES.test(name) || (/\.env$/i.test(name) && !isTexture(path)))
+    return { what: 'local variables', certainty: 'certain' }
   if (name.toLowerCase() === '.git') return { what: 'a Git repository', certainty: 'certain' }
-  const stat = statSync(path, { throwIfNoEntry: false })
-  if (stat?.isFile() && stat.size <= SEARCHED_BYTES_MAX) return secretInFile(path)
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return null
   const has = (entry: string): boolean => existsSync(join(path, entry))
   if (has(CONFIG_FILE) || has(`${CONFIG_FILE}.copy`))
     return { what: 'backups', certainty: 'certain' }
   const isData = has('identity.json') && ['wal', 'topic', 'lock', 'endpoint.json'].some(has)
   return isData ? { what: 'a data directory', certainty: 'certain' } : null
+}
+
+function isTexture(path: string): boolean {
+  const head = Buffer.alloc(TEXTURE.length)
+  try {
+    if (!statSync(path).isFile()) return false
+    const file = openSync(path, 'r')
+    try {
+      readSync(file, head)
+    } finally {
+      closeSync(file)
+    }
+  } catch {
+    // A file that cannot be read is left out by its name.
+  }
+  return head.equals(TEXTURE)
 }
 
 /** Whether the content is a page or a script, which may need a token to reach the cluster. */
@@ -88,14 +140,20 @@ export function isProgram({ path, text }: Content): boolean {
 }
 
 /** An archive of source code often has sample keys, so it can always be requested by name. */
-function secretInFile(path: string): Secret | null {
+export function secretInFile(path: string): Secret | null {
+  const stat = statSync(path, { throwIfNoEntry: false })
+  if (!stat?.isFile() || stat.size > SEARCHED_BYTES_MAX) return null
   const [own = null, ...packed] = contentsOf(readFileSync(path), path).map(secretIn)
-  if (own !== null && own.certainty !== 'possible') return own
-  const inside = packed.find((one) => one !== null && one.certainty !== 'possible')
-  return inside ? { ...inside, certainty: 'likely' } : own
+  const isStrong = (one: Secret | null): boolean =>
+    one?.certainty === 'certain' || one?.certainty === 'likely'
+  if (isStrong(own)) return own
+  const inside = packed.find(isStrong)
+  if (inside) return { ...inside, certainty: 'likely' }
+  const weak = packed.find((one) => one !== null)
+  return own ?? (weak ? { ...weak, certainty: 'unlikely' } : null)
 }
 
-function secretIn(content: Content): Secret | null {
+export function secretIn(content: Content): Secret | null {
   const { path, bytes, text } = content
   const name = basename(path)
   const isSmall = bytes.length <= KEY_BYTES_MAX
@@ -104,19 +162,71 @@ function secretIn(content: Content): Secret | null {
   if (hasBackupKey(text)) return { what: 'the key of backups', certainty: 'certain' }
   const [what, certainty] = FORMS.find(([, , form]) => form.test(text)) ?? []
   if (what && certainty) return { what, certainty: isProgram(content) ? 'likely' : certainty }
-  if (PRIVATE_KEY.test(text) || (isSmall && (isDerKey(bytes) || isJsonKey(text))))
+  const nodeKeys = [...text.matchAll(NODE_KEY)]
+  if (nodeKeys.length > NODE_KEYS_CHECKED_MAX || nodeKeys.some(isKeyPair))
+    return { what: "a node's key", certainty: isProgram(content) ? 'likely' : 'certain' }
+  const [, cached] = TOPIC_CACHE.exec(text) ?? []
+  if (cached !== undefined && (!FILE_NAME.test(cached) || SECRET_NAME.test(name)))
+    return { what: 'a topic', certainty: 'certain' }
+  const hasS3Keys = S3_FORMS.some((form) => form.test(text))
+  if (hasS3Keys && !isProgram(content) && !MANUAL.test(name))
+    return { what: 'S3 keys', certainty: 'likely' }
+  const pems = [...text.matchAll(PEM_KEY)].map(([, body = '']) => body)
+  if (
+    pems.some(isWholeKey) ||
+    OTHER_KEY.test(text) ||
+    (isSmall && (isDerKey(bytes) || isJsonKey(text)))
+  )
     return { what: 'a private key', certainty: isPage ? 'possible' : 'certain' }
   if (!isProgram(content) && (USER_TOKEN.test(text) || ROLE_TOKEN.test(text)))
     return { what: 'a token', certainty: 'likely' }
-  // A file that proves the ownership of a site is often named after its content.
-  const [, token = name] = (isSmall && BARE_TOKEN.exec(text)) || []
-  const [, key = name] = (isSmall && HEX_KEY.exec(text)) || []
-  const isProof = CHECKSUM_OR_PROOF.test(path)
-  if (!isProof && !name.includes(token)) return { what: 'probably a token', certainty: 'likely' }
-  if (!isProof && !name.includes(key)) return { what: 'probably a key', certainty: 'likely' }
+  const bare = isSmall ? bareSecretIn(content) : null
+  if (bare !== null && bare.certainty !== 'unlikely') return bare
   if (TOPIC_NAME.test(name)) return { what: 'probably a topic', certainty: 'possible' }
-  const isKey = KEY_NAME.test(name) && !PUBLIC_KEY.test(text)
-  return isKey ? { what: 'probably a key', certainty: 'possible' } : null
+  if (KEY_NAME.test(name) && !PUBLIC_KEY.test(text))
+    return { what: 'probably a key', certainty: 'possible' }
+  if (hasS3Keys || S3_SAMPLE.test(text)) return { what: 'S3 keys', certainty: 'unlikely' }
+  if (pems.length + nodeKeys.length > 0) return { what: 'a private key', certainty: 'unlikely' }
+  return cached === undefined ? bare : { what: 'a topic', certainty: 'unlikely' }
+}
+
+export function mentionsS3Keys(text: string): boolean {
+  return S3_SAMPLE.test(text) || S3_FORMS.some((form) => form.test(text))
+}
+
+/** A node's secret key is its seed and its public key. A sample has any digits. */
+function isKeyPair([, seed, publicKey = '']: RegExpMatchArray): boolean {
+  const key = Buffer.from(ED25519_IN_PKCS8 + seed, 'hex')
+  const derived = createPublicKey(createPrivateKey({ key, type: 'pkcs8', format: 'der' }))
+  return derived.export({ type: 'spki', format: 'der' }).toString('hex').endsWith(publicKey)
+}
+
+/** A manual cuts its sample short, or has a placeholder in its place. */
+function isWholeKey(body: string): boolean {
+  return body.length >= PEM_CHARS_MIN && !/\.\.\.|\xe2\x80\xa6/.test(body.slice(0, KEY_BYTES_MAX))
+}
+
+/** Finds a secret without a mark of its own, as a command writes it into a file. */
+function bareSecretIn({ path, text }: Content): Secret | null {
+  const name = basename(path)
+  const found = (what: string, otherwise: Secret['certainty']): Secret => {
+    if (SECRET_NAME.test(name)) return { what: `probably ${what}`, certainty: 'likely' }
+    const certainty = HASH_NAME.test(name) ? 'unlikely' : otherwise
+    return { what: certainty === 'unlikely' ? what : `probably ${what}`, certainty }
+  }
+  if (BARE_INVITATION.test(text)) return found('an invitation', 'unlikely')
+  if (CHECKSUM_OR_PROOF.test(path)) return null
+  // A file that proves the ownership of a site is often named after its content.
+  const [, token = name] = BARE_TOKEN.exec(text) ?? []
+  if (!name.includes(token)) return found('a token', 'unlikely')
+  const [, key = name] = HEX_KEY.exec(text) ?? []
+  // The cluster does not tell the key of its backups, so no comparison can follow.
+  return name.includes(key) ? null : found('a key', 'possible')
+}
+
+/** Returns the warning about a file that is `unlikely` to hold a secret. */
+export function lookalikeWarning(name: string, { what }: Secret): string {
+  return `${name} has text that looks like ${what}. If that is a real secret, remove it, or list the file in .assetsignore`
 }
 
 function isJsonKey(text: string): boolean {

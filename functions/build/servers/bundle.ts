@@ -53,7 +53,7 @@ import { serverClass } from ${specifierOf(ADAPTER)}
 import program from ${specifierOf(PROGRAM)}
 export { default } from ${specifierOf(ADAPTER)}
 export const ${SERVER_CLASS} = serverClass(facts, workers, program)`
-const ASSIGNED = /(?<=^[ \t]*|\bfor ?\()[A-Za-z_$][\w$]*(?= ?=[^=>]| in | of )/gm
+const ASSIGNED = /(?=[A-Za-z_$])(?<=^[ \t]*|\bfor ?\()[A-Za-z_$][\w$]*(?= ?=[^=>]| in | of )/gm
 
 /** Throws as `compile` does. */
 export async function serverCode(

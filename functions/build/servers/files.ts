@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path'
 import { UsageError } from '../../../base/command-error.ts'
 import type { Text } from '../../../base/pure/advice.ts'
 import { IGNORE_FILE, IgnoreList } from '../project/ignore-list.ts'
-import { secretAt } from '../project/secret-files.ts'
+import { lookalikeWarning, type Secret, secretAt } from '../project/secret-files.ts'
 import type { Touch } from '../project/wrangler-file.ts'
 import { upwardsFrom } from './manifests.ts'
 import type { Server } from './server.ts'
@@ -17,6 +17,11 @@ interface Search {
   readonly sources: Sources
   readonly roomBytes: number
   readonly touch: Touch
+}
+
+/** A search may visit a file once for each package, and reads it only the first time. */
+interface Reading extends Search {
+  readonly secrets: Map<string, Secret | null>
 }
 
 interface Found {
@@ -32,7 +37,8 @@ const NAME = /(?<=['"`/])[^'"`/\n$]+(?=['"`/$])/g
 const IN_PACKAGE = /\bnode_modules\/[\w@][\w@./-]*/g
 
 /** Adds to `warnings`, and throws UsageError. */
-export function projectFiles(search: Search, warnings: Set<Text>): string[] {
+export function projectFiles(given: Search, warnings: Set<Text>): string[] {
+  const search: Reading = { ...given, secrets: new Map() }
   const { root, server, sources, roomBytes } = search
   const code = [...sources.own.values()].join('\n')
   const ofPackages = [
@@ -61,7 +67,7 @@ export function projectFiles(search: Search, warnings: Set<Text>): string[] {
 }
 
 /** Adds the files that may be read package by package, and names the packages without room. */
-function collectWhatFits(search: Search, needed: readonly string[]): Found | null {
+function collectWhatFits(search: Reading, needed: readonly string[]): Found | null {
   const starts = [...needed]
   let found = collect(search, starts)
   if (found === null) return null
@@ -93,7 +99,7 @@ function namedIn(code: string, { root, sources }: Search): string[] {
 
 /** Returns null if the files below `starts` exceed a limit. */
 function collect(
-  { root, server, sources, roomBytes, touch }: Search,
+  { root, server, sources, roomBytes, touch, secrets }: Reading,
   starts: string[],
 ): Found | null {
   // Nitro builds the program and its public files into a hidden folder.
@@ -113,8 +119,11 @@ function collect(
     const asRule = stat.isDirectory() ? `${name}/` : name
     if (name.startsWith('..') || (name !== '' && ignored.ignores(asRule))) return true
     touch(path)
-    const secret = secretAt(real)
-    if (secret !== null && !ignored.asksFor(asRule, secret))
+    if (!secrets.has(real)) secrets.set(real, secretAt(real))
+    const secret = secrets.get(real) ?? null
+    const isLookalike = secret?.certainty === 'unlikely'
+    if (isLookalike && !ignored.names(asRule)) found.notes.push(lookalikeWarning(name, secret))
+    if (secret !== null && !isLookalike && !ignored.asksFor(asRule, secret))
       found.notes.push(
         `${name} is not deployed, because it holds ${secret.what}${secret.certainty === 'certain' ? '' : `. To deploy it, add the line !${name.replace(/[*?\\]/g, '\\$&')} to ${IGNORE_FILE}`}`,
       )

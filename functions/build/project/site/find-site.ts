@@ -18,7 +18,7 @@ export const USUAL_OUTPUTS = [...BUILT, '.', 'public', 'static']
 const BUNDLER = /\b(vite|parcel|react-scripts|vue-cli-service|ng|rsbuild) build\b/
 /** A browser cannot run these scripts, unless the page brings Babel along. */
 const UNBUILT_PAGE =
-  /<script(?![^>]*babel)[^>]*\ssrc=["']?[\w./-]+\.(tsx?|jsx)["'\s>]|="%PUBLIC_URL%/
+  /<script(?![^<>]*babel)[^<>]*\ssrc=["']?[\w./-]+\.(tsx?|jsx)["'\s>]|="%PUBLIC_URL%/
 const BINDING_FLAGS = { kv: 'kv_namespaces', d1: 'd1_databases', r2: 'r2_buckets' }
 
 export async function pagesProjectAt(path: string, touch: Touch): Promise<Translation | null> {

@@ -1,11 +1,11 @@
 /** Decides which files of a site are published, and says which are not. */
 
-import { lstatSync, realpathSync, statSync } from 'node:fs'
+import { lstatSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, parse, relative } from 'node:path'
 import { UsageError } from '../../../../base/command-error.ts'
 import { type AssetFiles, assetFilesIn } from '../asset-files.ts'
 import { sourceText } from '../project-text.ts'
-import { type Secret, secretAt } from '../secret-files.ts'
+import { type Secret, secretByName, secretInFile } from '../secret-files.ts'
 import type { Touch } from '../wrangler-file.ts'
 
 export interface Withheld {
@@ -18,6 +18,7 @@ export interface Withheld {
 }
 
 const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
+const PROBABLY_SERVER: Secret = { what: 'probably server code', certainty: 'possible' }
 /** These are no assets by convention, so nobody needs to be told. */
 const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
@@ -29,11 +30,22 @@ const OF_A_SERVER =
 /** Throws UsageError. */
 export function siteFilesIn(folder: string, withheld: Withheld, touch: Touch): AssetFiles {
   const root = realpathSync(folder)
-  const secret = secretAt(root)
+  const secret = secretByName(root)
   if (secret !== null) throw new UsageError(`${folder} must be a site, but is ${secret.what}`)
   return assetFilesIn(root, touch, {
     isExpected: (name) => EXPECTED.test(name),
     reasonsAgainst: (name) => reasonsAgainst(join(root, name), root, withheld),
+    reasonsIn(name) {
+      const path = join(root, name)
+      // A symbolic link is also judged by the name of its target.
+      const paths = lstatSync(path).isSymbolicLink() ? [path, realpathSync(path)] : [path]
+      return paths
+        .flatMap((one) => [
+          secretInFile(one) ?? [],
+          looksLikeServer(one, root) ? PROBABLY_SERVER : [],
+        ])
+        .flat()
+    },
     withheldOf(names) {
       const paths = onlyForTheServer(
         names.map((name) => `/${name}`),
@@ -68,19 +80,18 @@ function reasonAt(path: string, root: string, { code, topicFile }: Withheld): Se
   const [name, real] = [basename(path), realpathSync(path)]
   if (real === topicFile) return { what: 'a topic', certainty: 'certain' }
   if (code.includes(real) || /^_worker\.[cm]?[jt]s\b/i.test(name)) return SERVER_CODE
-  const secret = secretAt(path)
+  const secret = secretByName(path)
   if (secret !== null) return secret
   if (name[0] === '.' && name !== '.well-known') return { what: 'hidden', certainty: 'possible' }
-  if (looksLikeServer(path, root)) return { what: 'probably server code', certainty: 'possible' }
+  if (/\.php$/i.test(name)) return PROBABLY_SERVER
   const isTooling = OF_THE_PROJECT.test(relative(root, path))
   return isTooling ? { what: 'part of the project', certainty: 'possible' } : null
 }
 
 /** Finds a server that no script starts, and that was therefore not recognised as the project. */
 function looksLikeServer(path: string, root: string): boolean {
-  if (/\.php$/i.test(path)) return true
   const isCandidate = /^((api|server|backend|src)\/)?[^/]+\.[cm]?[jt]s$/.test(relative(root, path))
-  return isCandidate && statSync(path).isFile() && OF_A_SERVER.test(sourceText(path))
+  return isCandidate && OF_A_SERVER.test(sourceText(path))
 }
 
 /** Returns the server's modules that no published page or script names, directly or not. */

@@ -3,16 +3,17 @@
 /** No kind of deploy publishes the output of a command that gives out a secret (rule 68). */
 import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { planOf } from '../../../../functions/build/project/plan.ts'
-import { projectFiles } from '../../../../functions/build/servers/files.ts'
-import { Sources } from '../../../../functions/build/servers/sources.ts'
+import { withoutOwnSecrets } from '../../../../functions/deploy/own-secrets.ts'
+import { accessOf } from '../../../../functions/host/access.ts'
 import { freePort } from '../../../support/free-port.ts'
 import { cleanUp, http, raft, temporaryDirectory } from '../../../support/process/harness.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
+import { builtCompiler, publishedBy } from '../../../support/published-files.ts'
 import { type AppNode, startApps } from '../workerd/app-cluster.ts'
 
 const S3 = 'bucket access photos'
@@ -35,6 +36,8 @@ const HARMLESS = {
   'keys.json': { keys: [{ kty: 'EC', x: 'rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ' }] },
   'a.sha256': 'ab'.repeat(32),
   'manual.txt': 'aws_secret_access_key = YOUR_KEY\nRAFT_P2P_TOKEN=...',
+  'verification.txt': 'rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ\n',
+  'sample.html': `<pre>secret_access_key = ${'ab'.repeat(20)}</pre>`,
   'manual.txt.gz': gzipSync('raft-p2p token --role admin'),
 }
 
@@ -74,17 +77,18 @@ test.after(cleanUp)
 
 async function publishedOf(path: string): Promise<string[]> {
   const request = { path, name: 'a', environment: null, mode: 'production', touch() {} } as const
-  const { server, assetFiles } = await planOf(request)
-  const search = { root: path, sources: new Sources(), roomBytes: 1e7, touch() {} }
-  return server
-    ? projectFiles({ ...search, server }, new Set()).map((one) => relative(path, one))
-    : Object.keys(assetFiles?.manifest.files ?? {}).map((one) => one.slice(1))
+  const { planOf, codeFor } = await builtCompiler()
+  const plan = await planOf(request)
+  const code = await codeFor(plan, 'workerd')
+  const searched = await asAdmin(app.node, async (client) =>
+    withoutOwnSecrets(await accessOf(client), plan, code),
+  )
+  return publishedBy(searched.plan, searched.code)
 }
 
 test('each output is left out, under any name, in UTF-16 and in an archive', async () => {
   const files: Record<string, Buffer> = {}
-  for (const [what, bytes] of outputs) {
-    const stem = what.replaceAll(/\W+/g, '-')
+  for (const [stem, bytes] of [...outputs.values()].entries()) {
     const text = `\ufeff${bytes.toString('latin1').replaceAll(/\r?\n/g, '\r\n')}`
     const folder = writeFiles(temporaryDirectory(), { a: 'harmless', b: bytes })
     Object.assign(files, {
@@ -105,13 +109,29 @@ test('each output is left out, under any name, in UTF-16 and in an archive', asy
   }
 })
 
+test("the cluster's S3 keys and invitation are told from a sample", async () => {
+  const { clusterId } = JSON.parse(`${outputs.get('invite --json')}`)
+  const files = {
+    'a.html': `<pre>${outputs.get(S3)}</pre>`,
+    'b.md': `# Our setup\n${outputs.get('an own S3 secret')}`,
+    'c.txt': `a phrase of our own.${clusterId}\n`,
+  }
+  for (const [kind, own] of Object.entries(KINDS)) {
+    const folder = writeFiles(temporaryDirectory(), { ...files, ...HARMLESS, ...own })
+    const published = async () => (await publishedOf(folder)).filter((name) => name in files)
+    assert.equal(await published(), [], kind)
+    writeFiles(folder, { '.assetsignore': '!a.html' })
+    assert.equal(await published(), ['a.html'], kind)
+  }
+})
+
 test('a deployed site serves neither a snapshot nor a token, and says so', async () => {
   const files = { a: outputs.get('snapshot'), b: outputs.get('token --role admin') } as ProjectFiles
   const folder = writeFiles(temporaryDirectory(), { ...files, 'index.html': 'home' })
   const port = await freePort()
   const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--port', `${port}`])
   assert.is(code, 0, stderr)
-  assert.match(stderr, /a \(a cluster's snapshot\).*b \(probably a token\)/s)
+  assert.match(stderr, /a \(a cluster's snapshot\).*b \(a token of this cluster\)/s)
   for (const path of ['/a', '/b'])
     assert.is((await http(`http://127.0.0.1:${port}`, path)).text, 'home')
 })

@@ -1,0 +1,155 @@
+/**
+ * Searches what a deploy publishes for the secrets of its cluster (rule 68). Only a comparison
+ * tells such a token from any other 43 characters, or such an S3 key from a sample.
+ */
+
+import { join, relative } from 'node:path'
+import { UsageError } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
+import { callAdmin } from '../../client/admin/call.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { type Content, contentsOf } from '../build/project/file-contents.ts'
+import { IGNORE_FILE, IgnoreList } from '../build/project/ignore-list.ts'
+import type { Plan } from '../build/project/plan.ts'
+import type { Code } from '../build/project/project.ts'
+import { isProgram, mentionsS3Keys, secretIn, USER_TOKEN } from '../build/project/secret-files.ts'
+import type { Access } from '../host/access.ts'
+import { PROJECT_MODULES } from '../workerd/server-program.ts'
+
+interface Published {
+  /** Its key among the assets or the modules. */
+  readonly key: string
+  readonly path: string
+  readonly bytes: () => Uint8Array
+  /** Whether a line of .assetsignore asks for it by name. */
+  readonly isRequested: boolean
+  /** Whether the file may hold a token of this role. */
+  readonly mayHold: (role: string, isProgram: boolean) => boolean
+}
+
+interface Searched {
+  readonly plan: Plan
+  readonly code: Code
+  readonly warnings: readonly string[]
+}
+
+const PARALLEL_CALLS = 8
+
+/**
+ * Leaves out the files that looked like a secret and hold one of the cluster's. A token within
+ * other text gets a warning if the file may hold it, and otherwise throws UsageError.
+ */
+export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code): Promise<Searched> {
+  const files = [...assetsOf(plan), ...filesOfServer(plan, code)]
+  if (files.length === 0) return { plan, code, warnings: [] }
+  const read = await callAdmin(access.client, 'token', { role: 'read' })
+  const tokens = Object.entries({
+    admin: access.adminToken,
+    write: access.writeToken,
+    read: read.token,
+  })
+  const { clusterId } = await access.client.status()
+  let s3Secrets: readonly string[] | undefined
+  const ownSecretIn = async (contents: readonly Content[]): Promise<string | undefined> => {
+    const has = (secret: string): boolean => contents.some(({ text }) => text.includes(secret))
+    if (tokens.some(([, token]) => has(token))) return 'a token'
+    if (has(`.${clusterId}`)) return 'an invitation'
+    if (!contents.some(({ text }) => mentionsS3Keys(text))) return undefined
+    s3Secrets ??= await s3SecretsOf(access)
+    return s3Secrets.some(has) ? 'S3 keys' : undefined
+  }
+  const warnings: string[] = []
+  const left = new Set<string>()
+  for (const { key, path, bytes, isRequested, mayHold } of files) {
+    const contents = contentsOf(Buffer.from(bytes()), path)
+    const what = isRequested ? undefined : await ownSecretIn(contents)
+    if (what !== undefined && contents.some((one) => secretIn(one)?.certainty === 'unlikely')) {
+      warnings.push(`left out: ${path} (${what} of this cluster)`)
+      left.add(key)
+      continue
+    }
+    for (const content of contents) {
+      const [role] = tokens.find(([, token]) => content.text.includes(token)) ?? []
+      if (role !== undefined && !mayHold(role, isProgram(content))) {
+        throw new UsageError(
+          `${path} would be published, but holds the ${role} token of this cluster`,
+          `Remove the token, or list the file in ${IGNORE_FILE}`,
+        )
+      }
+      if (role !== undefined || USER_TOKEN.test(content.text))
+        warnings.push(
+          `${path} is deployed with ${role ? `the ${role}` : "a user's"} token, which all its readers can use`,
+        )
+    }
+  }
+  return { plan: planWithout(plan, left), code: codeWithout(code, left), warnings }
+}
+
+async function s3SecretsOf({ client }: Access): Promise<string[]> {
+  // A revoked user has no keys, and a cluster before 0.3.0 has no users.
+  const noneIfRefused = (error: unknown): null => {
+    if (error instanceof RaftError && ['bad-request', 'unsupported'].includes(error.code))
+      return null
+    throw error
+  }
+  const listed = await callAdmin(client, 'users.list', {}).catch(noneIfRefused)
+  const secrets: string[] = []
+  await inParallel(listed?.users ?? [], PARALLEL_CALLS, async ({ name }) => {
+    const keys = await callAdmin(client, 'buckets.credentials', { user: name }).catch(noneIfRefused)
+    if (keys !== null) secrets.push(keys.secretKey)
+  })
+  return secrets
+}
+
+/** A page needs a token to call the cluster, but never that of an administrator. */
+function assetsOf({ assetFiles, config }: Plan): Published[] {
+  if (assetFiles === null || !config?.assets) return []
+  const { directory } = config.assets
+  const list = new IgnoreList(directory, () => {})
+  const blobs = new Map(assetFiles.blobs.map((blob) => [blob.hash, blob]))
+  return Object.entries(assetFiles.manifest.files).map(([key, { hash }]) => {
+    const isRequested = list.names(key.slice(1))
+    return {
+      key,
+      path: relative('', join(directory, key)),
+      bytes: () => blobs.get(hash)?.bytes() ?? new Uint8Array(0),
+      isRequested,
+      mayHold: (role, isProgram) => role !== 'admin' && (isProgram || isRequested),
+    }
+  })
+}
+
+/** Only the program decides which of its files it serves, and it may need a token itself. */
+function filesOfServer({ server, job }: Plan, { source }: Code): Published[] {
+  if (server === undefined || job === null || source.workerd === undefined) return []
+  const list = new IgnoreList(job.options.root, () => {})
+  return source.workerd.modules
+    .filter(({ type }) => type === 'data')
+    .map(({ name, content }) => ({
+      key: name,
+      path: name,
+      bytes: () => Buffer.from(content, 'base64'),
+      isRequested: list.names(relative(PROJECT_MODULES, name)),
+      mayHold: (role, isProgram) => role !== 'admin' || isProgram || /\.[cm]?tsx?$/.test(name),
+    }))
+}
+
+function planWithout(plan: Plan, keys: ReadonlySet<string>): Plan {
+  if (plan.assetFiles === null || keys.size === 0) return plan
+  const { manifest, blobs } = plan.assetFiles
+  const kept = Object.entries(manifest.files).filter(([key]) => !keys.has(key))
+  const hashes = new Set(kept.map(([, { hash }]) => hash))
+  const assetFiles = {
+    ...plan.assetFiles,
+    manifest: { ...manifest, files: Object.fromEntries(kept) },
+    blobs: blobs.filter(({ hash }) => hashes.has(hash)),
+  }
+  return { ...plan, assetFiles }
+}
+
+function codeWithout(code: Code, keys: ReadonlySet<string>): Code {
+  const { workerd } = code.source
+  if (workerd === undefined) return code
+  const modules = workerd.modules.filter(({ name }) => !keys.has(name))
+  return { ...code, source: { ...code.source, workerd: { ...workerd, modules } } }
+}

@@ -10,7 +10,7 @@ import type { Catalog } from './catalog/catalog.ts'
 import { type Change, FALLBACKS_LEVEL } from './catalog/changes.ts'
 import { type Destination, exceedsQuota } from './catalog/limits.ts'
 import { isAppState } from './catalog/public.ts'
-import { CHUNK_BYTES, KEYS } from './catalog/records.ts'
+import { BLOB_CHUNKS_MAX, CHUNK_BYTES, KEYS } from './catalog/records.ts'
 import { type Layout, layoutOf, takesChunks } from './chunks/placement.ts'
 import { dataThatFits } from './chunks/ranking.ts'
 import { errorOfOutcome, found, ObjectError } from './errors.ts'
@@ -50,6 +50,16 @@ export function isQuorumCramped({ members }: Layout, cramped: readonly number[])
 export function bytesOfPoints(catalog: Catalog): number {
   const keptBytes = catalog.counter(KEYS.keptUsage).bytes
   return catalog.points().reduce((sum, { stored }) => sum + (stored?.size ?? 0), keptBytes)
+}
+
+/** Throws for an upload that has more chunks than the change that commits it can list. */
+export function requireBlobSize(size: number): void {
+  const bytesMax = BLOB_CHUNKS_MAX * CHUNK_BYTES
+  if (size <= bytesMax) return
+  throw new ObjectError(
+    'EntityTooLarge',
+    `one upload may have at most ${bytesMax / 2 ** 30} GiB, but this has ${size} bytes or more; use the multipart upload of an S3 client`,
+  )
 }
 
 /**

@@ -6,7 +6,7 @@
 import { invariant } from '../base/pure/assert.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
-import { admitChange, admitData, refuseHopeless } from './admission.ts'
+import { admitChange, admitData, refuseHopeless, requireBlobSize } from './admission.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type BlobFields,
@@ -296,6 +296,7 @@ export class ObjectStore {
     const check = (catalog: Catalog): void => {
       if (exceedsQuota(catalog, request, size ?? 0)) throw errorOfOutcome('QuotaExceeded')
       requireDone(failureOf(condition, catalog.summary(bucket, key)) ?? 'done')
+      requireBlobSize(size ?? 0)
       refuseHopeless(this.host, catalog, request, size ?? 0)
     }
     const checkCurrent = (): Promise<void> => this.#readIf(bucket, isAllowed, check)

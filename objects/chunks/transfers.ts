@@ -8,10 +8,10 @@ import { inChunks } from '../../base/in-chunks.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
-import { admitData } from '../admission.ts'
+import { admitData, requireBlobSize } from '../admission.ts'
 import { APP_CHUNKS_LEVEL, type BlobFields } from '../catalog/changes.ts'
 import type { Destination } from '../catalog/limits.ts'
-import { BLOB_CHUNKS_MAX, CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
+import { CHUNK_BYTES, chunkName, type Extent } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host } from '../host.ts'
 import type { Copies } from './copies.ts'
@@ -82,12 +82,9 @@ export class Transfers {
         this.#queueOf(share),
         inChunks(source, CHUNK_BYTES),
         async (bytes, index) => {
-          if (index >= BLOB_CHUNKS_MAX)
-            throw new ObjectError(
-              'EntityTooLarge',
-              'one upload may have at most 128 GiB; use the multipart upload of an S3 client',
-            )
-          const { layout, zones, isAppState } = await admit(index * CHUNK_BYTES + bytes.length)
+          const size = index * CHUNK_BYTES + bytes.length
+          requireBlobSize(size)
+          const { layout, zones, isAppState } = await admit(size)
           const file = {
             store: layout.store.id,
             ...(isAppState && { isAppState }),

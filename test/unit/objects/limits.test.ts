@@ -39,6 +39,21 @@ test('a quota is exact, and a write that does not grow the bucket passes beyond 
   assert.equal([await put('a', 20_000), await put('a', 20_001)], ['done', 'QuotaExceeded'])
 })
 
+test('an upload that is larger than a blob is refused before its data is read', async () => {
+  const { store } = start()
+  const outcomeFor = async (size: number): Promise<unknown> => {
+    const bytes = {
+      [Symbol.iterator](): never {
+        throw 'read'
+      },
+    }
+    const request = { bucket: 'bucket', key: 'a', condition: {}, attributes: { headers: [] } }
+    return outcomeOf(store.put(ROOT, request, { size, bytes, digest: () => ({ size, etag: '' }) }))
+  }
+  assert.is(await outcomeFor(128 * 2 ** 30), 'read')
+  assert.is(await outcomeFor(128 * 2 ** 30 + 1), 'EntityTooLarge')
+})
+
 test('the parts of an unfinished upload count once, until it ends', async () => {
   const { host, store, put } = start({ quotaBytes: 100 })
   const path = { bucket: 'bucket', key: 'a', upload: host.randomId() }

@@ -6,6 +6,7 @@ import { CLIENT, COMMON, DESTRUCTIVE, DRY_RUN, type Flags } from '../flags.ts'
 const PROJECT: Flags = {
   'env NAME': 'use this environment of the wrangler file',
   'engine NAME': 'workerd or built-in (default for a new project: workerd, if it is installed)',
+  'kind KIND': 'site or server, for a folder that could be either',
   'cron EXPR': 'run `scheduled` at these times, on one machine; may be repeated',
   'watch PREFIX': 'run `changed` for each change of these keys',
   'retries N': 'run a failed `scheduled` or `changed` again, up to N times (default 0)',
@@ -23,7 +24,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
     },
     notes: [
       '--port, --host, --cron, --watch and --retries stay for later versions, until you give them as none.',
-      'A deployed function keeps its engine, until you give --engine.',
+      'A deployed function keeps its engine until you give --engine, and stays a site or a server until you give --kind.',
     ],
     flags: {
       'port N': 'serve it at the root of this port on every machine',

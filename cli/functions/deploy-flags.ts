@@ -1,5 +1,6 @@
 /** Parses the flags that `deploy` and `dev` share. */
 import { hostNameIn } from '../../functions/build/names.ts'
+import type { Kind } from '../../functions/build/project/recognise.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 
@@ -7,6 +8,12 @@ export function engineOfFlag(invocation: Invocation): Engine | null {
   const text = textFlag(invocation, 'engine')
   if (text === null || text === 'workerd' || text === 'built-in') return text
   throw new UsageError(`--engine takes workerd or built-in, not "${text}"`)
+}
+
+export function kindOfFlag(invocation: Invocation): Kind | null {
+  const text = textFlag(invocation, 'kind')
+  if (text === null || text === 'site' || text === 'server') return text
+  throw new UsageError(`--kind takes site or server, not "${text}"`)
 }
 
 export function hostsOfFlag(text: string): string[] {

@@ -31,7 +31,7 @@ import {
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { addressLines } from './app-addresses.ts'
-import { engineOfFlag, hostsOfFlag, portOfFlag } from './deploy-flags.ts'
+import { engineOfFlag, hostsOfFlag, kindOfFlag, portOfFlag } from './deploy-flags.ts'
 import { NO_HOST } from './function-logs.ts'
 import { rollback, withAccess } from './functions.ts'
 import { engineNote, reportVersion } from './version-report.ts'
@@ -50,6 +50,7 @@ const FOR_NEW_CODE = [
   'host',
   'env',
   'engine',
+  'kind',
   'share-with',
   'keep-running',
   'no-keep-running',
@@ -75,15 +76,15 @@ export const deploy: Run = async (invocation) => {
   const choices = await choicesOf(invocation)
   const environment = textFlag(invocation, 'env')
   const engine = engineOfFlag(invocation)
+  const kind = kindOfFlag(invocation)
   const given = textFlag(invocation, 'topic-file') ?? invocation.io.env.RAFT_P2P_TOPIC_FILE
   const topicFile = given ? expandHome(given) : null
-  const built = await buildApp({ path, name, environment, topicFile, engine })
-  const { plan } = built
+  const built = await buildApp({ path, name, environment, topicFile, engine, kind })
   return withAccess(invocation, async (access, target) => {
     const planned = await planDeploy(access, built, choices, (warnings) =>
       printWarnings(invocation, { warnings }),
     )
-    const { present, losses } = planned
+    const { plan, present, losses } = planned
     // Scripts compare the output of a single module's deploy, so only a person is told.
     if (planned.isUnconfined && invocation.io.stderr.isTTY) warn(invocation.io, ALL_KEYS)
     if (switchFlag(invocation, 'dry-run')) await planned.check()

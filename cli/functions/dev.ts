@@ -14,6 +14,7 @@ import { expandHome } from '../../base/text/read.ts'
 import { localVariables } from '../../functions/build/project/local-variables.ts'
 import { type Plan, planOf } from '../../functions/build/project/plan.ts'
 import { codeFor, projectOf } from '../../functions/build/project/project.ts'
+import type { Kind } from '../../functions/build/project/recognise.ts'
 import { isFolder, type Touch } from '../../functions/build/project/wrangler-file.ts'
 import { chooseEngine, localDestination } from '../../functions/deploy/engine.ts'
 import { touchMigrations } from '../../functions/deploy/migration-files.ts'
@@ -40,7 +41,7 @@ import {
 import { openClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import { printWarnings, recognisedNote, triggersOf } from './deploy.ts'
-import { engineOfFlag, portOfFlag } from './deploy-flags.ts'
+import { engineOfFlag, kindOfFlag, portOfFlag } from './deploy-flags.ts'
 import { type DevNode, startDevNode } from './dev-node.ts'
 import { hostSettings } from './host-settings.ts'
 import { ReadFiles } from './read-files.ts'
@@ -54,6 +55,7 @@ interface Session {
   readonly data: string
   readonly triggers: Choices
   readonly engineFlag: Engine | null
+  readonly kind: Kind | null
   /**
    * The function's name and port. If null, the first successful build sets them. They then stay the
    * same until `dev` ends.
@@ -89,6 +91,7 @@ export const dev: Run = async (invocation) => {
   const port = given === null ? null : await freePort(portOfFlag(given, 0))
   const triggers = await triggersOf(invocation)
   const engineFlag = engineOfFlag(invocation)
+  const kind = kindOfFlag(invocation)
   const stop = new AbortController()
   onEndingSignal(() => stop.abort())
   const stopped = once(stop.signal, 'abort')
@@ -110,7 +113,10 @@ export const dev: Run = async (invocation) => {
         advice`Its keys last until Ctrl-C: ${locally(`list --data ${node.directory}`)}\n`,
       ),
     )
-    await deployAlways({ invocation, path, access, triggers, engineFlag, ...state }, stop.signal)
+    await deployAlways(
+      { invocation, path, access, triggers, engineFlag, kind, ...state },
+      stop.signal,
+    )
   }
   try {
     await Promise.race([run(), stopped, node.ended])
@@ -182,9 +188,9 @@ async function deployAlways(session: Session, signal: AbortSignal): Promise<void
  * running version.
  */
 async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
-  const { invocation, path, access, name } = session
+  const { invocation, path, access, name, kind } = session
   const environment = textFlag(invocation, 'env')
-  const plan = await planOf({ path, name, environment, mode: 'development', touch })
+  const plan = await planOf({ path, name, environment, kind, mode: 'development', touch })
   const folders = isFolder(path) ? [path] : [dirname(path), dirname(plan.config?.file ?? path)]
   if (plan.site?.functions) folders.push(dirname(plan.site.functions))
   const settings = localVariables(folders, environment, touch)

@@ -27,6 +27,8 @@ export interface DeployOptions extends AppChangeOptions {
   readonly env?: string | undefined
   /** By default that of the deployed version, or the one that the project needs. */
   readonly engine?: 'workerd' | 'built-in' | undefined
+  /** For a folder that could be either. By default that of the deployed version. */
+  readonly kind?: 'site' | 'server' | undefined
   /** A port of its own on each host. */
   readonly port?: number | null | undefined
   /** The host names that lead to it. */

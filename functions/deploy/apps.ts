@@ -66,6 +66,7 @@ const DEPLOY: Rules<DeployOptions> = {
   env: STRING,
   // A misspelt engine must not count as the built-in one, on which an app may get all keys.
   engine: { ...oneOf('workerd', 'built-in'), tolerates: () => false },
+  kind: { ...oneOf('site', 'server'), tolerates: () => false },
   port: { wanted: 'an integer from 1 to 65535', fits: integer(1, 65_535) },
   hosts: STRINGS,
   crons: STRINGS,
@@ -96,17 +97,17 @@ export class Apps {
   /** Builds a project's folder or a module in this process, and waits until the hosts serve it. */
   async deploy(path: string, options: DeployOptions = {}): Promise<AppChange> {
     checkFields('apps.deploy', options, DEPLOY)
-    const { name = null, env = null, engine = null } = options
+    const { name = null, env = null, engine = null, kind = null } = options
     if (name !== null) checkName(name)
     if (typeof path !== 'string' || !existsSync(path))
       throw new UsageError(`there is no folder or file ${path}`)
     const choices = await choicesOf(options)
     const topicFile = process.env.RAFT_P2P_TOPIC_FILE || null
-    const built = await buildApp({ path, name, environment: env, topicFile, engine })
+    const built = await buildApp({ path, name, environment: env, topicFile, engine, kind })
     const access = await accessOf(this.#client)
     const warnings: Text[] = []
     const planned = await planDeploy(access, built, choices, (more) => warnings.push(...more))
-    const { present, losses } = planned
+    const { plan, present, losses } = planned
     if (planned.isUnconfined) warnings.push(ALL_KEYS)
     requireWanted(options)
     if (options.dryRun) {
@@ -115,8 +116,8 @@ export class Apps {
     }
     const { record, notes } = await planned.apply(true)
     const { urls, problems } = await served(access, record, options)
-    warnings.push(...notes, ...(await migrationWarnings(access, built.plan, record, { env })))
-    return { ...changeOf(record, warnings), urls: workingUrls(built.plan, urls), problems, losses }
+    warnings.push(...notes, ...(await migrationWarnings(access, plan, record, { env })))
+    return { ...changeOf(record, warnings), urls: workingUrls(plan, urls), problems, losses }
   }
 
   /** Deploys the previous code again. Without `to`, each call goes one more version back. */

@@ -8,13 +8,14 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { type Plan, planOf } from '../build/project/plan.ts'
 import { type Code, codeFor, projectOf } from '../build/project/project.ts'
+import type { Kind } from '../build/project/recognise.ts'
 import type { Access } from '../host/access.ts'
 import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { presentOf, unsignedWarning } from '../store/versions.ts'
 import type { Engine } from '../store/workerd-bindings.ts'
 import { pauseWarning } from './deploy-pause.ts'
-import { checkDerivedName, withOrigin } from './derived-name.ts'
+import { checkReplacement, kindOf, withOrigin } from './derived-name.ts'
 import { chooseEngine, destinationOf, localDestination } from './engine.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { deletedClasses, droppedSettings } from './losses.ts'
@@ -32,14 +33,24 @@ export interface AppSource {
   readonly topicFile: string | null
   /** With null the deployed version or the project decides. */
   readonly engine: Engine | null
+  /** With null the deployed version or the folder decides. */
+  readonly kind: Kind | null
 }
 
-export interface BuiltApp extends AppSource {
+interface Build {
   readonly plan: Plan
   readonly early: Code
 }
 
+export interface BuiltApp extends AppSource {
+  /** It is null if the folder could be a site or a server, which the deployed version decides. */
+  readonly build: Build | null
+}
+
+class NeedsCluster extends Error {}
+
 export interface DeployPlan {
+  readonly plan: Plan
   readonly present: FunctionRecord
   readonly losses: readonly Loss[]
   /** Whether a new app would get all keys, as on the built-in engine without strict access. */
@@ -55,9 +66,18 @@ export interface DeployPlan {
 export const ALL_KEYS = advice`on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: ${onCluster('config set access=strict')}`
 
 export async function buildApp(source: AppSource): Promise<BuiltApp> {
-  const { path, name, environment, topicFile, engine } = source
-  const plan = await planOf({ path, name, environment, topicFile, mode: 'production', touch() {} })
-  return { ...source, plan, early: await earlyCode(plan, engine) }
+  const build = await buildOf(source, () => Promise.reject(new NeedsCluster())).catch((error) =>
+    error instanceof NeedsCluster ? null : Promise.reject(error),
+  )
+  return { ...source, build }
+}
+
+async function buildOf(
+  { engine, ...source }: AppSource,
+  deployedKind: (name: string) => Promise<Kind | null>,
+): Promise<Build> {
+  const plan = await planOf({ ...source, deployedKind, mode: 'production', touch() {} })
+  return { plan, early: await earlyCode(plan, engine) }
 }
 
 async function keepsAllServers(access: Access): Promise<boolean> {
@@ -67,13 +87,15 @@ async function keepsAllServers(access: Access): Promise<boolean> {
 
 export async function planDeploy(
   access: Access,
-  { plan, early, ...source }: BuiltApp,
+  { build, ...source }: BuiltApp,
   choices: Choices,
   warn: (warnings: readonly Text[]) => void,
 ): Promise<DeployPlan> {
   const { client } = access
+  const { plan, early } =
+    build ?? (await buildOf(source, (name) => presentOf(access, name).then(kindOf)))
   const present = await presentOf(access, plan.name)
-  if (source.name === null) checkDerivedName(plan, present)
+  const replacement = checkReplacement(plan, present, source)
   const engine = chooseEngine(plan, source.engine, await destinationOf(access, present))
   const code = engine === early.engine ? early : await codeFor(plan, engine)
   const isResumed = engine === 'workerd' && present.bindings.workerd === undefined
@@ -81,7 +103,7 @@ export async function planDeploy(
   const searched = await withoutOwnSecrets(access, plan, code)
   const project = withOrigin(projectOf(searched.plan, searched.code, present.bindings, kept), plan)
   const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
-  warn(project.warnings)
+  warn([...replacement, ...project.warnings])
   const { keepsRunning } = { ...present, ...choices }
   if (project.timersWarning && !keepsRunning && !(await keepsAllServers(access)))
     warn([project.timersWarning])
@@ -90,6 +112,7 @@ export async function planDeploy(
   const pause = await pauseWarning(client, present)
   if (pause !== null) warn([pause])
   return {
+    plan,
     present,
     losses: deletedClasses(present, project).map((one) => ({
       kind: 'objects',

@@ -6,11 +6,11 @@ import { CommandError, UsageError } from '../../../base/command-error.ts'
 import { ownerOf } from '../../../base/file-owner.ts'
 import { advice, onCluster, type Text } from '../../../base/pure/advice.ts'
 import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
+import { serverInModule } from '../servers/recognise.ts'
 import type { Server } from '../servers/server.ts'
-import type { Job } from './compile.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
 import { sourceText } from './project-text.ts'
-import { recognise } from './recognise.ts'
+import { type FolderRequest, recogniseFolder } from './recognise.ts'
 import { pagesProjectAt, projectAround } from './site/find-site.ts'
 import { nameOfFolder, type Site, type Translation } from './translation.ts'
 import {
@@ -24,14 +24,10 @@ import {
   wranglerFileIn,
 } from './wrangler-file.ts'
 
-export interface EntryRequest {
+export interface EntryRequest extends FolderRequest {
   /** A project folder, a wrangler file, or a main module. */
   readonly path: string
-  /** The function's name. Null uses the name in the wrangler file. */
-  readonly name: string | null
   readonly environment: string | null
-  readonly mode: Job['mode']
-  readonly touch: Touch
 }
 
 export interface Entry {
@@ -45,6 +41,7 @@ export interface Entry {
   readonly recognised?: string
   /** For a static site or a Pages project, the files in these folders complete `config`. */
   readonly site?: Site
+  readonly serverCode?: Translation['serverCode']
   /** Whether `config.name` comes from a package or a folder. */
   readonly isNameDerived?: boolean
   readonly server?: Server
@@ -65,16 +62,17 @@ export function namesModule(path: string): boolean {
 
 /** Throws UsageError. */
 export async function entryOf(request: EntryRequest): Promise<Entry> {
-  const { path, touch, mode } = request
+  const { path, touch, mode, kind } = request
+  const isBare = isFolder(path) && !hasWranglerFile(path, touch)
+  if (kind && !isBare) throw new UsageError('--kind is for a folder without a wrangler file')
   if (namesModule(path)) {
     const entry = moduleEntry(request)
-    const translation = entry.config === null ? await recognise(path, 'module', touch, mode) : null
+    const translation = entry.config === null ? await serverInModule(path, touch, mode) : null
     return translation === null ? entry : translatedEntry(request, translation)
   }
-  const isBare = isFolder(path) && !hasWranglerFile(path, touch)
-  const around = isBare ? await pagesEntryAround(request) : null
+  const around = isBare && kind !== 'server' ? await pagesEntryAround(request) : null
   if (around !== null) return around
-  const translation = isBare ? await recognise(path, 'folder', touch, mode) : null
+  const translation = isBare ? await recogniseFolder(request) : null
   return translation === null ? projectEntry(request) : translatedEntry(request, translation)
 }
 

@@ -57,7 +57,8 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
     mainText === undefined ? mainModule(file, touch) : { path: file, text: mainText }
   const job = main === null ? null : { main: moduleAt(main), options, mode, touch }
   const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, touch) : null
-  const site = config && entry.site && (await sitePlanOf(entry.site, config, { ...request, name }))
+  const ofSite = { ...request, name, serverCode: entry.serverCode ?? [] }
+  const site = config && entry.site && (await sitePlanOf(entry.site, config, ofSite))
   if (site) checkBindings(site.config)
   const warnings = [entry, config, assetFiles, site].flatMap((one) => one?.warnings ?? [])
   const workerdProducts = config === null ? [] : productsOf(config.workerd)

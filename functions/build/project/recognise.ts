@@ -1,40 +1,121 @@
-/** Recognises a folder or a module that has no wrangler file. */
+/**
+ * Recognises a folder that has no wrangler file, as a site or as a server. If it has the signs of
+ * both, a flag decides, then the kind of the deployed app, and only then a guess.
+ */
 
-import { serverInFolder, serverInModule, serverOfPackage } from '../servers/recognise.ts'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { hintIn, UsageError } from '../../../base/command-error.ts'
+import { advice, messageIn } from '../../../base/pure/advice.ts'
+import { programsIn, serverInFolder, serverOfPackage } from '../servers/recognise.ts'
 import type { Job } from './compile.ts'
 import { pagesOutputAt, pagesProjectAt, staticSiteAt } from './site/find-site.ts'
-import type { Translation } from './translation.ts'
+import { nameOfFolder, type Translation } from './translation.ts'
 import type { Touch } from './wrangler-file.ts'
 
-/** It returns null for an input of another kind, and may throw UsageError. */
-type Recogniser = (
-  path: string,
-  touch: Touch,
-  mode: Job['mode'],
-) => Translation | null | Promise<Translation | null>
+/** A Pages project is a site too, because its functions may guard the same files. */
+export type Kind = 'site' | 'server'
+
+export interface FolderRequest {
+  readonly path: string
+  /** The function's name. Null uses the name in the wrangler file, or derives one. */
+  readonly name: string | null
+  readonly mode: Job['mode']
+  readonly touch: Touch
+  /** The value of `--kind`. */
+  readonly kind?: Kind | null
+  /** Returns the kind of the deployed app. It is called only if the folder has signs of both. */
+  readonly deployedKind?: (name: string) => Promise<Kind | null>
+}
 
 /**
- * The first that applies decides. A site follows a server, because it publishes the whole folder.
+ * The folder as one kind. With an error it has signs of that kind, but cannot be deployed as it.
  */
-const OF_FOLDERS: readonly Recogniser[] = [
-  pagesProjectAt,
-  serverInFolder,
-  pagesOutputAt,
-  staticSiteAt,
-  serverOfPackage,
-]
+type Reading = Translation | Error | null
 
-const OF_MODULES: readonly Recogniser[] = [serverInModule]
+const OTHER = { site: 'server', server: 'site' } as const
+const NEEDS = {
+  site: 'an index.html, or the functions of a Pages project',
+  server: 'a module that starts a server',
+}
 
-export async function recognise(
-  path: string,
-  kind: 'folder' | 'module',
-  touch: Touch,
-  mode: Job['mode'],
-): Promise<Translation | null> {
-  for (const recogniser of kind === 'folder' ? OF_FOLDERS : OF_MODULES) {
-    const translation = await recogniser(path, touch, mode)
-    if (translation !== null) return translation
+/** Returns null for a folder of neither kind. Throws CommandError. */
+export async function recogniseFolder(request: FolderRequest): Promise<Translation | null> {
+  const { path, touch, mode, kind = null } = request
+  const pages = await attempt(() => pagesProjectAt(path, touch))
+  const site =
+    pages ??
+    (await attempt(async () => (await pagesOutputAt(path, touch)) ?? staticSiteAt(path, touch)))
+  const own = await attempt(() => serverInFolder(path, touch, mode))
+  const server = own ?? (await attempt(() => serverOfPackage(path, touch, mode)))
+  if (kind !== null && { site, server }[kind] === null)
+    throw new UsageError(`--kind ${kind} needs ${NEEDS[kind]}, but ${path} has none`)
+  if (site === null) return taken(server)
+  const programs = await programsIn(path, touch, mode).catch((error) => {
+    // The files of Deno mean nothing to a Pages project, so they may be broken.
+    if (pages === null) throw error
+    return []
+  })
+  const serverCode = programs.flatMap(({ modules }) => modules)
+  const readings = {
+    site: isUsable(site) ? { ...site, serverCode } : site,
+    server: server ?? (programs.length > 0 ? noServer(path) : null),
   }
-  return null
+  if (kind !== null || readings.server === null) return taken(readings[kind ?? 'site'])
+  // Platforms that run only servers need one for a static site too, which a Procfile then starts.
+  // Many sites also have a script that starts the command of a package, for a preview.
+  const isServer = existsSync(join(path, 'index.html'))
+    ? programs.some(({ isUsual }) => isUsual)
+    : own !== null
+  return chosen(request, readings, pages === null && isServer ? 'server' : 'site')
+}
+
+async function chosen(
+  { path, name, touch, deployedKind }: FolderRequest,
+  readings: Readonly<Record<Kind, Reading>>,
+  guess: Kind,
+): Promise<Translation | null> {
+  const alternative = readings[OTHER[guess]]
+  if (!isUsable(readings[guess]) && !isUsable(alternative)) return taken(readings[guess])
+  const app = name ?? nameOfFolder(isUsable(alternative) ? alternative.root : path, touch)
+  const deployed = (app === null ? null : await deployedKind?.(app)) ?? null
+  const kind = deployed ?? guess
+  const reading = readings[kind]
+  const howToChange = `For a ${OTHER[kind]}, pass --kind ${OTHER[kind]}`
+  if (reading instanceof Error && kind !== guess) {
+    const hint = hintIn(reading)
+    throw new UsageError(
+      advice`${`${app}`} is deployed as a ${kind}, but ${messageIn(reading)}`,
+      hint === null ? howToChange : advice`${hint}\n${howToChange}`,
+    )
+  }
+  const translation = taken(reading)
+  if (translation === null || !isUsable(readings[OTHER[kind]])) return translation
+  // Whoever adds a server to a deployed site needs to learn why it does not run.
+  const hasNewServer = translation.site?.functions === null && translation.serverCode?.length
+  if (deployed !== null && !hasNewServer) return translation
+  const what = deployed === null ? `is taken for a ${kind}` : `${app} stays a ${kind}`
+  const warning = `${path} could be a site or a server, and ${what}. ${howToChange}`
+  return { ...translation, warnings: [warning, ...(translation.warnings ?? [])] }
+}
+
+function noServer(path: string): Error {
+  return new UsageError(`the scripts of ${path} start no module that is a server`)
+}
+
+async function attempt(read: () => Reading | Promise<Reading>): Promise<Reading> {
+  try {
+    return await read()
+  } catch (error) {
+    return error as Error
+  }
+}
+
+function isUsable(reading: Reading): reading is Translation {
+  return reading !== null && !(reading instanceof Error)
+}
+
+function taken(reading: Reading): Translation | null {
+  if (reading instanceof Error) throw reading
+  return reading
 }

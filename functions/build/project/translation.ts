@@ -23,6 +23,8 @@ export interface Translation {
   /** The text of a generated main module, which stands at the path `keys.main`. */
   readonly mainText?: string
   readonly site?: Site
+  /** The real paths of the modules of a server that lies in the site's project. */
+  readonly serverCode?: readonly string[]
   readonly server?: Server
   readonly warnings?: readonly string[]
 }

@@ -12,10 +12,13 @@ export interface Outline {
   readonly imports: readonly string[]
   /** The exports of an ES module. */
   readonly exports: readonly string[]
+  /** The absolute paths of its own modules, and of the JSON files that they import. */
+  readonly files: readonly string[]
 }
 
 export async function outlineOf(main: string, root: string, touch: Touch): Promise<Outline> {
   touch(main)
+  const data: string[] = []
   try {
     const { build } = loadEsbuild()
     const { outputFiles, metafile } = await build({
@@ -30,28 +33,35 @@ export async function outlineOf(main: string, root: string, touch: Touch): Promi
       supported: { 'template-literal': false },
       legalComments: 'none',
       logLevel: 'silent',
-      plugins: [ownCode(importMapIn(root, touch)), UTF16_SOURCES],
+      plugins: [ownCode(importMapIn(root, touch), data), UTF16_SOURCES],
     })
-    for (const path of Object.keys(metafile.inputs)) touch(resolve(dirname(main), path))
+    const modules = Object.keys(metafile.inputs).map((path) => resolve(dirname(main), path))
+    for (const path of modules) touch(path)
     const [{ imports = [], exports = [], entryPoint = '' } = {}] = Object.values(metafile.outputs)
     return {
       code: outputFiles[0]?.text ?? '',
       imports: imports.map(({ path }) => path),
       exports: metafile.inputs[entryPoint]?.format === 'cjs' ? [] : exports,
+      files: [...modules, ...data],
     }
   } catch {
     // The real build reports the mistake.
     const code = sourceText(main)
     const imports = code.match(/(?<=(from |require\()['"])[^'"]+/g) ?? []
-    return { code, imports, exports: /\bexport\s+default\b/.test(code) ? ['default'] : [] }
+    const exports = /\bexport\s+default\b/.test(code) ? ['default'] : []
+    return { code, imports, exports, files: [main, ...data] }
   }
 }
 
-function ownCode(mapped: (specifier: string) => string): Plugin {
+/** Adds the imported JSON files to `data`. */
+function ownCode(mapped: (specifier: string) => string, data: string[]): Plugin {
   return {
     name: 'own code',
     setup({ onResolve }) {
-      onResolve({ filter: /\.(html|css|txt|sql|wasm|bin|node|json)$/ }, () => ({ external: true }))
+      onResolve({ filter: /\.(html|css|txt|sql|wasm|bin|node|json)$/ }, ({ path, resolveDir }) => {
+        if (path.endsWith('.json')) data.push(resolve(resolveDir, path))
+        return { external: true }
+      })
       onResolve({ filter: /^[^./]/ }, ({ path: specifier }) => {
         const path = mapped(specifier)
         return path === specifier ? null : { path, external: !path.startsWith('/') }

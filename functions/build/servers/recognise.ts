@@ -53,17 +53,50 @@ const SERVICE_WORKER_PACKAGES = /^(worktop(\/(cache|sw|cfw))?|@cfworker\/web|hon
 const HANDLER =
   /(?:^ +|[{,] |async |function )(?:fetch|scheduled|changed|queue)(?:\([^()]*\) \{|:|,|$| \})|\.(?:fetch|scheduled|changed) = |\baddEventListener\(["'](?:fetch|scheduled)/m
 
+/** A module that the folder's project may start. */
+export interface Program {
+  /** Whether it is a server even without the Procfile and the scripts for production. */
+  readonly isUsual: boolean
+  /** The paths of its own modules. It is empty if the program is no server. */
+  readonly modules: readonly string[]
+}
+
+/** Lists the servers in the folder, and the other modules that a script gives to a runtime. */
+export async function programsIn(
+  path: string,
+  touch: Touch,
+  mode: Job['mode'],
+): Promise<Program[]> {
+  const root = realpathSync(path)
+  const starts = ownStartsIn(root, touch, mode)
+  const programs: Program[] = []
+  for (const main of new Set(starts.map((one) => one.path).filter(isReadable))) {
+    const outline = await outlineOf(main, root, touch)
+    const isServerBy = (same: readonly Start[]): boolean => {
+      const scripted = same.find((one) => one.runtime !== null)?.runtime
+      const runtime = runtimeOf(outline, scripted ?? runtimeIn(root, touch))
+      return same.length > 0 && isMainModule(outline, runtime, scripted !== undefined)
+    }
+    const same = starts.filter((one) => one.path === main)
+    const isUsual = isServerBy(same.filter((one) => !one.isForProduction))
+    if (isUsual || isServerBy(same)) programs.push({ isUsual, modules: outline.files })
+    else if (same.some((one) => one.isNamed)) programs.push({ isUsual, modules: [] })
+  }
+  return programs
+}
+
+function ownStartsIn(root: string, touch: Touch, mode: Job['mode']): Start[] {
+  return startsIn(root, touch, mode).filter((one) => packageOf(relative(root, one.path)) === '')
+}
+
 export async function serverInFolder(
   path: string,
   touch: Touch,
   mode: Job['mode'] = 'production',
 ): Promise<Translation | null> {
   const root = realpathSync(path)
-  const isSite = isFile(resolve(root, 'index.html'))
-  const starts = startsIn(root, touch, mode).filter(
-    (one) => packageOf(relative(root, one.path)) === '',
-  )
-  const output = isSite ? undefined : frameworkOutputIn(root)
+  const starts = ownStartsIn(root, touch, mode)
+  const output = frameworkOutputIn(root)
   const all: Start[] =
     output === undefined ? starts : [...starts, { path: output, runtime: 'Node' }]
   const warnings: string[] = []
@@ -89,7 +122,7 @@ export async function serverInFolder(
     const found = { root, keys: { main }, ...described(outline, server, { root, main, touch }) }
     const flaw = isOptional ? flawOf(outline, { root, main, touch }) : null
     if (flaw !== null) {
-      if (!isSite) passedOver ??= found
+      passedOver ??= found
       warnings.push(`${relative(root, main)} ${flaw}`)
     } else if (needsMetadata(root, main, outline)) return passedOver ?? found
     else
@@ -102,15 +135,12 @@ export async function serverInFolder(
       }
   }
   const first = starts.find((one) => !one.isForProduction)?.path
-  if (passedOver !== null || isSite || first === undefined || isFile(first) || !MODULE.test(first))
+  if (passedOver !== null || first === undefined || isFile(first) || !MODULE.test(first))
     return passedOver
   throw unbuilt(path, first, touch)
 }
 
-/**
- * Recognises a project whose script starts the command of a package, such as `fastify start`. Many
- * sites have such a script for a preview, so this is tried after them.
- */
+/** Recognises a project whose script starts the command of a package, such as `fastify start`. */
 export function serverOfPackage(path: string, touch: Touch, mode: Job['mode']): Translation | null {
   const root = realpathSync(path)
   const starts = startsIn(root, touch, mode).filter((one) => one.launch !== undefined)

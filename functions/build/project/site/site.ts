@@ -23,6 +23,7 @@ import { siteFilesIn } from './site-files.ts'
 interface SiteRequest extends Pick<Job, 'mode' | 'touch'> {
   readonly name: string
   readonly topicFile?: string | null
+  readonly serverCode: readonly string[]
 }
 
 interface SitePlan {
@@ -67,7 +68,7 @@ export async function sitePlanOf(
   const isServerCode = functions !== null || existsSync(join(inner, 'package.json'))
   const withheld = {
     code: realPathsOf([functions, isServerCode ? inner : null]),
-    imported: imports?.modules ?? [],
+    imported: [...(imports?.modules ?? []), ...realPathsOf(request.serverCode)],
     topicFile: realPathsOf([topicFile ?? null])[0] ?? null,
   }
   let assetFiles = output === null ? NO_FILES : siteFilesIn(output, withheld, touch)

@@ -128,7 +128,7 @@ test('assets that are far too large are refused before one of them is read', asy
 
 test('a file that is left out does not count towards a limit', async () => {
   const folder = folderWithSizes({ ...KINDS.site, '.assetsignore': '0.bin' }, [9.6e9, 26 * MIB])
-  assert.match(await outcomeIn(folder).catch(String), '1.bin has 27262976 bytes')
+  assert.match(await outcomeIn(folder).then(String, String), '1.bin has 27262976 bytes')
   fs.appendFileSync(join(folder, '1.bin'), 'RP2SNP\r\n')
   assert.equal((await outcomeIn(folder)).names, ['index.html'])
 })

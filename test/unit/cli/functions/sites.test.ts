@@ -8,6 +8,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { globOf, match } from '../../../../functions/bindings/url-patterns.ts'
 import { type BuildRequest, planOf } from '../../../../functions/build/project/plan.ts'
+import type { Kind } from '../../../../functions/build/project/recognise.ts'
 import { randomTopic } from '../../../../options/topic.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
@@ -133,6 +134,56 @@ test('a server with a page beside it is no site', async () => {
   const server = 'require("node:http").createServer().listen(3000)'
   const { recognised, files } = await plan(folderOf({ 'index.html': '', 'server.js': server }))
   assert.equal([recognised, files], ['a Node server in server.js', []])
+})
+
+test('a folder that could be either keeps the kind of its app, unless a flag changes it', async () => {
+  const server = 'require("./db.js"); require("node:http").createServer().listen(3000)'
+  const start = (command: string) => ({ 'package.json': { scripts: { start: command } } })
+  const signs: (readonly [ProjectFiles, Kind])[] = [
+    [{ Procfile: 'web: node lib/a.js' }, 'site'],
+    [{ 'package.json': { scripts: { 'start:prod': 'node lib/a.js' } } }, 'site'],
+    [start('node lib/a.js'), 'server'],
+    [start('pm2 start lib/a.js'), 'server'],
+    [{ 'package.json': { main: 'lib/a.js' } }, 'server'],
+    [{ 'server.js': 'require("./lib/a.js")' }, 'server'],
+    [{ ...start('node lib/a.js'), 'functions/a.js': HANDLER }, 'site'],
+    [{ ...start('node lib/a.js'), '_worker.js': 'export default {}' }, 'site'],
+  ]
+  for (const [sign, guess] of signs) {
+    const folder = folderOf({ 'index.html': '', 'lib/a.js': server, 'lib/db.js': '', ...sign })
+    const outcomeOf = async (deployed: Kind | null, kind: Kind | null = null) => {
+      const made = await plan(folder, { kind, deployedKind: async () => deployed })
+      assert.not.match(made.files.join(), /\.js/)
+      return [made.server ? 'server' : 'site', made.warnings.join()] as const
+    }
+    const [first, said] = await outcomeOf(null)
+    assert.is(first, guess, JSON.stringify(sign))
+    assert.match(said, `could be a site or a server, and is taken for a ${guess}`)
+    for (const [kind, other] of [
+      ['site', 'server'],
+      ['server', 'site'],
+    ] as const) {
+      assert.is((await outcomeOf(kind))[0], kind)
+      const [taken, warnings] = await outcomeOf(other, kind)
+      assert.is(taken, kind)
+      assert.not.match(warnings, '--kind')
+    }
+  }
+})
+
+test('a server that cannot start does not become a site', async () => {
+  const deployedKind = async (): Promise<Kind> => 'server'
+  for (const files of [{}, { 'dist/a.js': 'console.log(1)' }]) {
+    const scripts = { start: 'node dist/a.js' }
+    const folder = folderOf({ 'index.html': '', 'package.json': { scripts }, ...files })
+    const refusal = await plan(folder, { deployedKind }).catch((error) => `${error} ${error.hint}`)
+    assert.match(`${refusal}`, /cafe-shop is deployed as a server, but .*pass --kind site$/s)
+    assert.ok((await plan(folder, { deployedKind, kind: 'site' })).site)
+  }
+  const refusalWith = (files: ProjectFiles) =>
+    plan(folderOf(files), { kind: 'server' }).then(String, String)
+  assert.match(await refusalWith({ 'index.html': '' }), '--kind server needs a module')
+  assert.match(await refusalWith({ 'wrangler.json': PAGES }), '--kind is for a folder without')
 })
 
 test('sources are refused with the command that builds them', async () => {

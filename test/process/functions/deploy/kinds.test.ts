@@ -1,0 +1,77 @@
+// timeout: 300 s
+// long
+/** A deployed app stays a site or a server, whichever release has deployed it. */
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { freePort } from '../../../support/free-port.ts'
+import { cleanUp, http, Running, temporaryDirectory } from '../../../support/process/harness.ts'
+import { writeFiles } from '../../../support/project-files.ts'
+import { haveRelease, type Release, releaseCli } from '../../../support/release.ts'
+import { type AppNode, startApps } from '../workerd/app-cluster.ts'
+
+const SERVER = 'require("node:http").createServer((_, out) => out.end("served")).listen(3000)'
+const EITHER = { 'index.html': 'home', Procfile: 'web: node lib/web.js', 'lib/web.js': SERVER }
+
+let app: AppNode
+test.before(async () => {
+  app = (await startApps([{}]))[0] as AppNode
+})
+test.after(cleanUp)
+
+/**
+ * Deploys the folder, and returns the warnings and the answer to a request for the server's code.
+ */
+async function deploy(port: number, ...args: string[]): Promise<{ said: string; text: string }> {
+  const { code, stderr } = await app.attempt(['deploy', ...args, '--port', `${port}`])
+  assert.is(code, 0, stderr)
+  return { said: stderr, text: (await http(`http://127.0.0.1:${port}`, '/lib/web.js')).text }
+}
+
+const RELEASED: readonly (readonly [Release, answer: string])[] = [
+  ['0.5.0', 'home'],
+  ['0.6.0', 'served'],
+]
+
+for (const [release, answer] of RELEASED) {
+  if (!haveRelease(release)) continue
+  test(`a folder with a Procfile stays what ${release} made of it`, async () => {
+    const folder = writeFiles(temporaryDirectory(), EITHER)
+    const { data, env = {} } = app.node.options
+    const command = [process.execPath, releaseCli(release), 'deploy', folder, '--data', `${data}`]
+    const running = new Running({ command, env })
+    assert.is((await running.ended(120_000)).code, 0, running.stderr)
+    assert.is((await deploy(await freePort(), folder)).text, answer)
+  })
+}
+
+test('a first deploy says which kind it took, and the advised flag changes that', async () => {
+  const folder = writeFiles(temporaryDirectory(), EITHER)
+  const port = await freePort()
+  const first = await deploy(port, folder)
+  assert.match(first.said, 'is taken for a site. For a server, pass --kind server')
+  assert.is(first.text, 'home')
+  assert.is((await deploy(port, folder, '--kind', 'server')).text, 'served')
+  assert.is((await deploy(port, folder)).text, 'served')
+  assert.is((await deploy(port, folder, '--kind', 'site')).text, 'home')
+  writeFiles(folder, { 'server.js': SERVER })
+  const kept = await deploy(port, folder)
+  assert.match(kept.said, 'stays a site. For a server, pass --kind server')
+  assert.is(kept.text, 'home')
+  rmSync(join(folder, 'index.html'))
+  const { stderr } = await app.attempt(['deploy', folder])
+  assert.match(stderr, /is deployed as a site, but .* holds only a server.*pass --kind server/s)
+  assert.is((await deploy(port, folder, '--kind', 'server')).text, 'served')
+})
+
+test('a name that is given replaces a server with a folder that is only a site', async () => {
+  const port = await freePort()
+  await deploy(port, 'shop', writeFiles(temporaryDirectory(), { 'server.js': SERVER }))
+  const site = writeFiles(temporaryDirectory(), { 'index.html': 'home' })
+  const { said, text } = await deploy(port, 'shop', site)
+  assert.match(said, 'shop was a server, and becomes a site')
+  assert.is(text, 'home')
+})
+
+test.run()

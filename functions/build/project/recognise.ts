@@ -95,7 +95,7 @@ async function chosen(
   const hasNewServer = translation.site?.functions === null && translation.serverCode?.length
   if (deployed !== null && !hasNewServer) return translation
   const what = deployed === null ? `is taken for a ${kind}` : `${app} stays a ${kind}`
-  const warning = `${path} could be a site or a server, and ${what}. ${howToChange}`
+  const warning = `the folder could be a site or a server, and ${what}. ${howToChange}`
   return { ...translation, warnings: [warning, ...(translation.warnings ?? [])] }
 }
 

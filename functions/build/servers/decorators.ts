@@ -9,7 +9,7 @@ import { buildCommandIn, compilerOptionsIn } from './builds.ts'
 import type { Outline } from './outline.ts'
 import { withoutComments } from './sources.ts'
 
-const DECORATOR = /^\s*(export )?@[\w.]+(\(|\s+(export|class)\b)/m
+const DECORATOR = /^[ \t]*(export )?@[\w.]+(\(|\s+(export|class)\b)/m
 /** Nest knows what to pass for such a parameter only from its type. */
 const INJECTED_BY_TYPE =
   /@Controller\([^)]*\)[^{]*\{(?:(?!\bclass\b)[\s\S])*?\bconstructor\(\s*[\w ]+:\s*\w+\s*[,)]/

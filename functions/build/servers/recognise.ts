@@ -248,7 +248,7 @@ export async function serverInProject({
   touch,
   mode,
 }: Job): Promise<Recognised | null> {
-  if (options.noBundle || /^\s*export\b|\bas default\b/m.test(main.text)) return null
+  if (options.noBundle || /^[ \t]*export\b|\bas default\b/m.test(main.text)) return null
   if (!isReadable(main.path)) return null
   const [path, cwd] = [realpathSync(main.path), realpathSync(options.root)]
   const outline = await outlineOf(path, cwd, touch)
@@ -285,7 +285,8 @@ function needsRuntime({ code, imports: all }: Outline): boolean {
 
 function isWorker(outline: Outline): boolean {
   const { code } = outline
-  const [, name] = /(\w+) as default\b/.exec(code) ?? /\bmodule\.exports = (\w+);/.exec(code) ?? []
+  const [, name] =
+    /\b(\w+) as default\b/.exec(code) ?? /\bmodule\.exports = (\w+);/.exec(code) ?? []
   // An object that is exported and listens is the server itself.
   const [, app = name] = new RegExp(`^var ${name} = (\\w+);`, 'm').exec(code) ?? []
   if (code.includes(`${app}.listen(`) && packagesOf(outline).some((one) => one in FRAMEWORKS))
@@ -309,7 +310,7 @@ function isBunObject(outline: Outline): boolean {
   if (/^ {2}(async )?(scheduled|changed)\b|[{,] (async )?(scheduled|changed)\(/m.test(object))
     return false
   if (has('websocket') && (/\.upgrade\(/.test(code) || imports(outline, /\bbun$/))) return true
-  return has('routes') && !/\.routes\b|\broutes[.[)]|\bfetch\b.*, env\b/.test(code)
+  return has('routes') && !/\.routes\b|\broutes[.[)]|\bfetch\b.{0,999}, env\b/.test(code)
 }
 
 function defaultObjectOf({ code }: Outline): string {

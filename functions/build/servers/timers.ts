@@ -7,7 +7,7 @@ const SCHEDULERS = new Set(
 )
 const INTERVAL = /\bsetInterval(?=\)?\()/
 const ENDLESS_LOOP = /\b(?:while ?\((?:true|1)\)|for ?\(; ?; ?\))\s*\{/g
-const PAUSE = /\bawait\b.*\b(setTimeout|sleep|delay)\b/
+const PAUSE = /\bawait\b.{0,999}\b(setTimeout|sleep|delay)\b/
 /** Matches a function, a method or an arrow function, from its name to the start of its body. */
 const FUNCTION =
   /(?<![\w$])(?!(?:if|for|while|switch|catch|function|async)\b)([\w$]+)\s*(?:=\s*(?:async\s*)?(?:function\s*)?)?\([^()]*\)(?::[\w<> ]+)?\s*(?:=>\s*\{?|\{)/g

@@ -211,6 +211,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/build/project/config.ts': 'copies values that it has parsed',
   'functions/build/project/file-contents.ts':
     "the user's own archives; what it cannot unpack is empty",
+  'functions/build/project/foreign-guards.ts#isForeignGuard': 'compares the name of a file',
   'functions/build/project/project-text.ts':
     'finds the line of an error that decodeText has thrown',
   'functions/build/project/project-text.ts#isPresent': 'asks the file system',

@@ -1,4 +1,4 @@
-// timeout: 900 s
+// timeout: 1200 s
 // long
 /** What works on a release before the last one works after its upgrade. */
 import { test } from 'uvu'

@@ -4,18 +4,21 @@
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
+import type * as Admin from '../../../../node/admin.ts'
 import { PACKS_FOLDER } from '../../../../objects/packs/format.ts'
 import { bodyOf, DOMAIN, FAR_CRON } from '../../../fixtures/v4/contents.ts'
+import { ASSETS, LONG_VALUE } from '../../../fixtures/v6/contents.ts'
+import { filesIn, flipBit } from '../../../support/backup-lab.ts'
 import { freePort } from '../../../support/free-port.ts'
 import { NAMED_CERTIFICATES } from '../../../support/network/certificate.ts'
 import { eventually, http, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import type { Release } from '../../../support/release.ts'
+import { importRelease, type Release } from '../../../support/release.ts'
 import { seededBytes } from '../../../support/seeded-bytes.ts'
 import { fileWith } from '../../etcd/programs.ts'
 import { call, sqlApp } from '../../functions/databases/sql-app.ts'
@@ -50,7 +53,7 @@ export interface Feature {
 }
 
 export function featuresOf(cluster: Installation): Feature[] {
-  return [keys, files, apps, operations, limits]
+  return [keys, files, apps, operations, access, limits]
     .flatMap((rowsOf) => rowsOf(cluster))
     .filter(({ since, before }) => cluster.has(since) && !(before && cluster.has(before)))
 }
@@ -66,10 +69,14 @@ const codeOf = (call: Promise<unknown>) =>
     ({ code }) => code,
   )
 
+const adminLibraryOf = ({ release }: Installation) =>
+  importRelease<typeof Admin>(release, 'node/admin.js')
+
 function keys(cluster: Installation): Feature[] {
   let lease: number
   let user: string
   let roaming: string
+  let erased: number
   return [
     {
       name: 'the commands for keys',
@@ -151,9 +158,31 @@ function keys(cluster: Installation): Feature[] {
       async setUp() {
         roaming = await cluster.run('user add laptop --roaming --read shop/')
       },
+      probe: () => cluster.runAs(roaming, 'get shop/greeting'),
+    },
+    {
+      name: 'appends beyond 64 KiB',
+      since: '0.6.0',
       async probe() {
-        const as = ['--connect', await cluster.app().node.url(), '--token', roaming]
-        return outputOf(cluster.release, ['get', 'shop/greeting', ...as])
+        for (const part of [LONG_VALUE, LONG_VALUE]) await cluster.db.append('appended', part)
+        assert.is(await cluster.db.get('appended'), LONG_VALUE + LONG_VALUE)
+        await cluster.db.delete('appended')
+      },
+    },
+    {
+      name: 'a purge',
+      since: '0.6.0',
+      async setUp() {
+        erased = (await cluster.db.put('erased', 'a secret')).revision
+        await cluster.db.delete('erased')
+        await cluster.run('snapshot purge --yes')
+      },
+      async probe(round) {
+        const code = await codeOf(cluster.db.get('erased', { atRevision: erased }))
+        // A purge ends the watches that are behind, so the next one waits until the traffic is
+        // over.
+        if (round === 'after') await cluster.run('snapshot purge --yes')
+        return code
       },
     },
   ]
@@ -222,6 +251,44 @@ function files(cluster: Installation): Feature[] {
         return Promise.all(packed.map(read))
       },
     },
+    {
+      name: "the library's files, with a condition and a range",
+      since: '0.6.0',
+      async probe() {
+        const { files } = await cluster.admin()
+        const { etag } = await files.put('files', 'library', uploaded)
+        const part = await files.get('files', 'library', { start: 10, end: 20 })
+        const results = [etag, await part?.bytes()]
+        results.push(await codeOf(files.put('files', 'library', '', { ifMatch: 'another' })))
+        await files.delete('files', 'library', { ifMatch: etag })
+        return [...results, await files.stat('files', 'library')]
+      },
+    },
+    {
+      name: 'a date and an executable bit, and stale reads',
+      since: '0.6.0',
+      async setUp() {
+        const script = fileWith('#!/bin/sh')
+        chmodSync(script, 0o755)
+        utimesSync(script, 1e9, 1e9)
+        await cluster.run(['files', 'put', script, 'files/script'])
+        await cluster.run('bucket set files --stale-reads on')
+      },
+      async probe() {
+        const copy = join(temporaryDirectory(), 'script')
+        await cluster.run(['files', 'get', 'files/script', copy, '--stale'], { at: 1 })
+        const { mode, mtimeMs } = statSync(copy)
+        assert.equal([mode & 0o100, mtimeMs], [0o100, 1e12])
+        assert.match(await cluster.run('bucket list'), /^files .*stale/m)
+      },
+    },
+    {
+      // Only a cluster in which two members store files keeps earlier versions, as does
+      // test/fixtures/v6.
+      name: 'files salvage',
+      since: '0.6.0',
+      probe: () => cluster.run('files salvage files --json'),
+    },
   ]
 }
 
@@ -243,6 +310,14 @@ function apps(cluster: Installation): Feature[] {
   /** Waits for an answer of this version, because a deploy takes a moment to reach each node. */
   const answerOf = (name: string, path: string, version: string) =>
     cluster.app(1).until(path, (answer) => [answer].flat()[0] === version, name)
+  /** Waits until the timer of the kept server fires on some node, without a request. */
+  const nextTick = async (): Promise<void> => {
+    const sinceMs = Date.now()
+    const ticks = () => cluster.apps.flatMap(({ log }) => log.match(/(?<=kept at )\d+/g) ?? [])
+    await eventually('a tick', () => ticks().some((atMs) => Number(atMs) > sinceMs), 90_000)
+  }
+  const checkAsset = (at: number, path: string, bytes = ASSETS[path as keyof typeof ASSETS]) =>
+    eventually(path, async () => (await cluster.app(at).asset('album', path)).body.equals(bytes))
   return [
     {
       name: 'a function with a secret',
@@ -337,6 +412,45 @@ function apps(cluster: Installation): Feature[] {
         return cluster.run(['deploy', 'server', fileWith(code, 'server.js')])
       },
       probe: () => ask('', 'server'),
+    },
+    {
+      name: 'a server that is kept running',
+      since: '0.6.0',
+      setUp() {
+        const code = `setInterval(() => console.log('kept at', Date.now()), 1000)
+          require('node:http').createServer().listen(3000)`
+        return cluster.run(['deploy', 'kept', fileWith(code, 'server.js'), '--keep-running'])
+      },
+      probe: nextTick,
+      afterNode: nextTick,
+    },
+    {
+      name: 'a large site',
+      since: '0.6.0',
+      setUp: () => cluster.run(['deploy', 'album', writeFiles(temporaryDirectory(), ASSETS)]),
+      async probe(round) {
+        await checkAsset(0, 'photos/large.jpg')
+        const folder = writeFiles(temporaryDirectory(), { ...ASSETS, 'round.txt': round })
+        await cluster.run(['deploy', 'album', folder])
+        await checkAsset(1, 'round.txt', Buffer.from(round))
+        await checkAsset(1, 'photos/small.jpg')
+        return (await cluster.run('files ls fn.assets/album/')).match(/[\da-f]{64}/g)
+      },
+      afterNode: (at) => checkAsset(at, 'photos/large.jpg'),
+    },
+    {
+      name: 'a deploy and a rollback by a program, with retries',
+      since: '0.6.0',
+      async probe(round) {
+        const apps = new (await adminLibraryOf(cluster)).Apps(await cluster.admin())
+        const name = 'retried'
+        if (round === 'before') await cluster.run(['deploy', name, moduleOf(''), '--retries', '2'])
+        const { version } = await apps.deploy(moduleOf(round), { name })
+        await apps.deploy(moduleOf('a mistake'), { name })
+        await apps.rollback(name, { to: version })
+        assert.match(await cluster.run('functions'), /retried .*retries 2/)
+        return (await answerOf(name, '', round)).slice(1)
+      },
     },
   ]
 }
@@ -458,6 +572,39 @@ function operations(cluster: Installation): Feature[] {
       },
     },
     {
+      name: 'the second copies of a backup',
+      since: '0.6.0',
+      async probe() {
+        const verify = ['backup', 'verify', manual, '--no-encryption', '--json']
+        flipBit(join(manual, `${filesIn(manual).findLast((path) => path.startsWith('backups/'))}`))
+        const { damagedCopies } = JSON.parse((await cluster.refused(verify)).stdout)
+        const { repaired } = JSON.parse(await cluster.run([...verify, '--repair']))
+        assert.equal([damagedCopies.length, repaired], [1, 1])
+      },
+    },
+    {
+      name: 'export --all',
+      since: '0.6.0',
+      async probe() {
+        const out = join(temporaryDirectory(), 'out')
+        await cluster.run(['export', '--all', out])
+        assert.match(readFileSync(join(out, 'keys.jsonl'), 'utf8'), 'shop/greeting')
+        const paths = ['buckets/files/kept/large', 'apps/album/assets/photos/large.jpg']
+        return paths.map((path) => digestOf(readFileSync(join(out, path))))
+      },
+    },
+    {
+      name: 'an admin operation of a program, with its dry run',
+      since: '0.6.0',
+      async probe() {
+        const [{ administer }, db] = [await adminLibraryOf(cluster), await cluster.admin()]
+        const { blob } = await administer(db, 'points.take', { reason: 'by a program' })
+        const { losses } = await administer(db, 'points.remove', { blob, dryRun: true })
+        assert.is(losses.length, 1)
+        await administer(db, 'points.remove', { blob })
+      },
+    },
+    {
       name: 'restore points',
       since: '0.4.0',
       async probe() {
@@ -471,6 +618,59 @@ function operations(cluster: Installation): Feature[] {
         assert.is((await cluster.s3(at, 'DELETE', PAGE)).status, 204)
         await cluster.run('undo files site --yes', at === 1 ? { at: 2 } : { ...present, at })
         assert.ok((await cluster.s3(at + 1, 'GET', PAGE)).body.equals(bodyOf(PAGE)))
+      },
+    },
+  ]
+}
+
+function access(cluster: Installation): Feature[] {
+  const statusOf = async (path: string, at = 0) =>
+    (await http(await cluster.app(at).node.url(), path)).status
+  const links: string[] = []
+  const checkLinks = async (at: number) =>
+    assert.equal(await Promise.all(links.map((path) => statusOf(path, at))), [401, 200])
+  let administrator: string
+  return [
+    {
+      name: 'an administrator on a laptop',
+      since: '0.6.0',
+      async setUp() {
+        administrator = await cluster.run('user add operator --admin')
+      },
+      probe: () => cluster.runAs(administrator, 'config get max-voters'),
+    },
+    {
+      name: 'a revoked link',
+      since: '0.6.0',
+      async setUp() {
+        const url = await cluster.app().node.url()
+        const headers = { authorization: `Bearer ${cluster.token}` }
+        for (const key of ['kept/inline', 'kept/small']) {
+          const body = JSON.stringify({ bucket: 'files', key })
+          const { text } = await http(url, '/v1/files/link', { method: 'POST', headers, body })
+          links.push(JSON.parse(text).path)
+        }
+        await cluster.run(['files', 'unshare', url + links[0]])
+      },
+      probe: () => checkLinks(0),
+      afterNode: checkLinks,
+    },
+    {
+      // The harness asks for the status without a token, so only the probe makes access strict.
+      name: 'strict access',
+      since: '0.6.0',
+      setUp: () => cluster.run('config set access=certificates'),
+      async probe() {
+        const kept = await cluster.run('config get access')
+        for (const [setting, status] of [
+          ['strict', 401],
+          ['certificates', 200],
+        ] as const) {
+          await cluster.run(`config set access=${setting}`)
+          for (const at of cluster.apps.keys())
+            await eventually(setting, async () => (await statusOf('/v1/status', at)) === status)
+        }
+        return kept
       },
     },
   ]

@@ -36,6 +36,7 @@ export class Installation {
   token = ''
   /** The S3 keys of a user who may write to all buckets. */
   keys: Credentials | null = null
+  #admin: Promise<Client> | undefined
   readonly #closers: (() => unknown)[] = []
 
   constructor(release: Release) {
@@ -81,9 +82,23 @@ export class Installation {
     return db
   }
 
+  /** Returns a client of the release's library with the role `admin`. It stays open too. */
+  admin(): Promise<Client> {
+    this.#admin ??= this.run('token --role admin').then((token) =>
+      this.connect(this.release, token),
+    )
+    return this.#admin
+  }
+
   /** Returns the output of a command that must succeed. */
   run(line: Line, options: CommandOptions = {}): Promise<string> {
     return outputOf(...this.#command(line, options))
+  }
+
+  /** Works like `run`, on a machine that has only this token and a node's address. */
+  async runAs(token: string, line: string): Promise<string> {
+    const as = ['--connect', await this.app().node.url(), '--token', token]
+    return outputOf(this.release, [...line.split(' '), ...as])
   }
 
   /** Returns the exit code and the output of a command that must fail. */

@@ -16,7 +16,7 @@ import { type Progress, progressLine } from '../progress-line.ts'
 import { patient, setMoving } from './d1-patience.ts'
 import { type Guard, transact } from './foreign-keys.ts'
 import { dump, quotedName } from './sql-dump.ts'
-import { changesWithoutKeys, tableUseOf } from './sql-effects.ts'
+import { changesWithoutKeys, tablesDroppedBy } from './sql-effects.ts'
 import { errorAt, stepsOf } from './sql-script.ts'
 import { statementsOf } from './sql-statements.ts'
 
@@ -90,7 +90,7 @@ export class D1Database extends Bundled {
     const script = queries.map(({ sql }) => sql).join('\n;')
     if (!changesWithoutKeys(script)) return run()
     const parts = queries.map(({ sql }) => Array.from(statementsOf(sql), (one) => one.sql))
-    return transact(this.ctx, parts.flat(), (guard) => {
+    return transact(this.ctx, parts.flat(), 'batch', (guard) => {
       let at = 0
       const all = queries.flatMap((query, index) => {
         const statements = parts[index] ?? []
@@ -124,9 +124,7 @@ export class D1Database extends Bundled {
     const changes = (): number => Number([...sql.exec('SELECT total_changes()').raw()][0])
     const steps = stepsOf(script)
     const texts = steps.map((step) => step.sql)
-    const dropped = isDryRun
-      ? texts.map(tableUseOf).flatMap(({ verb, table }) => (verb === 'drop' ? table : []))
-      : undefined
+    const dropped = isDryRun ? tablesDroppedBy(texts) : undefined
     const run = (guard: Guard): object | null => {
       const before = changes()
       let last: object | null = null
@@ -143,7 +141,9 @@ export class D1Database extends Bundled {
       }
       return last && { ...last, meta: { changes: changes() - before }, dropped }
     }
-    return transact(this.ctx, texts, (guard) => around(() => run(guard)), isDryRun)
+    return transact(this.ctx, texts, isDryRun ? 'dry-run' : 'script', (guard) =>
+      around(() => run(guard)),
+    )
   }
 
   async #answer(wanted: Exclude<DatabaseRequest, { type: 'export' }>): Promise<unknown> {

@@ -5,7 +5,7 @@
  */
 import type { Sql, State } from 'workerd-d1'
 import { quotedName } from './sql-dump.ts'
-import { folded, keysSetBy, tableUseOf } from './sql-effects.ts'
+import { folded, keysSetBy, type TableUse, tablesDroppedBy, tableUseOf } from './sql-effects.ts'
 
 /** A foreign key with an ON DELETE action. The names of the tables are in lower case. */
 interface Action {
@@ -15,6 +15,12 @@ interface Action {
   readonly onDelete: string
 }
 
+/**
+ * `dry-run` is rolled back. `batch` is an app's own SQL. D1 ignores the pragma, so a batch that
+ * fails without foreign keys runs again with them, unless a DROP TABLE would then fire an action.
+ */
+type Kind = 'script' | 'dry-run' | 'batch'
+
 class OrphanError extends Error {}
 
 /** Must be called before each statement, with its index. It throws if that must not run. */
@@ -22,15 +28,16 @@ export type Guard = (at: number) => void
 
 /**
  * Runs `work`, which executes `statements`, in one transaction. Other requests wait while
- * the foreign keys are off. A dry run is rolled back.
+ * the foreign keys are off.
  */
 export async function transact<T>(
   state: State,
   statements: readonly string[],
+  kind: Kind,
   work: (guard: Guard) => T,
-  isDryRun = false,
 ): Promise<T> {
   const { sql } = state.storage
+  const isDryRun = kind === 'dry-run'
   const attempt = (script: Script): T =>
     inTransaction(state, isDryRun, () => {
       // A dry run has no commit, at which SQLite would check the deferred foreign keys.
@@ -39,26 +46,28 @@ export async function transact<T>(
       if (before !== null) refuseNewOrphans(before, orphansIn(sql))
       return result
     })
-  const withKeys = (): T => attempt(new Script(sql, statements, true))
-  if (!statements.some((one) => keysSetBy(one) === false)) return withKeys()
+  const withKeys = new Script(sql, statements, true, kind === 'batch')
+  if (!statements.some((one) => keysSetBy(one) === false)) return attempt(withKeys)
   const withoutKeys = async (): Promise<T> => {
-    const script = new Script(sql, statements, false)
+    const script = new Script(sql, statements, false, false)
     await setEnforced(state, false)
-    let orphaned: OrphanError | undefined
+    let failure: unknown
     try {
       return attempt(script)
     } catch (error) {
-      if (error instanceof OrphanError && script.hasUpdatedWithKeys) orphaned = error
-      else if (!script.needsOtherMode) throw error
+      const mayNeedKeys =
+        kind === 'batch' || (error instanceof OrphanError && script.hasUpdatedWithKeys)
+      if (!mayNeedKeys && !script.needsOtherMode) throw error
+      if (!script.needsOtherMode) failure = error
     } finally {
       // A reset opens the database anew, with foreign keys.
       await setEnforced(state, true).catch((error) => state.abort(error.message))
     }
     // The script relies on a cascade. It can still run if nothing needs the foreign keys off.
     try {
-      return withKeys()
+      return attempt(withKeys)
     } catch (error) {
-      throw orphaned ?? error
+      throw failure ?? error
     }
   }
   // The callback must not reject, because workerd would then reset the object.
@@ -98,16 +107,20 @@ class Script {
   hasUpdatedWithKeys = false
   readonly #sql: Sql
   readonly #statements: readonly string[]
+  /** Whether a DELETE or a REPLACE may fire actions although the pragma is off. */
+  readonly #mayCascade: boolean
+  #dropped: ReadonlySet<string> | undefined
   /** The setting that the script's pragmas have asked for so far. */
   #isWanted = true
   /** The tables whose rows a statement has copied into another table. */
   readonly #copied = new Set<string>()
   #actions: readonly Action[] | null = null
 
-  constructor(sql: Sql, statements: readonly string[], isEnforced: boolean) {
+  constructor(sql: Sql, statements: readonly string[], isEnforced: boolean, mayCascade: boolean) {
     this.#sql = sql
     this.#statements = statements
     this.isEnforced = isEnforced
+    this.#mayCascade = mayCascade
   }
 
   guard(at: number): void {
@@ -120,9 +133,17 @@ class Script {
     // Drizzle turns foreign keys on again after the first of several rebuilds in a file, so the
     // pragmas do not count for a rebuild.
     const isOtherMode = this.isEnforced !== (this.#isWanted && !isRebuild)
-    if (isOtherMode && (verb === 'drop' || verb === 'delete' || verb === 'replace'))
+    if (isOtherMode && this.#isGuarded(verb, table))
       this.#refuseActions(table, at, isRebuild && this.#isWanted)
     if (/^(CREATE|ALTER|DROP)/i.test(statement)) this.#actions = null
+  }
+
+  /** A rebuild may empty its table before it drops it, and must keep the children then too. */
+  #isGuarded(verb: TableUse['verb'], table: string): boolean {
+    if (verb !== 'delete' && verb !== 'replace') return verb === 'drop'
+    if (!this.#mayCascade) return true
+    this.#dropped ??= new Set(tablesDroppedBy(this.#statements))
+    return this.#dropped.has(table)
   }
 
   #refuseActions(table: string, at: number, isRebuild: boolean, reached = new Set([table])): void {

@@ -27,6 +27,10 @@ export function tableUseOf(statement: string): TableUse {
   return { verb, table: unquoted(match[5]), sources }
 }
 
+export function tablesDroppedBy(statements: readonly string[]): string[] {
+  return statements.map(tableUseOf).flatMap(({ verb, table }) => (verb === 'drop' ? table : []))
+}
+
 /** Returns what a `PRAGMA foreign_keys` sets, and null for any other statement. */
 export function keysSetBy(statement: string): boolean | null {
   if (!/^PRAGMA/i.test(statement)) return null
@@ -40,10 +44,7 @@ export function keysSetBy(statement: string): boolean | null {
 export function dropsWithoutKeys(script: string): boolean {
   if (!/foreign_keys/i.test(script) || !/\bDROP\b/i.test(script)) return false
   const all = Array.from(statementsOf(script), ({ sql }) => sql)
-  return (
-    all.some((one) => keysSetBy(one) === false) &&
-    all.some((one) => tableUseOf(one).verb === 'drop')
-  )
+  return all.some((one) => keysSetBy(one) === false) && tablesDroppedBy(all).length > 0
 }
 
 /** Whether the SQL turns foreign keys off, and has a statement that could fire their actions. */

@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
 import { haveRelease, releaseCli } from '../../../support/release.ts'
@@ -14,6 +15,7 @@ const project = projectOf(
   'shop',
   `export default { async fetch(request, { DB }) {
     const batch = (await request.text()).split(';').filter((one) => one.trim())
+    if (request.method === 'PUT') return DB.exec(batch.join('\\n')).then(() => new Response(), (error) => new Response(error.message))
     return DB.batch(batch.map((one) => DB.prepare(one)))
       .then((all) => new Response(all.at(-1).results[0]?.text), (error) => new Response(error.message))
   } }`,
@@ -42,6 +44,25 @@ function rebuild(table: string, key = '', where = ''): string {
 }
 const USERS = rebuild('users')
 const POSTS = rebuild('posts', 'REFERENCES users ON DELETE CASCADE')
+
+const LIKES = rebuild('likes', 'REFERENCES posts ON DELETE CASCADE')
+const REMOVE = 'DELETE FROM users WHERE id = 2;'
+
+/** These cannot run without foreign keys, and D1 never turns those off. */
+const AS_IN_D1: Readonly<Record<string, readonly [sql: string, rows: string]>> = {
+  'the ON DELETE actions': [OFF + REMOVE + ON, CASCADED],
+  'deferred keys': [`PRAGMA defer_foreign_keys=ON; ${OFF} ${REMOVE}`, CASCADED],
+  'an ON UPDATE action': [
+    `DROP TABLE likes; CREATE TABLE likes (ref REFERENCES posts ON UPDATE CASCADE); INSERT INTO likes VALUES (2);
+    ${OFF} UPDATE posts SET id = 3 WHERE id = 2;`,
+    '12 12 3 12 12',
+  ],
+  'a child that is inserted again': [
+    `${OFF} ${REMOVE} INSERT INTO users VALUES (2, 2); INSERT INTO posts VALUES (2, 2);`,
+    '12 12 1 1- 11',
+  ],
+  'a DELETE after the rebuild of a table without children': [OFF + LIKES + REMOVE, CASCADED],
+}
 
 const AS_IN_SQLITE: Readonly<Record<string, readonly [sql: string, rows?: string]>> = {
   "SQLite's manual": [`${OFF} BEGIN TRANSACTION; ${USERS} PRAGMA foreign_key_check; COMMIT; ${ON}`],
@@ -93,12 +114,16 @@ const REFUSED: Readonly<Record<string, readonly [sql: string, error: RegExp]>> =
   ],
   'a lost primary key': [OFF + USERS.replace('PRIMARY KEY', ''), /no unique key/],
   'a rebuild and a cascade': [`${OFF} ${USERS} ${ON} DELETE FROM users;`, /file of their own/],
+  'a DELETE that leaves children behind': [OFF + REMOVE, /no row of Users/],
   'a syntax error': [`${OFF} ${USERS} SELEKT`, /SELEKT/],
 }
 
 const test = suite('table rebuilds in D1')
 let app: AppNode
-const batch = async (body: string) => (await app.send('', 'shop', { method: 'POST', body })).text
+const ask = async (method: string, body: string) =>
+  (await app.send('', 'shop', { method, body })).text
+const batch = (sql: string) => ask('POST', sql)
+const exec = (sql: string) => ask('PUT', sql.replaceAll('\n', ' '))
 const execute = (sql: string, ...flags: string[]) =>
   app.attempt(['d1', 'execute', 'DB', '--file', '-', ...flags], sql)
 
@@ -108,7 +133,7 @@ async function expectRows(rows: string): Promise<void> {
 }
 
 test.before(async () => {
-  app = (await startApps([{}]))[0] as AppNode
+  app = (await startApps([BUILD]))[0] as AppNode
   await app.raft('deploy', project)
 })
 test.before.each(async () => assert.is(await batch(SCHEMA), ''))
@@ -149,23 +174,41 @@ test("a migration keeps the rows, also with Drizzle's early foreign_keys=ON", as
 test("an app's own batch keeps the rows", async () => {
   assert.is(await batch(OFF + USERS + ON + ROWS), ALL)
   await expectRows(ALL)
-  const leaf = rebuild('likes', 'REFERENCES posts ON DELETE CASCADE')
-  assert.is(await batch(`${OFF} ${leaf} ${ON} DELETE FROM users WHERE id = 2; -- end`), '')
+  assert.is(await batch(`${OFF} ${LIKES} ${ON} DELETE FROM users WHERE id = 2; -- end`), '')
   await expectRows(CASCADED)
 })
 
-test("an app's batch without foreign keys fires no action, or is refused", async () => {
-  const remove = 'DELETE FROM users WHERE id = 2;'
+test("an app's batch without foreign keys fires no action if it leaves no orphan", async () => {
   for (const sql of [
-    `${remove} INSERT INTO users VALUES (2, 2);`,
+    `${REMOVE} INSERT INTO users VALUES (2, 2);`,
     'REPLACE INTO users VALUES (2, 2);',
   ]) {
     assert.is(await batch(OFF + sql + ON + ROWS), ALL)
     await expectRows(ALL)
   }
-  assert.match(await batch(OFF + remove), /no row of Users/)
-  await expectRows(ALL)
-  assert.is(await batch(OFF + ON + remove + ROWS), CASCADED)
+  assert.is(await batch(OFF + ON + REMOVE + ROWS), CASCADED)
+})
+
+for (const [name, [sql, rows]] of Object.entries(AS_IN_D1))
+  test(`an app's batch or exec runs as on D1: ${name}`, async () => {
+    for (const run of [batch, exec]) {
+      assert.is(await batch(SCHEMA), '')
+      assert.is(await run(sql.replaceAll('--> statement-breakpoint', '')), '')
+      await expectRows(rows)
+    }
+  })
+
+test("an app's batch is refused if a rebuild would lose children, or orphans remain", async () => {
+  const partial = rebuild('users', '', 'WHERE id = 1')
+  for (const sql of [
+    USERS + REMOVE,
+    partial,
+    partial.replace('DROP TABLE', 'DELETE FROM users; DROP TABLE'),
+    'UPDATE posts SET ref = 9;',
+  ]) {
+    assert.match(await batch(OFF + sql), /FOREIGN KEY constraint failed.*no row of Users/)
+    await expectRows(ALL)
+  }
 })
 
 test('an app that writes meanwhile always has foreign keys', async () => {

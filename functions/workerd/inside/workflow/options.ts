@@ -28,14 +28,22 @@ const UNITS_MS = new Map(
 )
 
 /** Returns NaN for anything but milliseconds, or a text such as `3 days`. */
-export function msOrNaN(duration: unknown): number {
+export function exactMsOrNaN(duration: unknown): number {
   if (typeof duration === 'number') return duration
-  const [, amount, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+?)s?\s*$/.exec(`${duration}`) ?? []
+  const form = /^\s*([-+]?[\d.]+(?:e[-+]?\d+)?)\s*([a-z]+?)s?\s*$/
+  const [, amount, unit = ''] = form.exec(`${duration}`) ?? []
   return Number(amount) * (UNITS_MS.get(unit) ?? Number.NaN)
 }
 
-export function msOf(duration: unknown): number {
-  const ms = msOrNaN(duration)
+/** In a step, Cloudflare takes any other number for milliseconds, even in `5 mins`. */
+export function msOrNaN(duration: unknown): number {
+  const ms = exactMsOrNaN(duration)
+  if (!Number.isNaN(ms) || duration === null) return ms
+  return Number(typeof duration === 'string' ? duration.replace(/(?<=\S) +\w+$/, '') : duration)
+}
+
+export function msOf(duration: unknown, parse = msOrNaN): number {
+  const ms = parse(duration)
   if (Number.isNaN(ms)) throw new TypeError(`Invalid duration "${duration}"`)
   return ms
 }
@@ -46,20 +54,24 @@ export function withDefaults(given: Partial<StepConfig> | undefined): StepConfig
 }
 
 export function hasValidForm(config: unknown): boolean {
-  if (config === undefined) return true
-  if (typeof config !== 'object' || config === null) return false
+  if (config === undefined || config === null) return true
+  if (typeof config !== 'object') return false
   const { retries = { limit: 0, delay: 0 }, timeout = 1, sensitive, ...others } = Object(config)
   const { limit, delay, backoff = 'constant', ...more } = Object(retries)
   return (
     Object.keys({ ...others, ...more }).length === 0 &&
     [undefined, 'output'].includes(sensitive) &&
-    timeout !== 0 &&
-    msOrNaN(timeout) >= 0 &&
-    Number.isInteger(limit) &&
+    Boolean(timeout) &&
+    isDuration(timeout) &&
+    typeof limit === 'number' &&
     limit >= 0 &&
-    (typeof delay === 'function' || msOrNaN(delay) >= 0) &&
+    (typeof delay === 'function' || isDuration(delay)) &&
     ['constant', 'linear', 'exponential'].includes(backoff)
   )
+}
+
+function isDuration(given: unknown): boolean {
+  return ['number', 'string'].includes(typeof given) && msOrNaN(given) >= 0
 }
 
 /** A function that computes the delay cannot be stored, so `standIn` replaces it. */

@@ -123,7 +123,7 @@ export class Run implements Link {
     const outcome = new Promise((resolve, reject) => {
       const open = (type: StepType, first: () => Partial<StepRecord>): Call => {
         const fields = (): Partial<StepRecord> => ({ ...first(), ...this.#origin(isInCallback) })
-        const call = { id, resolve, reject, ...this.#recordOf(type, args[0], fields) }
+        const call = { id, resolve, reject, ...this.#recordOf(type, `${args[0]}`, fields) }
         this.#calls.set(id, call)
         return call
       }
@@ -226,11 +226,9 @@ export class Run implements Link {
 
   #recordOf(
     type: StepType,
-    name: unknown,
+    name: string,
     first: () => Partial<StepRecord>,
   ): Pick<Call, 'key' | 'record'> {
-    if (typeof name !== 'string' || name.length > 256 || /[^ -\uffff]/.test(name))
-      throw fatal(`Step name "${name}" exceeds max length (256 chars) or invalid characters found`)
     const count = (this.#counts.get(`${type}:${name}`) ?? 0) + 1
     this.#counts.set(`${type}:${name}`, count)
     const [history, key] = [this.#history, `s:${type}:${count}:${name}`]
@@ -250,6 +248,8 @@ export class Run implements Link {
   #do(open: (type: StepType, first: () => object) => Call, [name, ...args]: unknown[]): void {
     const [given, callback, undo] = typeof args[0] === 'function' ? [{}, ...args] : args
     if (typeof callback !== 'function') throw fatal(`Step "${name}" requires a callback function`)
+    if (typeof name === 'string' ? name.length > 256 || /[^ -\uffff]/.test(name) : name == null)
+      throw fatal(`Step name "${name}" exceeds max length (256 chars) or invalid characters found`)
     if (!hasValidForm(given))
       throw fatal(
         `Step config for "${name}" is in a invalid format. See https://developers.cloudflare.com/workflows/build/sleeping-and-retrying/`,
@@ -277,17 +277,18 @@ export class Run implements Link {
   /** A time that has passed only during an outage is no mistake of the code. */
   #sleep(method: StepMethod, given: unknown): Partial<StepRecord> {
     const nowMs = this.#history.now()
-    const isUntil = method === 'sleepUntil'
-    const deadline = isUntil ? +new Date(given as number) : nowMs + msOf(given)
+    if (method === 'sleep') return { deadline: nowMs + Math.max(msOf(given), 0) }
+    const deadline = +new Date(given as number) || Number(given)
     if (Number.isNaN(deadline)) throw new TypeError(`sleepUntil needs a time, but got "${given}"`)
-    if (deadline >= (isUntil ? Math.min(nowMs, this.#reachedMs) : nowMs)) return { deadline }
+    if (deadline >= Math.min(nowMs, this.#reachedMs)) return { deadline }
     const message = "You can't sleep until a time in the past, time-traveler"
     return { error: { name: 'Error', message }, order: ++this.#lastOrder, endedMs: nowMs }
   }
 
   #waitForEvent(open: (type: StepType, first: () => object) => Call, options: unknown): void {
-    const { type, timeout = '24 hours' } = Object(options)
-    const timeoutMs = msOf(timeout)
+    const { type, timeout } = Object(options)
+    // Cloudflare gives 0 the default too, but programs of our releases may poll with it.
+    const timeoutMs = timeout === 0 ? 0 : msOf(timeout || '24 hours')
     const first = (): object => ({ deadline: this.#history.now() + timeoutMs, eventType: type })
     open('waitForEvent', first).wait = { type, timeoutMs }
   }

@@ -9,7 +9,7 @@ import type { Attempts } from './attempts.ts'
 import { errorOf, refusal, reportedError, revived, storedError, terminatedAs } from './errors.ts'
 import { History, hasEnded, type Meta, type Rest, type Storage, stepNameOf } from './history.ts'
 import { type Link, STOPPED } from './link.ts'
-import { type Duration, dispose, msOf } from './options.ts'
+import { type Duration, dispose, exactMsOrNaN, msOf } from './options.ts'
 import { Rollback } from './rollback.ts'
 import { Run } from './run.ts'
 import { deleteStream } from './streams.ts'
@@ -103,8 +103,8 @@ export class Workflow {
       throw refusal('already_exists', `Workflow instance with id "${id}" already exists`)
     const { successRetention, errorRetention } = retention ?? {}
     const [success, error] = [
-      msOf(successRetention ?? '30 days'),
-      msOf(errorRetention ?? '30 days'),
+      msOf(successRetention ?? '30 days', exactMsOrNaN),
+      msOf(errorRetention ?? '30 days', exactMsOrNaN),
     ]
     this.#begin({ id, params, created: now(), retention: { success, error } })
   }
@@ -129,8 +129,7 @@ export class Workflow {
 
   resume(): void {
     const [{ history }, { status, pausedAt = 0 }] = [this, this.#meta]
-    if (status !== 'paused' && status !== 'waitingForPause')
-      throw refusal('cannot_resume', `Cannot resume instance with status "${status}"`)
+    if (status !== 'paused' && status !== 'waitingForPause') return
     // Waits go on with the time that they had left.
     const pausedMs = history.now() - pausedAt
     for (const [key, record] of status === 'paused' ? history.steps() : []) {

@@ -79,9 +79,7 @@ test('many faults in one Workflow change no result', () =>
       if (choice === 1) world.deploy(draw(3))
       if (choice !== 2) return
       world.workflow.pause()
-      world.after(draw(3000), () => {
-        if (/pause/i.test(Object(world.status).status)) world.workflow.resume()
-      })
+      world.after(draw(3000), () => world.workflow.resume())
     })
   }))
 

@@ -176,4 +176,65 @@ test('a pause does not count towards a sleep', async () => {
   await outputAfter(world)
 })
 
+test('resume changes nothing unless the Workflow is paused', async () => {
+  const world = await begun(async (step, { pause }) => {
+    await step.do('work', () => pause(2000))
+    await step.sleep('sleep', 2000)
+  })
+  for (const status of ['running', 'waiting', 'complete']) {
+    world.workflow.resume()
+    assert.is(Object(world.status).status, status)
+    await world.run(2000)
+  }
+  assert.is(world.runs, 1)
+})
+
+test('a sleep reads its duration as on Cloudflare', async () => {
+  const cases = [
+    [-5, 0],
+    ['-5 seconds', 0],
+    ['', 0],
+    ['700', 700],
+    ['700 ms', 700],
+    ['700 mins', 700],
+    ['.5 seconds', 500],
+    ['1e-3 hours', 3600],
+  ] as const
+  for (const [duration, ms] of cases) {
+    const world = await begun(async (step, { now }) => {
+      const startMs = now()
+      await step.sleep('sleep', duration)
+      return Math.round((now() - startMs) / 100) * 100
+    })
+    assert.is(await outputAfter(world), ms, `${duration}`)
+  }
+})
+
+test('a retention needs a known unit, because a wrong one would delete the Workflow', () => {
+  const { workflow } = new WorkflowWorld(async () => {})
+  assert.throws(() => workflow.create({}, { successRetention: '5 mins' }), /Invalid duration/)
+})
+
+test('a wait with an empty timeout lasts for a day, and one with 0 ends at once', async () => {
+  for (const timeout of [null, '', Number.NaN, 0]) {
+    const world = await begun((step) => step.waitForEvent('wait', { type: 'go', timeout }))
+    await world.run()
+    const { message } = Object(world.status).error
+    assert.is(message, `Execution timed out after ${timeout === 0 ? 0 : 86_400_000}ms`)
+  }
+})
+
+test('steps take the names and configurations that Cloudflare takes', async () => {
+  const world = await begun(async (step, { now }) => {
+    await step.sleep('long\n'.repeat(100), 1)
+    await step.sleepUntil(undefined, `${now() + 100}`)
+    const config = { timeout: '500', retries: { limit: 1.5, delay: '10 ms' } }
+    const flaky = async ({ attempt }: { attempt: number }) =>
+      attempt === 1 ? Promise.reject(new Error('early')) : attempt
+    const { payload } = await step.waitForEvent(5, { type: 'go' })
+    return [await step.do(5, null, async () => 1), await step.do('again', config, flaky), payload]
+  })
+  assert.equal(await outputAfter(world, 'go'), [1, 2, 'go'])
+})
+
 test.run()

@@ -40,7 +40,7 @@ export function mainModuleOf(
   // Several Workflows may share a class.
   const wrappers = new Map<string, (given: string) => string>()
   for (const { className } of workflows)
-    wrappers.set(className, (given) => `asWorkflow(${given}, new AsyncLocalStorage())`)
+    wrappers.set(className, (given) => `asWorkflow(${given}, AsyncLocalStorage)`)
   const withoutSql = featureLevel >= RETRY_KEY_LEVEL ? 'key' : 'memory'
   for (const { className, hasSql } of classes)
     wrappers.set(

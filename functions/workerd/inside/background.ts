@@ -6,14 +6,16 @@ import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
 import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
 import { countUncaught, logUncaughtErrors } from './uncaught-log.ts'
-import { type Callbacks, withSteps } from './workflow/code.ts'
+import { withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
 export { withAnnouncedDeletes } from './facet-deletes.ts'
 export { asServer } from './kept-server.ts'
 
-export function asWorkflow(given: Parameters<typeof withSteps>[0], callbacks: Callbacks): unknown {
-  return withSteps(given, workers.RpcTarget, callbacks)
+type Given = Parameters<typeof withSteps>
+
+export function asWorkflow(given: Given[0], Storage: Given[2]): unknown {
+  return withSteps(given, workers.RpcTarget, Storage)
 }
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */

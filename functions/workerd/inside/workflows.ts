@@ -116,7 +116,7 @@ export class Engine extends DurableObject {
     const linkTo = (run: Link): object =>
       targetOf({
         step: (...args) => run.step(...args),
-        isOpen: () => run.isOpen(),
+        state: () => run.state(),
         report: (turn) => run.report(turn),
       } satisfies Link)
     this.#workflow = new Workflow({

@@ -4,30 +4,36 @@
  * `finally` of the code runs.
  */
 import type { AsyncLocalStorage } from 'node:async_hooks'
-import { Awaited, replaceCombinators, unobserved } from './awaited.ts'
+import { Awaited, replaceCombinators } from './awaited.ts'
 import { type Link, STEP_METHODS, STOPPED, type StepMethod } from './link.ts'
 
 type WorkflowClass = new (...args: unknown[]) => { run(event: unknown, step: object): unknown }
 type Target = new () => object
-/** Inside a step's callback, also after its awaits, it holds the steps of that run. */
-export type Callbacks = AsyncLocalStorage<object>
+/** It tells which run the code belongs to, also after its awaits. */
+type Scopes = AsyncLocalStorage<{ readonly steps: Steps; readonly isCallback: boolean }>
+
+const UNTRACED = { lost: [], sidelined: [], isBusy: true }
+
+let shared: Scopes | undefined
 
 /** A library's proxy may wrap `run` and the step, so each instance is wrapped from outside. */
 export function withSteps(
   given: WorkflowClass,
   RpcTarget: Target,
-  callbacks: Callbacks,
+  Storage: typeof AsyncLocalStorage,
 ): WorkflowClass {
   if (typeof given !== 'function') return given
-  replaceCombinators()
+  const scopes = sharedScopes(Storage)
   return new Proxy(given, {
     construct(_, args) {
       const flow = new given(...args)
       if (typeof flow.run !== 'function') return flow
       const run = (event: unknown, link: Link): Promise<unknown> =>
         new Promise((resolve, reject) => {
-          const steps = new Steps(link, callbacks, () => resolve(STOPPED))
-          Promise.resolve(flow.run(event, steps.asTarget(RpcTarget))).then(resolve, reject)
+          const steps = new Steps(link, scopes, () => resolve(STOPPED))
+          const step = steps.asTarget(RpcTarget)
+          const result = scopes.run({ steps, isCallback: false }, () => flow.run(event, step))
+          steps.awaited.addRun(result).then(resolve, reject)
           steps.report()
         })
       return new Proxy(flow, { get: (_, key) => (key === 'run' ? run : Reflect.get(flow, key)) })
@@ -35,20 +41,32 @@ export function withSteps(
   })
 }
 
+/** All classes share the scopes, because the combinators are global. */
+function sharedScopes(Storage: typeof AsyncLocalStorage): Scopes {
+  if (shared !== undefined) return shared
+  replaceCombinators(() => {
+    const { steps, isCallback } = shared?.getStore() ?? {}
+    // A callback may run many combinators of its own, and they matter only beside a wait.
+    return steps && (!isCallback || steps.awaited.hasWaits) ? steps.awaited : null
+  })
+  shared = new Storage()
+  return shared
+}
+
 class Steps {
+  readonly awaited = new Awaited(() => this.report())
   readonly #link: Link
-  readonly #callbacks: Callbacks
+  readonly #scopes: Scopes
   readonly #stop: () => void
-  readonly #awaited = new Awaited(() => this.report())
   /** The promises of open steps must stay reachable, or workerd rejects them. */
   readonly #open = new Map<number, unknown>()
   readonly #seen: number[] = []
   #calls = 0
   #isReporting = false
 
-  constructor(link: Link, callbacks: Callbacks, stop: () => void) {
+  constructor(link: Link, scopes: Scopes, stop: () => void) {
     this.#link = link
-    this.#callbacks = callbacks
+    this.#scopes = scopes
     this.#stop = stop
   }
 
@@ -63,25 +81,35 @@ class Steps {
     return Object.setPrototypeOf(target, own)
   }
 
-  /** The answer of `isOpen` comes after the code's microtasks, so the report follows its calls. */
+  /** The answer of `state` comes after the code's microtasks, so the report follows its calls. */
   report(): void {
     if (this.#isReporting) return
     this.#isReporting = true
     const send = async (): Promise<void> => {
-      if (!(await this.#isOpen())) return
+      const calls = this.#calls
+      const state = await this.#state()
+      if (state === 'closed') return
+      // The engine has answered before it got the newest call, whose outcome it may have ready.
+      if (state === 'open' && calls !== this.#calls) return await send()
       this.#isReporting = false
-      await this.#link.report({ ...this.#awaited.endTurn(), seen: this.#seen.splice(0) })
+      const seen = this.#seen.splice(0)
+      // A replay would otherwise trace each loser again after each of thousands of outcomes.
+      await this.#link.report({
+        ...(state === 'ready' ? UNTRACED : await this.awaited.look()),
+        seen,
+      })
     }
     send().catch(this.#stop)
   }
 
   #call(method: StepMethod, args: unknown[]): Promise<unknown> {
     const call = ++this.#calls
+    const scope = this.#scopes.getStore()
     const outcome = new Promise((resolve, reject) => {
       this.#open.set(call, resolve)
       // An error cannot tell whose it is: a step may fail because another Workflow was closed.
       const settle = (how: (result: unknown) => void) => async (result: unknown) => {
-        if ((how === reject || result === undefined) && !(await this.#isOpen())) return
+        if ((how === reject || result === undefined) && (await this.#state()) === 'closed') return
         this.#open.delete(call)
         this.#seen.push(call)
         how(result)
@@ -91,13 +119,11 @@ class Steps {
           call,
           method,
           args.map((one) => this.#watched(one)),
-          this.#callbacks.getStore() === this,
+          scope?.steps === this && scope.isCallback,
         )
       send().then(settle(resolve), settle(reject))
     })
-    const wait = method === 'waitForEvent' ? { call, type: Object(args[1]).type } : undefined
-    this.#awaited.addStep(outcome, wait)
-    this.report()
+    this.awaited.addStep(outcome, method === 'waitForEvent' ? call : undefined)
     return likeCall(outcome)
   }
 
@@ -106,26 +132,32 @@ class Steps {
    */
   #watched(callback: unknown): unknown {
     if (typeof callback !== 'function') return callback
-    return (...args: unknown[]): unknown => this.#callbacks.run(this, () => callback(...args))
+    const scope = { steps: this, isCallback: true }
+    return (...args: unknown[]): unknown => this.#scopes.run(scope, () => callback(...args))
   }
 
-  async #isOpen(): Promise<boolean> {
+  async #state(): ReturnType<Link['state']> {
     try {
-      if (await this.#link.isOpen()) return true
+      const state = await this.#link.state()
+      if (state !== 'closed') return state
     } catch {
       // The engine's object is closed, and the code has outlived it, as beside a `waitUntil` task.
     }
     this.#stop()
-    return false
+    return 'closed'
   }
 }
 
 /** Keeps `using` and the pipelining of RPC, as in `await step.waitForEvent(...).payload`. */
 function likeCall(promise: Promise<unknown>): Promise<unknown> {
   const memberOf = (key: string): Promise<unknown> => {
-    const member = promise.then((value) => Object(value)[key])
-    // A library may only probe for the member.
-    unobserved(() => member.catch(() => {}))
+    const member: Promise<unknown> = promise
+      .then((value) => Object(value)[key])
+      .catch((error) => {
+        // A library may only probe for the member. An earlier `catch` would end the async traces.
+        member.catch(() => {})
+        throw error
+      })
     return likeCall(member)
   }
   const members = new Proxy(Object.create(Promise.prototype), {

@@ -12,8 +12,8 @@ export interface Turn {
   readonly seen: readonly number[]
   /** The waits for events that have lost their races. */
   readonly lost: readonly number[]
-  /** The waits that seem to have lost, behind a promise that cannot be traced. */
-  readonly probablyLost: readonly number[]
+  /** Those that have lost too, but whose event would still reach other code before the race. */
+  readonly sidelined: readonly number[]
   /** Whether the code also waits for something that is no step, such as a timer or a `fetch`. */
   readonly isBusy: boolean
 }
@@ -21,7 +21,8 @@ export interface Turn {
 export interface Link {
   /** When the run ends, open calls return nothing. */
   step(call: number, method: StepMethod, args: unknown[], isInCallback: boolean): Promise<unknown>
-  isOpen(): Promise<boolean>
+  /** `ready`: the next outcome is stored, so only `seen` counts in the next report. */
+  state(): Promise<'closed' | 'open' | 'ready'>
   /** A report follows each call and each outcome. */
   report(turn: Turn): Promise<void>
 }

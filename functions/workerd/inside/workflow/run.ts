@@ -61,7 +61,7 @@ interface Call {
  * as changed.
  */
 const GAP_MS = 1000
-/** The same for code that is known to be busy. Also see `#lost`. */
+/** The same for code that is known to be busy. Also see `#waits`. */
 const BUSY_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -104,8 +104,9 @@ export class Run implements Link {
     this.#lastOrder = steps.reduce((last, [, { order = 0 }]) => Math.max(last, order), 0)
   }
 
-  async isOpen(): Promise<boolean> {
-    return this.#isOpen
+  async state(): ReturnType<Link['state']> {
+    if (!this.#isOpen) return 'closed'
+    return this.#ready === undefined ? 'open' : 'ready'
   }
 
   async report(turn: Turn): Promise<void> {
@@ -203,19 +204,20 @@ export class Run implements Link {
     return this.#history.meta?.status === 'rollingBack'
   }
 
-  /** If no step explains for long what the code waits for, it may be one that only seemed lost. */
-  get #lost(): Set<number> {
-    const { lost = [], probablyLost = [] } = this.#turn ?? {}
+  /**
+   * The waits that may take an event, in the order in which they do. If no step explains for long
+   * what the code waits for, it may depend on what a loser does, as when it polls a variable.
+   */
+  get #waits(): Call[] {
+    const { lost = [], sidelined = [] } = this.#turn ?? {}
     const isStuck =
       this.#history.now() >= this.#busySinceMs + BUSY_MS &&
       !this.attempts.some(({ isRunning }) => isRunning)
-    return new Set(isStuck ? lost : [...lost, ...probablyLost])
-  }
-
-  /** The waits that may take an event, the oldest first. */
-  get #waits(): Call[] {
-    const lost = this.#lost
-    return [...this.#calls.values()].filter(({ id, wait }) => wait !== undefined && !lost.has(id))
+    const losers = new Set([...lost, ...sidelined])
+    return [
+      ...[...this.#calls.values()].filter(({ id, wait }) => wait !== undefined && !losers.has(id)),
+      ...(isStuck ? sidelined.flatMap((id) => this.#calls.get(id) ?? []) : []),
+    ]
   }
 
   #origin(isInCallback: boolean): Partial<StepRecord> {
@@ -356,10 +358,16 @@ export class Run implements Link {
     this.#expected = this.#expected.filter((order) => order >= asked || order > passed)
   }
 
+  /** The stored outcome that the code gets next, unless an earlier one is still expected. */
+  get #ready(): Call | undefined {
+    const next = this.#next
+    return next && this.#orderOf(next) <= (this.#expected.at(-1) ?? NEVER) ? next : undefined
+  }
+
   #handOutStored(): boolean {
-    const [next, expected] = [this.#next, this.#expected.at(-1) ?? NEVER]
-    if (next === undefined || this.#orderOf(next) > expected) return false
-    if (this.#orderOf(next) === expected) this.#expected.pop()
+    const next = this.#ready
+    if (next === undefined) return false
+    if (this.#orderOf(next) === this.#expected.at(-1)) this.#expected.pop()
     const { id, key, record, resolve, reject } = next
     this.#calls.delete(id)
     this.#turn = null

@@ -1,6 +1,6 @@
 // timeout: 600 s
 // long
-/** Workflows that a release has begun, on workerd's own engine, finish after the upgrade. */
+/** Workflows that a release has begun finish after the upgrade, whichever engine it had. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -26,6 +26,14 @@ export class Flow extends WorkflowEntrypoint {
       busy: () => step.do('busy', { retries: { limit: 0, delay: 1 } }, () => (say('busy'), upgraded())),
       retries: () => step.do('again', { retries: { limit: 1, delay: 25_000 } }, async ({ attempt }) => { if (attempt < 2) throw new Error('early') }),
       async loops() { while (!(await Promise.race([event(), step.sleep('tick', 2000)]))); },
+      async listens() {
+        let heard
+        const job = (async () => await step.sleep('job', '1 day'))()
+        await step.do('begin', async () => 1)
+        void (async () => { heard = await event() })()
+        await Promise.race([job, step.sleep('short', 500)])
+        while (!heard) await step.sleep('poll', 2000)
+      },
       undoes: () => undoable('a').then(() => undoable('b', upgraded)).then(() => undoable('c')).then(() => { throw new Error('broken') }),
       ended() {},
     }[id]()
@@ -40,11 +48,21 @@ export default {
   },
 }`
 
-const COMPLETING = ['waits', 'paused', 'early', 'sleeps', 'busy', 'retries', 'loops', 'ended']
+const COMPLETING = [
+  'waits',
+  'paused',
+  'early',
+  'sleeps',
+  'busy',
+  'retries',
+  'loops',
+  'listens',
+  'ended',
+]
 
 test.after.each(cleanUp)
 
-for (const release of ['0.4.0', '0.5.0'] as const) {
+for (const release of ['0.4.0', '0.5.0', '0.6.0'] as const) {
   const withRelease = haveRelease(release) ? test : test.skip
   withRelease(`Workflows that ${release} has begun finish`, async () => {
     const [old] = (await startApps([{ cli: releaseCli(release) }])) as [AppNode]
@@ -78,7 +96,8 @@ for (const release of ['0.4.0', '0.5.0'] as const) {
     app = new AppNode(new NodeProcess(options), old.url)
     await app.node.running.waitForEvent('functions', undefined, 90_000)
     await app.until('resume,paused', undefined, 'old')
-    for (const id of ['waits', 'paused', 'loops']) await app.ask(`sendEvent,${id}`, 'old')
+    for (const id of ['waits', 'paused', 'loops', 'listens'])
+      await app.ask(`sendEvent,${id}`, 'old')
     for (const id of COMPLETING) await says(id, 'last')
     await says('undoes', 'undo a broken')
     for (const id of COMPLETING) {

@@ -55,6 +55,22 @@ export class Flow extends WorkflowEntrypoint {
           if (got) return step.do('kept', async () => got.type)
         }
       },
+      async hidden() {
+        const ask = async () => (await pause(10), await event('go'))
+        await Promise.race([ask(), sleep(300)])
+        await work('lost')
+        await sleep(3000)
+        return ask()
+      },
+      async listener() {
+        let heard
+        const timer = pause(500_000)
+        void (async () => { heard = await event('go') })()
+        await Promise.race([timer, sleep(300)])
+        await work('lost')
+        while (!heard) await sleep(300)
+        return heard
+      },
       late: () => Promise.all([event('go'), pause(3000).then(() => work('a'))]),
       async caught() {
         try {
@@ -84,6 +100,7 @@ export class Flow extends WorkflowEntrypoint {
     }[id.split('-')[0]]()
   }
 }
+export class Other extends Flow {}
 export default {
   queue: ({ messages: [{ attempts }] }) => (console.log('message says ' + attempts), pause(env.LATER ? 0 : 500_000)),
   async fetch(request, env) {
@@ -127,7 +144,11 @@ async function reaches(id: string, status: string): Promise<unknown> {
 
 test.before(async () => {
   ;[node] = (await startApps([BUILD])) as [AppNode]
-  const workflows = [{ name: 'flow', binding: 'FLOW', class_name: 'Flow' }]
+  // The first class sets up what all share, so the tests use a later one.
+  const workflows = [
+    { name: 'other', binding: 'OTHER', class_name: 'Other' },
+    { name: 'flow', binding: 'FLOW', class_name: 'Flow' },
+  ]
   const queues = {
     producers: [{ binding: 'QUEUE', queue: 'queue' }],
     consumers: [{ queue: 'queue', max_batch_timeout: 0, max_retries: 0 }],
@@ -210,6 +231,15 @@ test('the event goes to the present round of a loop over a race, also between tw
   await pause(4000)
   await ask('sendEvent', 'loop', 'go')
   assert.is(await reaches('loop', 'complete'), 'go')
+})
+
+test('a wait in an async function is passed over only if that function has lost', async () => {
+  for (const id of ['listener', 'hidden']) {
+    await ask('create', id)
+    await says(id, 'lost')
+    await ask('sendEvent', id, 'go')
+    assert.is(await reaches(id, 'complete'), 'go')
+  }
 })
 
 test('a step that begins long after a wait runs', async () => {

@@ -60,7 +60,123 @@ for (const [listener, listen] of Object.entries(LISTENERS))
       assert.is(await outputAfter(world, 1), true)
     })
 
-const LOSERS: Record<string, (step: Step) => unknown> = {
+async function polling(step: Step, job: unknown): Promise<unknown> {
+  let payload: unknown
+  const listen = async (): Promise<void> => {
+    payload = await waiting(step)
+  }
+  void listen()
+  await Promise.race([job, step.sleep('short', 100)])
+  while (payload === undefined) await step.sleep('poll', 500)
+  return payload
+}
+
+/** Each begins a wait beside a race that it has no part in, or uses a loser again. */
+const AWAITED: Record<string, readonly [code: Code, output: unknown]> = {
+  'that is awaited after a race with a timer': [
+    async (step, { pause }) => {
+      const timer = pause(HOUR_MS)
+      const payload = waiting(step)
+      await Promise.race([timer, step.sleep('short', 100)])
+      return payload
+    },
+    1,
+  ],
+  'that enters the next race': [
+    async (step, { pause }) => {
+      const timer = pause(HOUR_MS)
+      const payload = waiting(step)
+      await Promise.race([timer, step.sleep('short', 100)])
+      return Promise.race([payload, step.sleep('long', HOUR_MS)])
+    },
+    1,
+  ],
+  'that sets a variable, after a race with a timer': [
+    (step, { pause }) => polling(step, pause(HOUR_MS)),
+    1,
+  ],
+  'that sets a variable, after a race with an older job': [
+    async (step) => {
+      const job = (async () => await step.sleep('job', HOUR_MS))()
+      await work(step)
+      return polling(step, job)
+    },
+    1,
+  ],
+  'that has lost in a wrapper, and is awaited beside a newer one': [
+    async (step) => {
+      const older = waiting(step)
+      await Promise.race([(async () => await older)(), step.sleep('short', 100)])
+      return Promise.all([older, waiting(step)])
+    },
+    [1, 2],
+  ],
+  'that has lost in a helper, and is given to it again': [
+    async (step) => {
+      const limited = async (one: unknown, ms: number) =>
+        await Promise.race([one, step.sleep('limit', ms)])
+      const older = waiting(step)
+      await limited(older, 100)
+      const newer = waiting(step)
+      return [await limited(older, HOUR_MS), await newer]
+    },
+    [1, 2],
+  ],
+  'that has lost, and is awaited again after a timer': [
+    async (step, { pause }) => {
+      const payload = waiting(step)
+      await Promise.race([payload, step.sleep('short', 100)])
+      await pause(100)
+      return await payload
+    },
+    1,
+  ],
+}
+
+for (const [kind, [code, output]] of Object.entries(AWAITED))
+  test(`an event goes at once to a wait ${kind}`, async () => {
+    const world = await begun(code)
+    for (const payload of [1, 2]) world.workflow.sendEvent({ type: 'go', payload })
+    await world.run(1000)
+    assert.equal(Object(world.status).output, output)
+  })
+
+test('a loser gets its event late if the code depends on it outside steps', async () => {
+  const world = await begun(
+    (step) =>
+      new Promise((resolve) => {
+        const listen = async () => resolve(await waiting(step))
+        void Promise.race([listen(), step.sleep('short', 100)])
+      }),
+  )
+  assert.is(await outputAfter(world, 1), 1)
+})
+
+test('a loser that is awaited again after a newer wait takes the next event', async () => {
+  const world = await begun(async (step) => {
+    const older = wait(step)
+    await Promise.race([older, step.sleep('short', 100)])
+    const newer = await waiting(step)
+    return [newer, (await older).payload]
+  })
+  assert.equal(await outputAfter(world, 1, 2), [1, 2])
+})
+
+const LOSERS: Record<string, Part> = {
+  'an await of no step': async (step) => {
+    await Promise.resolve()
+    return wait(step)
+  },
+  'a timer': async (step, { pause }) => {
+    await pause(5)
+    return await wait(step)
+  },
+  'two uses in two races': (step) => {
+    const shared = wait(step)
+    void Promise.race([shared.then(String), step.sleep('shorter', 10)])
+    return (async () => await shared)()
+  },
+  'another combinator': async (step) => await Promise.all([work(step), waiting(step)]),
   'a chain': (step) => wait(step).then(String).catch(String).finally(String),
   'a returned chain': async (step) => wait(step).then(String),
   'an async callback': (step) => work(step).then(async () => await wait(step)),
@@ -69,13 +185,59 @@ const LOSERS: Record<string, (step: Step) => unknown> = {
 
 for (const [kind, loserOf] of Object.entries(LOSERS))
   test(`a wait that has lost behind ${kind} leaves its event to a later one`, async () => {
-    const world = await begun(async (step) => {
-      await Promise.race([loserOf(step), step.sleep('short', 100)])
+    const world = await begun(async (step, given) => {
+      await Promise.race([loserOf(step, given), step.sleep('short', 100)])
       await step.sleep('between', HOUR_MS)
       return waiting(step)
     })
     assert.is(await outputAfter(world, 1), 1)
   })
+
+test('a wait that has lost inside a callback leaves its event to a later one', async () => {
+  const world = await begun((step) =>
+    step.do('outer', async () => {
+      await Promise.race([waiting(step), step.sleep('short', 100)])
+      return waiting(step)
+    }),
+  )
+  assert.is(await outputAfter(world, 1), 1)
+})
+
+test('a wait that several branches share leaves memory, also after it has lost', async () => {
+  const world = await begun(async (step) => {
+    const shared = wait(step)
+    await Promise.race([shared, step.sleep('short', 100)])
+    return Promise.all([1, 2, 3].map(async (add) => (await shared).payload + add))
+  })
+  await world.run(60_000)
+  assert.is(world.isInMemory, false)
+  assert.equal(await outputAfter(world, 1), [2, 3, 4])
+})
+
+test("the app's settings for stack traces neither matter nor change", async () => {
+  const { stackTraceLimit, prepareStackTrace } = Error
+  const own = { stackTraceLimit: 0, prepareStackTrace: () => 'own' }
+  Object.assign(Error, own)
+  try {
+    const world = await begun(async (step) => {
+      await Promise.race([waiting(step), step.sleep('short', 100)])
+      return waiting(step)
+    })
+    assert.is(await outputAfter(world, 1), 1)
+    assert.equal([Error.stackTraceLimit, Error.prepareStackTrace], Object.values(own))
+  } finally {
+    Object.assign(Error, { stackTraceLimit, prepareStackTrace })
+  }
+})
+
+test('a race takes a step that has ended before a member that is ready too', async () => {
+  const world = await begun(async (step) => {
+    const ended = work(step)
+    await ended
+    return Promise.race([ended, Promise.resolve('pending')])
+  })
+  assert.is(await outputAfter(world), 'work')
+})
 
 test('an event reaches the second of three waits', async () => {
   const world = await begun(async (step) => {

@@ -15,7 +15,6 @@ type Side = 'code' | 'engine'
 // biome-ignore lint/suspicious/noExplicitAny: the code under test is plain JavaScript
 export type Code = (step: any, world: any) => Promise<unknown>
 
-const CALLBACKS = new AsyncLocalStorage<object>()
 const TASKS_MAX = 200_000
 
 export class WorkflowWorld {
@@ -29,7 +28,7 @@ export class WorkflowWorld {
   readonly stored = new Map<string, unknown>()
   /** A message of RPC takes up to this long. */
   latencyMs = 1
-  /** This many of the next calls of `isOpen` fail. */
+  /** This many of the next calls of `state` fail. */
   failures = 0
   onCommit = (_count: number): void => {}
   onDid = (_text: string): void => {}
@@ -132,14 +131,14 @@ export class WorkflowWorld {
         return code(step, world)
       }
     }
-    const { step, isOpen, report } = link
+    const { step, state, report } = link
     const methods = {
       step: step.bind(link),
       report: report.bind(link),
-      isOpen: () => (this.failures-- > 0 ? Promise.reject(new Error('busy')) : isOpen.call(link)),
+      state: () => (this.failures-- > 0 ? Promise.reject(new Error('busy')) : state.call(link)),
     }
     const run = (given: object): unknown =>
-      new (withSteps(Flow, class {}, CALLBACKS))().run(event, given)
+      new (withSteps(Flow, class {}, AsyncLocalStorage))().run(event, given)
     this.runs++
     return this.#stub(process, 'code', run)(methods)
   }

@@ -114,7 +114,7 @@ export class KeyvStore {
 
   /** Deletes the keys of the namespace; without one, all keys below the prefix. */
   async clear(): Promise<void> {
-    this.#requireOneNamespace()
+    this.#warnIfShared()
     const { namespace } = this
     await this.#db.deleteRange({ prefix: this.#prefixOf(namespace) })
     if (!namespace) return
@@ -135,15 +135,15 @@ export class KeyvStore {
     }
   }
 
-  /** Keyv does not tell which instance calls, and a guess would hit another one's entries. */
-  #requireOneNamespace(): void {
+  /** Keyv does not tell which instance calls, so `clear` means the namespace that was set last. */
+  #warnIfShared(): void {
     const all = new Set([...this.#earlier, this.#namespace])
-    if (all.size === 1) return
-    const text = `clear() needs a store with one namespace, but this one is shared by the namespaces ${[...all].join(', ')}: call keyvStore(db) for each Keyv`
-    // By default Keyv swallows the errors of its store.
-    if (!this.#hasWarned) console.warn(`raft-p2p: ${text}`)
+    if (all.size === 1 || this.#hasWarned) return
     this.#hasWarned = true
-    throw new Error(text)
+    const cleared = this.#namespace ? `the namespace ${this.#namespace}` : 'all of them'
+    console.warn(
+      `raft-p2p: the namespaces ${[...all].join(', ')} share a store, so clear() of each clears ${cleared}: call keyvStore(db) for each Keyv`,
+    )
   }
 
   #isBare(key: string): boolean {

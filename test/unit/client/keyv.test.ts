@@ -104,7 +104,7 @@ own('instances that share a store keep their keys where 0.1.0 has them', async (
   )
 })
 
-own('a store that several namespaces share refuses to clear one by guess', async () => {
+own('a store that several namespaces share clears the newest, and warns once', async () => {
   const store = keyvStore(db, { prefix: 'guess/' })
   const keyvOf = (namespace: string): Keyv => new Keyv({ store, namespace, throwOnErrors: true })
   const a = keyvOf('first')
@@ -113,10 +113,21 @@ own('a store that several namespaces share refuses to clear one by guess', async
   await keyvOf('a').clear()
   assert.is(await a.get('x'), undefined)
   const b = keyvOf('b')
+  await a.set('x', 1)
   await b.set('x', 2)
-  const error = await a.clear().catch(String)
-  assert.is(await b.get('x'), 2)
-  assert.match(`${error}`, 'shared by the namespaces a, b')
+  const { warn } = console
+  const warnings: string[] = []
+  console.warn = (text) => warnings.push(text)
+  await b
+    .clear()
+    .then(() => b.clear())
+    .finally(() => (console.warn = warn))
+  assert.equal([await a.get('x'), await b.get('x')], [1, undefined])
+  assert.is(warnings.length, 1)
+  assert.match(
+    warnings[0] as string,
+    'a, b share a store, so clear() of each clears the namespace b',
+  )
 })
 
 // If a newer Keyv fails this, a shared store may be able to serve each namespace.

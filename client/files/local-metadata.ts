@@ -25,9 +25,13 @@ function hasDateOf(file: Dated, object: DatedObject): boolean {
   return Math.abs(Number(file.mtimeNs) / 1e6 - secondsOf(object) * 1000) < TOLERANCE_MS
 }
 
-/** It is undefined if the object has no mode. */
-function executes({ metadata }: DatedObject): boolean | undefined {
-  return metadata?.mode === undefined ? undefined : hasBit(Number(`0o${metadata.mode}`))
+function executes({ metadata }: DatedObject): boolean {
+  return metadata?.mode !== undefined && hasBit(Number(`0o${metadata.mode}`))
+}
+
+/** A file never loses the bit, because its owner may have made it executable here. */
+function lacksBit(mode: number | bigint, object: DatedObject): boolean {
+  return executes(object) && !hasBit(mode)
 }
 
 function hasBit(mode: number | bigint): boolean {
@@ -37,7 +41,7 @@ function hasBit(mode: number | bigint): boolean {
 /** Whether `put` must update an object that has the file's content. An old node cannot. */
 export function objectNeedsUpdate(object: DatedObject, file: Dated): boolean {
   if (object.metadata === undefined) return false
-  return !hasDateOf(file, object) || (executes(object) ?? false) !== hasBit(file.mode)
+  return !hasDateOf(file, object) || executes(object) !== hasBit(file.mode)
 }
 
 /**
@@ -46,7 +50,7 @@ export function objectNeedsUpdate(object: DatedObject, file: Dated): boolean {
  */
 export function fileNeedsUpdate(file: Dated, object: DatedObject): boolean {
   const hasOtherDate = object.metadata?.mtime !== undefined && !hasDateOf(file, object)
-  return hasOtherDate || executes(object) === !hasBit(file.mode)
+  return hasOtherDate || lacksBit(file.mode, object)
 }
 
 /**
@@ -57,10 +61,7 @@ export function applyMetadata(fd: number, object: DatedObject, keepsDate = false
   const seconds = secondsOf(object)
   // Node takes a negative number for the present time.
   if (!keepsDate) futimesSync(fd, new Date(), seconds < 0 ? new Date(seconds * 1000) : seconds)
-  const wanted = executes(object)
-  if (wanted === undefined) return
   const mode = fstatSync(fd).mode & 0o777
-  if (wanted === hasBit(mode)) return
   // Whoever may read the file may then also execute it.
-  fchmodSync(fd, wanted ? mode | OWNER_EXECUTES | ((mode & 0o044) >> 2) : mode & ~0o111)
+  if (lacksBit(mode, object)) fchmodSync(fd, mode | OWNER_EXECUTES | ((mode & 0o044) >> 2))
 }

@@ -139,6 +139,19 @@ test('dates and the executable bit come back, on each runtime', async () => {
   assert.is(dateAt('node/moon'), -14182940)
 })
 
+test('a script stays executable when get replaces it from a source that is not', async () => {
+  writeFiles(at('source'), { script: 'new' })
+  fs.chmodSync(at('source/script'), 0o644)
+  await site.run('files put source box/scripts')
+  for (const line of ['box/scripts/ installed', 'box/scripts/script installed/script']) {
+    writeFiles(at('installed'), { script: 'older' })
+    fs.chmodSync(at('installed/script'), 0o755)
+    await site.run(`files get ${line}`)
+    const found = [fs.readFileSync(at('installed/script'), 'utf8'), modeAt('installed/script')]
+    assert.equal(found, ['new', '755'], line)
+  }
+})
+
 test('a date or mode that changed alone arrives without content, and the rest stays', async () => {
   const files = { large: randomBytes(99_000), small: 's' }
   writeFiles(at('alone'), files)
@@ -171,8 +184,8 @@ test('a date or mode that changed alone arrives without content, and the rest st
   assert.equal([dateAt('copy/small'), modeAt('copy/large')], [1e9, '750'])
   fs.chmodSync(at('alone/large'), 0o644)
   assert.equal(await figures('files put alone box/alone'), [0, 0, 2, 1])
-  assert.equal(await figures('files get box/alone/ copy'), [0, 0, 2, 1])
-  assert.is(modeAt('copy/large'), '640')
+  assert.equal(await figures('files get box/alone/ copy'), [0, 0, 2, 0])
+  assert.is(modeAt('copy/large'), '750')
   await site.run('files get box/alone/ fresh')
   execFileSync('diff', ['-r', 'alone', 'fresh'], { cwd })
 })

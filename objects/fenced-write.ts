@@ -1,8 +1,19 @@
 /**
  * Writes a caller's change so that it cannot replace what the caller writes after giving it up
  * (rule 65). The state machine refuses a change that was overtaken (catalog/fences.ts). That also
- * hits a change that is merely concurrent, so it is repeated while its caller waits.
+ * hits a change that is merely concurrent, or whose node lags, so it is repeated while its caller
+ * waits.
+ *
+ * A node whose attempt was slow may have been cut off, and so not know that its caller has gone.
+ * It asks the members when they began their writes of the same rows (recent-writes.ts). Example:
+ * n1's PUT waits 3 s, and is overtaken by a PUT through n2.
+ *
+ * - If n2 began later, n1 acknowledges its PUT without applying it. Both were under way at once, so
+ *   nobody can tell that from a PUT that was applied and replaced at once.
+ * - If no member began later, none of their writes came after the caller gave up, and n1 repeats
+ *   its PUT. It must not drop it, because n2's may have been acknowledged before n1's began.
  */
+import { mark } from '../base/pure/marks.ts'
 import {
   type Change,
   decodeOutcomes,
@@ -10,41 +21,137 @@ import {
   FENCES_LEVEL,
   type Outcome,
 } from './catalog/changes.ts'
-import { isFenced } from './catalog/fences.ts'
+import { failureOf } from './catalog/conditions.ts'
+import { type FencedChange, isFenced, replacesWhole, rowsOf } from './catalog/fences.ts'
 import { KEYS } from './catalog/records.ts'
+import type { Copies } from './chunks/copies.ts'
 import type { Caller, Host } from './host.ts'
 
 /**
  * Of many writers of one object, each round lets one through. So that none starves, the attempt
- * after this many passes any fence.
+ * after this many passes any fence, unless one of them was slow.
  */
 const FENCED_ATTEMPTS_MAX = 4
-/**
- * A node whose write took longer may have been cut off, and so not know that its caller has gone.
- */
+/** An attempt that takes longer is slow. */
 const PROMPT_MS = 2000
+/** A caller is taken to wait at least this long before it gives up. */
+const SIMULTANEOUS_MS = 250
+/** The members' reports wait behind all other traffic on a full line. */
+const REPORTS_MS_MAX = 20_000
+/** A later write that is itself being repeated has replaced the object after this time. */
+const ASK_AGAIN_MS = 250
+
+export interface FenceParts {
+  readonly host: Host
+  readonly copies: Copies
+}
 
 export async function writeFenced(
-  host: Host,
+  parts: FenceParts,
   { enclose, hasGivenUp }: Pick<Caller, 'enclose' | 'hasGivenUp'>,
   change: Change,
   inline?: Uint8Array,
 ): Promise<Outcome[]> {
-  const write = async (fenced: Change): Promise<Outcome[]> => {
+  const { host, copies } = parts
+  const send = async (fenced: Change): Promise<Outcome[]> => {
     const operation = encodeChange(fenced, inline)
     return decodeOutcomes(await host.write(enclose?.(operation) ?? operation))
   }
-  if (!isFenced(change)) return write(change)
+  if (!isFenced(change)) return send(change)
+  const rows = rowsOf(change)
+  copies.recent.begin(rows)
+  const write = (seen: number): Promise<Outcome[]> =>
+    replacesWhole(change)
+      ? copies.recent.replace(rows[0] as string, () => send({ ...change, seen }))
+      : send({ ...change, seen })
   for (let attempt = 1; ; attempt++) {
     const startMs = host.nowMs()
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
     // The caller still waits after that version was read, so its later writes have higher ones.
     if (hasGivenUp?.()) return ['overtaken']
-    if (host.settings().featureLevel < FENCES_LEVEL) return write(change)
-    const seen = attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version
-    const outcomes = await write({ ...change, seen })
+    if (host.settings().featureLevel < FENCES_LEVEL) return send(change)
+    const outcomes = await write(attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version)
     if (outcomes[0] !== 'overtaken') return outcomes
-    await host.catchUp()
-    if (hasGivenUp !== undefined && host.nowMs() - startMs > PROMPT_MS) return outcomes
+    if (hasGivenUp === undefined) await host.catchUp()
+    else if (!(await catchesUpBy(host, startMs + PROMPT_MS)))
+      return finishSlowWrite(parts, { change, startMs, hasGivenUp, write })
   }
+}
+
+async function catchesUpBy(host: Host, endMs: number): Promise<boolean> {
+  const leftMs = endMs - host.nowMs()
+  if (leftMs <= 0) return false
+  await Promise.race([host.catchUp(), host.sleep(Math.ceil(leftMs) + 1)])
+  return host.nowMs() <= endMs
+}
+
+interface SlowWrite {
+  readonly change: FencedChange
+  /** When the slow attempt began. The caller is known to have waited until then. */
+  readonly startMs: number
+  readonly hasGivenUp: () => boolean
+  readonly write: (seen: number) => Promise<Outcome[]>
+}
+
+async function finishSlowWrite(parts: FenceParts, slow: SlowWrite): Promise<Outcome[]> {
+  const { change, hasGivenUp, write } = slow
+  const isLate = parts.host.sleep(REPORTS_MS_MAX).then(
+    () => 'late' as const,
+    () => 'late' as const,
+  )
+  for (let left = FENCED_ATTEMPTS_MAX; left > 0 && !hasGivenUp(); left--) {
+    const verdict = await Promise.race([verdictOf(parts, slow), isLate])
+    if (verdict === 'late' || hasGivenUp()) break
+    if (verdict === 'replaced') {
+      mark('fence: a slow write counts as replaced at once')
+      return ['done']
+    }
+    if (verdict === null) {
+      await parts.host.sleep(ASK_AGAIN_MS)
+      continue
+    }
+    mark('fence: a slow write is repeated')
+    const outcomes = await write(verdict.seen)
+    if (outcomes[0] !== 'overtaken') return outcomes
+  }
+  return [(await failedCondition(parts.host, change)) ?? 'overtaken']
+}
+
+/** A later write has replaced the object, or the fence may rise to `seen`, or neither is known. */
+type Verdict = 'replaced' | { readonly seen: number } | null
+
+async function verdictOf(
+  { host, copies }: FenceParts,
+  { change, startMs }: SlowWrite,
+): Promise<Verdict> {
+  const { self, leader = self, members } = host.view()
+  // This node may lag, so the version is the leader's. It is read first, so that the reports cover
+  // every write that it counts.
+  const seen = (await copies.writesOn(leader, []))?.version
+  const away = await host.read((catalog) => catalog.store?.away ?? [])
+  const writers = members.filter((one) => one.isReachable || !away.includes(one.memberId))
+  const askedMs = host.nowMs()
+  let isQuiet = true
+  return new Promise((resolve) => {
+    const reports = writers.map(async ({ memberId }) => {
+      const report = await copies.writesOn(memberId, rowsOf(change))
+      // A report is made between the question and its answer. Each test takes the safe end of that.
+      const replacedMs = askedMs - (report?.replacedAgoMs ?? Number.POSITIVE_INFINITY)
+      if (replacedMs > startMs && replacesWhole(change)) resolve('replaced')
+      if (report === null || host.nowMs() - report.quietMs > startMs + SIMULTANEOUS_MS)
+        isQuiet = false
+    })
+    void Promise.all(reports).then(() => resolve(isQuiet && seen !== undefined ? { seen } : null))
+  })
+}
+
+/**
+ * A write whose condition fails changes nothing, so it can be answered whoever has overtaken it.
+ */
+async function failedCondition(host: Host, change: FencedChange): Promise<Outcome | null> {
+  if (!('condition' in change)) return null
+  await host.catchUp()
+  return host.read((catalog) =>
+    failureOf(change.condition, catalog.summary(change.bucket, change.key)),
+  )
 }

@@ -274,7 +274,7 @@ export class ObjectStore {
     if (admitted === null) return ['share-full']
     const needsZones = 'zones' in admitted
     if (needsZones && 'extents' in admitted) await untilChunksSpread(this.host, admitted.extents)
-    const outcomes = await writeFenced(this.host, caller, admitted, inline)
+    const outcomes = await writeFenced(this, caller, admitted, inline)
     if (needsZones && outcomes[0] === 'done') await untilLogSpread(this.host, this.copies)
     return outcomes
   }

@@ -42,3 +42,7 @@ export function failureOf(
     )
   return holds ? null : 'PreconditionFailed'
 }
+
+export function isEmpty(condition: Condition): boolean {
+  return Object.keys(condition).length === 0
+}

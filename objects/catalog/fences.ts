@@ -10,6 +10,7 @@
  */
 import { type Catalog, headOf } from './catalog.ts'
 import type { Change, ChangeType } from './changes.ts'
+import { isEmpty } from './conditions.ts'
 import { databaseFolderOf, OWNER_FILE } from './database-files.ts'
 import { KEYS, type ObjectSummary } from './records.ts'
 import { addTo } from './rows.ts'
@@ -58,7 +59,21 @@ function isOfObject({ type }: Change): boolean {
   return (OF_OBJECTS as readonly ChangeType[]).includes(type)
 }
 
-function rowsOf(change: FencedChange): string[] {
+/**
+ * Whether the change stores or deletes one object whatever that holds, and does nothing else. Of
+ * two such changes in a row, the first leaves no trace.
+ */
+export function replacesWhole(change: FencedChange): boolean {
+  if (change.type === 'delete') {
+    const { objects, folder } = change
+    return folder === undefined && objects.length === 1 && isEmpty(objects[0]?.condition ?? {})
+  }
+  if (change.type !== 'putInline' && change.type !== 'putBlob') return false
+  const { bucket, key, condition, source, absorbs } = change
+  return isEmpty(condition) && !source && !absorbs && databaseFolderOf(bucket, key) === null
+}
+
+export function rowsOf(change: FencedChange): string[] {
   if (change.type === 'delete')
     return change.objects.map(({ key }) => KEYS.object(change.bucket, key))
   if (change.type === 'putPart') return [KEYS.part(change.upload, change.number)]

@@ -7,7 +7,7 @@ import type { ObjectRights } from '../../protocol/objects.ts'
 import { commitBlob, isAvailable, releaseBlob, unkeep } from './blobs.ts'
 import { type Catalog, headOf, type Storage, type StoredObject } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
-import { type Condition, failureOf } from './conditions.ts'
+import { type Condition, failureOf, isEmpty } from './conditions.ts'
 import { dropFallbackOfDeleted, keepFallback } from './fallbacks.ts'
 import { covers } from './grants.ts'
 import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS, type ObjectSummary } from './records.ts'
@@ -193,10 +193,6 @@ export function* replaceObject(
 /** Most changes have no condition, and need not decode the present object. */
 function failureAt(catalog: Catalog, path: ObjectPath, condition: Condition): Outcome | null {
   return isEmpty(condition) ? null : failureOf(condition, catalog.summary(path.bucket, path.key))
-}
-
-function isEmpty(condition: Condition): boolean {
-  return Object.keys(condition).length === 0
 }
 
 function recount(

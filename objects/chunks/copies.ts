@@ -1,4 +1,7 @@
-/** Asks any member, this node included, about its copies of chunks, and answers the others. */
+/**
+ * Asks any member, this node included, about its copies of chunks and its writes, and answers the
+ * others.
+ */
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import {
@@ -9,6 +12,7 @@ import {
   objectOf,
   oneOf,
   optional,
+  text,
 } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { BATCH_MAX, isChunkName, isId } from '../../protocol/object-names.ts'
@@ -18,6 +22,7 @@ import { blobOf, CHUNK_BYTES, type Chunk } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
+import { RecentWrites, type WriteReport } from '../recent-writes.ts'
 import { type ChunkFile, type MemberRoom, OwnCopies, requireWhole } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
@@ -33,6 +38,8 @@ const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
 const RTT_STEP_MS = 10
 /** The blobs that this node has last sent out are remembered up to this number. */
 const SENT_BLOBS_MAX = 4096
+/** The key of a row has a bucket's name and an object's key, which are far shorter. */
+const ROW_CHARS_MAX = 4096
 const SENT_ALREADY = 'this member has sent that chunk once already'
 
 const isOffset = integer(0, CHUNK_BYTES)
@@ -60,10 +67,12 @@ const isUnknown = objectOf({
   asker: optional(integer(0)),
 })
 const isSending = objectOf({ type: oneOf(['sending']), name: isChunkName })
+const isWrites = objectOf({ type: oneOf(['writes']), rows: listOf(text(ROW_CHARS_MAX), BATCH_MAX) })
 
 export class Copies {
   readonly own: OwnCopies
   readonly pins = new Pins()
+  readonly recent: RecentWrites
   /** When the leader last asked about garbage, which it frees right afterwards. */
   collectedMs = 0
   readonly #host: Host
@@ -74,6 +83,7 @@ export class Copies {
   constructor(host: Host) {
     this.#host = host
     this.own = new OwnCopies(host)
+    this.recent = new RecentWrites(host)
   }
 
   /** Returns those of the garbage blobs that the member reads, or may still begin to read. */
@@ -97,6 +107,11 @@ export class Copies {
   /** Returns null if the member does not answer, as one of 0.4.0. */
   roomOn(member: number): Promise<MemberRoom | null> {
     return this.#query<MemberRoom>(member, { type: 'room' }).catch(() => null)
+  }
+
+  /** Returns null if the member does not answer, as one of 0.6.0. */
+  writesOn(member: number, rows: readonly string[]): Promise<WriteReport | null> {
+    return this.#query<WriteReport>(member, { type: 'writes', rows }).catch(() => null)
   }
 
   /** Whether the member is still sending a copy of a new chunk. */
@@ -242,6 +257,7 @@ export class Copies {
           : [],
       )
     }
+    if (isWrites(head)) return this.recent.report(head.rows)
     if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)
     const type = isObject(head) && head.type
     if (type === 'confirm') return this.own.disk.examineAnew().then(() => this.own.isConfirmed)

@@ -243,11 +243,11 @@ export class FileSession {
       case 'disks':
         return host.read((catalog) => disksOf(layoutOf(catalog, host), catalog, {}))
       case 'limitBucket':
-        return limitBucket(host, caller, request)
+        return limitBucket(store, caller, request)
       case 'planLayout':
         return planLayout(host, request.members.map(memberIdOf), request)
       case 'setLayout':
-        return setLayout(host, caller, request.members.map(memberIdOf), request.settings)
+        return setLayout(store, caller, request.members.map(memberIdOf), request.settings)
       case 'acceptDisk':
         return acceptDisk(store, memberIdOf(request.member))
       case 'importFile':

@@ -55,13 +55,14 @@ export async function planLayout(
 }
 
 export async function setLayout(
-  host: Host,
+  store: ObjectStore,
   caller: Caller,
   members: readonly number[],
   fields: MemberSettings,
 ): Promise<void> {
+  const { host } = store
   await layoutsOf(host, members, fields)
-  await changeAsAdmin(host, caller, { type: 'describeMembers', members, fields })
+  await changeAsAdmin(store, caller, { type: 'describeMembers', members, fields })
   await host.catchUp()
 }
 
@@ -118,10 +119,11 @@ export async function acceptDisk(
 }
 
 export async function limitBucket(
-  host: Host,
+  store: ObjectStore,
   caller: Caller,
   request: FileRequests['limitBucket'][0],
 ): Promise<BucketLimits> {
+  const { host } = store
   requireLevel(host, request.staleReads === undefined ? LAYOUT_LEVEL : STALE_READS_LEVEL)
   const { bucket } = request
   const { zoneCount } = await host.read((catalog) => layoutOf(catalog, host))
@@ -133,7 +135,7 @@ export async function limitBucket(
   const given = LIMIT_NAMES.filter((name) => Boolean(request[name]) || request[name] === 0)
   const settings = Object.fromEntries(given.map((name) => [name, request[name]]))
   const remove = LIMIT_NAMES.filter((name) => request[name] !== undefined && !given.includes(name))
-  await changeAsAdmin(host, caller, { type: 'configureBucket', bucket, settings, remove })
+  await changeAsAdmin(store, caller, { type: 'configureBucket', bucket, settings, remove })
   await host.catchUp()
   return host.read((catalog) => isBucketLimits.pick(found(catalog.bucket(bucket), 'NoSuchBucket')))
 }
@@ -146,8 +148,12 @@ export function requireLevel(host: Host, level = LAYOUT_LEVEL): void {
 }
 
 /** No grant covers these changes, so they run in the node's name. */
-async function changeAsAdmin(host: Host, { hasGivenUp }: Caller, change: Change): Promise<void> {
-  for (const outcome of await writeFenced(host, { hasGivenUp }, change)) requireDone(outcome)
+async function changeAsAdmin(
+  store: ObjectStore,
+  { hasGivenUp }: Caller,
+  change: Change,
+): Promise<void> {
+  for (const outcome of await writeFenced(store, { hasGivenUp }, change)) requireDone(outcome)
 }
 
 function unsafe(message: Text): ObjectError {

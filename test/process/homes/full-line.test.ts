@@ -61,7 +61,6 @@ inLab('an import ends and costs no lock, through a follower and across the line'
   const [first, second, third] = homes
   await town.lines.set(HOMES, { uplinkMbit: 5 })
   await undisturbed(homes, '10s', async () => {
-    // In some runs an overwrite gets 503 here, which docs/reference/known-issues.md lists.
     const writers = homes.map(({ s3 }, at) =>
       repeat(() => s3('PUT', `s${at}`, Buffer.of(at)), 1000),
     )

@@ -31,7 +31,7 @@ export async function readWhileCutOff(site: Site, workload: Workload): Promise<v
   ])
   await run(site, victim, async (node) => {
     await node.store.createBucket(ROOT, PHOTOS, {})
-    await limitBucket(node.host, ROOT, { bucket: PHOTOS, staleReads: true })
+    await limitBucket(node.store, ROOT, { bucket: PHOTOS, staleReads: true })
     await put(node, 'cat', PHOTO)
     // The upkeep's entries for a new store would carry the commit index of the last write.
     await node.host.sleep(5000)

@@ -50,11 +50,11 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
     const { oracle, world } = site
     const member = oracle.idOf(victim.name)
     const isDraining = () => oracle.catalog?.member(member).isDraining
-    operate(site, ({ host }) => setLayout(host, ROOT, [member], { isDraining: true }))
+    operate(site, ({ store }) => setLayout(store, ROOT, [member], { isDraining: true }))
     await pause(LATE_MS)
     if (isDraining() && oracle.catalog?.bytesOn(member) === 0) world.count('a member is drained')
     for (; isDraining(); await pause(2000))
-      operate(site, ({ host }) => setLayout(host, ROOT, [member], { isDraining: false }))
+      operate(site, ({ store }) => setLayout(store, ROOT, [member], { isDraining: false }))
   },
 
   'change of layout'(site, { name }) {
@@ -63,7 +63,7 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
       { zone: dice.pick(['a', 'b', 'c', '']) },
       { capacity: dice.pick([1, 50]) * 2 ** 40 },
     ])
-    operate(site, ({ host }) => setLayout(host, ROOT, [site.oracle.idOf(name)], settings))
+    operate(site, ({ store }) => setLayout(store, ROOT, [site.oracle.idOf(name)], settings))
   },
 
   /** One zone is slow, and each acknowledged upload must have reached two all the same. */
@@ -74,9 +74,9 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
     const before = layout()
     const zonesWith = (has: (one: Server) => boolean): number =>
       new Set(site.servers.filter(has).map((one) => zoneOf(site, one))).size
-    operate(site, async ({ store, host }) => {
+    operate(site, async ({ store }) => {
       await store.createBucket(ROOT, bucket, {})
-      await limitBucket(host, ROOT, { bucket, zonesMin: 2, quotaObjects: 6 })
+      await limitBucket(store, ROOT, { bucket, zonesMin: 2, quotaObjects: 6 })
       for (let at = 0; at < 6; at++) {
         for (const { zone, machine } of site.servers)
           if (zone !== victim.zone) machine.mood.hangUs = 300_000

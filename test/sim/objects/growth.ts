@@ -110,7 +110,7 @@ export async function growAndShrink(site: Site, workload: Workload): Promise<voi
   // Only two of the three voters store files, and each is off in turn.
   const setCapacity = async (capacity: 0 | 'disk'): Promise<void> => {
     const ids = [oracle.idOf(third.name)]
-    workload.start('layout', ({ host }) => setLayout(host, ROOT, ids, { capacity }))
+    workload.start('layout', ({ store }) => setLayout(store, ROOT, ids, { capacity }))
     await site.expect('requests', 30_000, () => site.unfinished)
   }
   await setCapacity(0)

@@ -59,11 +59,15 @@ class SimHost extends NodeHost {
   lateWrites = 0
   /** How far the wall clock is ahead. */
   aheadMs = 0
+  /** The next write of each of these objects waits for the promise of its function. */
+  readonly holds = new Map<string, () => Promise<void>>()
   readonly #world: BusyWorld
   readonly #runtime: Runtime
+  readonly #app: App
 
-  constructor(parts: NodeHostParts, world: BusyWorld) {
+  constructor(parts: NodeHostParts, world: BusyWorld, app: App) {
     super(parts)
+    this.#app = app
     this.#world = world
     this.#runtime = parts.runtime
   }
@@ -71,6 +75,11 @@ class SimHost extends NodeHost {
   override randomId(): string {
     const { dice } = this.#world
     return dice.pick(SHARDS) + dice.hex(ID_DIGITS - 2)
+  }
+
+  /** The store reads this clock when it is made, and so before its process has the globals. */
+  override nowMs(): number {
+    return this.#app.steadyMs()
   }
 
   override wallClockMs(): number {
@@ -97,6 +106,10 @@ class SimHost extends NodeHost {
     }
     const { dice, count } = this.#world
     if (change?.type === 'shareSegments') count('a point shares segments')
+    const key = change !== undefined && 'key' in change ? change.key : ''
+    const hold = this.holds.get(key)
+    if (hold !== undefined && this.holds.delete(key))
+      return hold().then(() => super.write(operation))
     if (!dice.chance(this.latePpm)) return super.write(operation)
     this.lateWrites++
     const written = pause(dice.between(1, LATE_MS_MAX))
@@ -170,6 +183,7 @@ export class ObjectNode {
         log: warn as Log,
       },
       world,
+      app,
     )
     this.store = new ObjectStore(this.host)
     // The disk sees the removal of a packed copy only later, as zeros.

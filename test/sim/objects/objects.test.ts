@@ -36,6 +36,8 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 3, troubles: ['restore points', 'backups', 'wrong clocks', 'full disk'] },
   { seed: 16, troubles: ['zones', 'power cut of a zone', 'drain'] },
   { seed: 1, troubles: ['racing moves', 'late writes'] },
+  { seed: 1, troubles: ['slow writes'] },
+  { seed: 2, troubles: ['slow writes', 'kill of the leader', 'freeze', 'wrong clocks'] },
   { seed: 1, troubles: ['growth'] },
   { seed: 6, troubles: ['growth'] },
   { seed: 8, troubles: ['growth'] },
@@ -93,6 +95,9 @@ if (IS_WHOLE) {
       ],
       ...[
         'a write is applied after its timeout',
+        'a slow write at a lagging node is stored',
+        'a slow write is acknowledged beside a later one',
+        'an abandoned write is refused',
         'a stale read leaves uncommitted entries out',
         'a stale read follows a restart',
         'a surplus copy is given up',

@@ -4,6 +4,7 @@ import { unspread } from './claims.ts'
 import { DISK_TROUBLES } from './disk-troubles.ts'
 import { POINT_TROUBLES } from './point-troubles.ts'
 import type { Site } from './site.ts'
+import { writeSlowly } from './slow-writes.ts'
 import { TROUBLES as CLUSTER_TROUBLES, start } from './troubles.ts'
 import type { Workload } from './workload.ts'
 
@@ -11,6 +12,7 @@ export const TROUBLES = {
   ...CLUSTER_TROUBLES,
   ...DISK_TROUBLES,
   ...POINT_TROUBLES,
+  'slow writes': writeSlowly,
   async 'racing moves'(_site: Site, _victim: unknown, workload: Workload): Promise<void> {
     for (let count = 0; count < 20; count++, await pause(300)) workload.startMove()
   },
@@ -37,6 +39,7 @@ export async function faultPhase(
   // Each kind comes once, and then chance decides.
   for (let at = 0; at < kinds.length || (kinds.length > 0 && timeline.nowMs < endMs); at++) {
     await serve(site, workload, dice.between(500, 6000))
+    if (site.world.hasFailed()) return
     const [[name, trouble], victim] = [kinds[at] ?? dice.pick(kinds), dice.pick(site.servers)]
     tell(() => `TROUBLE ${name}, ${victim.name}`)
     count(`trouble: ${name}`)
@@ -68,8 +71,9 @@ export async function recoveryPhase(site: Site, workload: Workload): Promise<voi
 }
 
 export async function serve(site: Site, workload: Workload, ms: number): Promise<void> {
-  const { dice, timeline } = site.world
-  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs; ) {
+  const { dice, timeline, hasFailed } = site.world
+  // After a failure no time passes any more.
+  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs && !hasFailed(); ) {
     for (let left = dice.between(1, 3); left > 0; left--) workload.startAny()
     await site.wait(dice.between(1, 800))
   }

@@ -53,19 +53,21 @@ interface Kind {
   /** What the caller does after its retry. By default it writes the next value. */
   readonly next?: Write
   readonly before?: Write
+  /** The answer to the held write if the node misses the caller go. By default it is a 503. */
+  readonly unnoticed?: 'done'
 }
 
 const KINDS: Readonly<Record<string, Kind>> = {
-  putInline: { held: put(1) },
-  'putInline, then a delete': { held: put(1), next: remove },
+  putInline: { held: put(1), unnoticed: 'done' },
+  'putInline, then a delete': { held: put(1), next: remove, unnoticed: 'done' },
   'putInline if absent, then a delete': {
     before: remove,
     held: put(1, key, { noneMatch: ['*'] }),
     next: remove,
   },
-  putBlob: { held: put(LARGE) },
-  'putBlob, then a delete': { held: put(LARGE), next: remove },
-  delete: { held: remove, next: put(1) },
+  putBlob: { held: put(LARGE), unnoticed: 'done' },
+  'putBlob, then a delete': { held: put(LARGE), next: remove, unnoticed: 'done' },
+  delete: { held: remove, next: put(1), unnoticed: 'done' },
   copy: {
     async held(store, caller) {
       const object = await sourceIn(store)
@@ -137,7 +139,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   createBucket: { held: create, next: drop },
   deleteBucket: { before: create, held: drop, next: create },
   describeMembers: {
-    held: ({ host }, caller, round) => setLayout(host, caller, [1], { zone: `z${round}` }),
+    held: (store, caller, round) => setLayout(store, caller, [1], { zone: `z${round}` }),
   },
 }
 
@@ -166,7 +168,10 @@ function visibleIn({ catalog }: FakeHost): string[] {
   )
 }
 
-for (const [name, { held, next = held, before }] of Object.entries(KINDS)) {
+for (const [
+  name,
+  { held, next = held, before, unnoticed = 'ServiceUnavailable' },
+] of Object.entries(KINDS)) {
   const [type] = name.split(/\W/)
 
   for (const isNoticed of [true, false])
@@ -195,7 +200,11 @@ for (const [name, { held, next = held, before }] of Object.entries(KINDS)) {
       host.restart()
       release()
       const code = await finish(host, late)
-      assert.equal([visibleIn(host), code], [expected, 'ServiceUnavailable'])
+      assert.equal(visibleIn(host), expected)
+      assert.is(
+        typeof code === 'string' ? code : 'done',
+        isNoticed ? 'ServiceUnavailable' : unnoticed,
+      )
     })
 
   test(`${name} is held before the node works on it, also at feature level 5`, async () => {
@@ -213,6 +222,61 @@ for (const [name, { held, next = held, before }] of Object.entries(KINDS)) {
     }
   })
 }
+
+/** Begins each write at its time, holds all back until 2.5 s, and applies them in this order. */
+async function whilePaused(...writes: [atMs: number, Write][]) {
+  const [host, store] = await open()
+  await host.run(1000)
+  const write = host.write.bind(host)
+  const startMs = host.nowMs()
+  const held = new Map<number, () => void>()
+  const answers = writes.map(async ([atMs, one], at) => {
+    await host.sleep(atMs)
+    host.write = (operation) =>
+      new Promise((answer) => held.set(at, () => answer(write(operation))))
+    return one(store, { ...ROOT, hasGivenUp: () => false }, at + 1).then(
+      () => 'done',
+      ({ code }) => code,
+    )
+  })
+  await host.run(startMs + 2500 - host.nowMs())
+  host.write = write
+  for (const at of writes.keys()) held.get(at)?.()
+  const codes = await finish(host, Promise.all(answers))
+  return [...codes, host.catalog.summary(bucket, key)?.etag]
+}
+
+test('writes of one object that wait together for a paused leader all succeed', async () => {
+  assert.equal(await whilePaused([0, put(1)], [1, put(1)]), ['done', 'done', '2'])
+  assert.equal(await whilePaused([0, put(1)], [300, remove]), ['done', 'done', undefined])
+  // The second in the log began first, so it counts as replaced.
+  assert.equal(await whilePaused([2200, put(1)], [0, put(1)]), ['done', 'done', '1'])
+  const three = await whilePaused([0, put(1)], [400, put(1)], [1000, put(1)])
+  assert.equal(three, ['done', 'done', 'done', '3'])
+})
+
+test('a slow write is never taken for replaced by one that has seen the object', async () => {
+  const swap = put(1, key, { match: ['0'] })
+  assert.equal(await whilePaused([100, swap], [0, put(1)]), ['done', 'done', '2'])
+  assert.equal(await whilePaused([1000, swap], [0, put(1)]), ['done', 'ServiceUnavailable', '1'])
+  assert.equal(await whilePaused([1000, swap], [0, swap]), ['done', 'PreconditionFailed', '1'])
+})
+
+test('a slow write is repeated without the report of a member only once that is marked as away', async () => {
+  for (const isAway of [false, true]) {
+    const [host, store] = await open()
+    const members = [...host.cluster.members, { memberId: 2, isReachable: false }]
+    host.cluster = { ...host.cluster, members }
+    if (isAway) host.change({ type: 'mark', member: 2, mark: 'away', isSet: true })
+    await host.run(1000)
+    const write = host.write.bind(host)
+    host.write = (operation) => host.sleep(2500).then(() => write(operation))
+    const waiting = { ...ROOT, hasGivenUp: () => false }
+    const both = Promise.allSettled([1, 2].map((round) => put(1)(store, waiting, round)))
+    const statuses = (await finish(host, both)).map(({ status }) => status)
+    assert.equal(statuses, ['fulfilled', isAway ? 'fulfilled' : 'rejected'])
+  }
+})
 
 test('each change that has a fence is tried, and each change of an object or bucket has one', () => {
   const fenced = CHANGE_TYPES.filter((type) => isFenced({ type } as Change))

@@ -1,0 +1,89 @@
+/**
+ * Remembers when this node began its latest writes of each row. Another member asks for that when
+ * one of its own writes was delayed and overtaken (fenced-write.ts). Nothing here is replicated.
+ */
+import type { Outcome } from './catalog/changes.ts'
+import { KEYS } from './catalog/records.ts'
+import type { Host } from './host.ts'
+
+const ROWS_MAX = 8192
+/** An age is raised by this factor, because the clock of the node that asks may run faster. */
+const DRIFT = 1.01
+
+/** What one member knows of some rows. Ages are durations, so no two clocks are compared. */
+export interface WriteReport {
+  /** The version counter of its catalog. */
+  readonly version: number
+  /** It has begun no write of these rows for at least this long. */
+  readonly quietMs: number
+  /** It has replaced the first row whole, by an attempt that began at most this long ago. */
+  readonly replacedAgoMs?: number
+}
+
+interface Row {
+  begunMs: number
+  /** It resolves when the latest attempt has its outcome. */
+  settled?: Promise<unknown>
+  replaced?: { readonly ms: number; readonly wallMs: number }
+}
+
+export class RecentWrites {
+  readonly #host: Host
+  /** The rows are in the order of `begunMs`. */
+  readonly #rows = new Map<string, Row>()
+  /** A row that is not listed may have been written until this time. */
+  #forgottenMs: number
+
+  constructor(host: Host) {
+    this.#host = host
+    this.#forgottenMs = host.nowMs()
+  }
+
+  begin(rows: readonly string[]): void {
+    const begunMs = this.#host.nowMs()
+    for (const key of rows) {
+      const row = this.#rows.get(key) ?? { begunMs }
+      row.begunMs = begunMs
+      this.#rows.delete(key)
+      this.#rows.set(key, row)
+    }
+    if (this.#rows.size <= ROWS_MAX) return
+    for (const [key, row] of this.#rows) {
+      this.#rows.delete(key)
+      this.#forgottenMs = row.begunMs
+      if (this.#rows.size <= ROWS_MAX / 2) return
+    }
+  }
+
+  /** Runs an attempt to replace the row whole, and notes its start if it succeeds. */
+  replace(key: string, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
+    const replaced = { ms: this.#host.nowMs(), wallMs: this.#host.wallClockMs() }
+    const result = attempt()
+    const row = this.#rows.get(key)
+    if (row === undefined) return result
+    row.settled = result.then(
+      ([outcome]) => {
+        if (outcome === 'done') row.replaced = replaced
+      },
+      () => {},
+    )
+    return result
+  }
+
+  async report(keys: readonly string[]): Promise<WriteReport> {
+    const host = this.#host
+    // The write that has overtaken the asker's may be applied, and its answer still on the way
+    // here.
+    await this.#rows.get(keys[0] ?? '')?.settled
+    const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
+    const rows = keys.map((key) => this.#rows.get(key))
+    const begunMs = Math.max(0, ...rows.map((row) => row?.begunMs ?? this.#forgottenMs))
+    const quietMs = host.nowMs() - begunMs
+    const replaced = rows[0]?.replaced
+    if (replaced === undefined) return { version, quietMs }
+    // The monotonic clock stands still while a machine is suspended. An age that is too low would
+    // lose the asker's write, so the wall clock may raise it.
+    const agoMs = Math.max(host.nowMs() - replaced.ms, host.wallClockMs() - replaced.wallMs)
+    return { version, quietMs, replacedAgoMs: agoMs * DRIFT }
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * A write takes over 2 s, and another node writes the same object just before it or meanwhile (rule
+ * 65). Its node never sees the caller go. Each round has a key of its own.
+ */
+import type { Change } from '../../../objects/catalog/changes.ts'
+import type { Condition } from '../../../objects/catalog/conditions.ts'
+import { INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
+import { ObjectError } from '../../../objects/errors.ts'
+import type { Caller } from '../../../objects/host.ts'
+import { pause } from '../apps/app-context.ts'
+import { wrong } from '../failure.ts'
+import type { ObjectNode } from './object-node.ts'
+import type { Server, Site } from './site.ts'
+import { BUCKET as bucket, ROOT } from './workload.ts'
+
+const WAITING: Caller = { ...ROOT, hasGivenUp: () => false }
+/** A request at a node that has died never ends. */
+const REQUEST_MS_MAX = 60_000
+
+interface Round {
+  readonly site: Site
+  readonly slow: ObjectNode
+  readonly other: ObjectNode
+  readonly key: string
+}
+
+export async function writeSlowly(site: Site, { node: slow }: Server): Promise<void> {
+  const { dice } = site.world
+  const others = site.nodes.filter((one) => one !== slow)
+  if (slow === null || !site.nodes.includes(slow) || others.length === 0) return
+  const round = () => ({ site, slow, other: dice.pick(others), key: `slow/${dice.hex(8)}` })
+  await Promise.all([overtaken(round()), overtaken(round()), overtaken(round())])
+  await lagging(round())
+}
+
+/**
+ * The other write is acknowledged before the slow one begins, at a node that has not heard of it.
+ */
+async function lagging(round: Round): Promise<void> {
+  const { site, slow, other, key } = round
+  const { leader, network, world } = site
+  if (!leader || leader.node === slow) return
+  network.clog(leader.machine.index, slow.process.machine.index, 1000 * slowMs(round))
+  if ((await put(round, other, 'earlier')) === null) return
+  if ((await put(round, slow, 'slow')) === null) return
+  const found = await etagOf(round)
+  if (found === 'slow') world.count('a slow write at a lagging node is stored')
+  else if (found !== null)
+    wrong('fence', `the last acknowledged write of ${key} is lost: it holds "${found}"`)
+}
+
+/** The caller gives the slow write up, and goes on at another node. */
+async function overtaken(round: Round): Promise<void> {
+  const { site, slow, other, key } = round
+  const { dice, count } = site.world
+  const kind = dice.pick(['put', 'delete', 'put if absent', 'tag'] as const)
+  if (kind === 'tag' && (await put(round, slow, 'later')) === null) return
+  const { isHeld, release } = holdWrite(round)
+  const late = put(round, slow, 'slow')
+  const wasHeld = await Promise.race([isHeld, late])
+  await pause(dice.between(400, 3000))
+  const change = (one: Change) => at(site, other, ({ store }) => store.change(WAITING, one))
+  const later = await {
+    put: () => put(round, other, 'later'),
+    delete: () => change({ type: 'delete', bucket, objects: [{ key, condition: {} }] }),
+    'put if absent': () => put(round, other, 'later', { noneMatch: ['*'] }),
+    tag: () => change({ type: 'tag', bucket, key, tags: [['later', '']] }),
+  }[kind]()
+  await pause(slowMs(round))
+  release()
+  const isAcknowledged = (await late) !== null
+  if (wasHeld !== true || later === null) return
+  if ((await etagOf(round)) === 'slow')
+    wrong('fence', `an abandoned write of ${key} has replaced a later ${kind}`)
+  // These two would have seen the slow write if it had come first, and it has not come last.
+  if (isAcknowledged && (kind === 'put if absent' || kind === 'tag'))
+    wrong('fence', `a write of ${key} is acknowledged, but a ${kind} has not replaced it`)
+  count(
+    isAcknowledged
+      ? 'a slow write is acknowledged beside a later one'
+      : 'an abandoned write is refused',
+  )
+}
+
+function slowMs({ site }: Round): number {
+  return site.world.dice.between(2500, 6000)
+}
+
+/** Holds the node's next write of the key back, on its way to the log. */
+function holdWrite({ site, slow: { host, app }, key }: Round) {
+  let release = (): void => {}
+  const released = new Promise<void>((resolve) => (release = () => void app.after(0, resolve)))
+  const isHeld = new Promise<true>((resolve) =>
+    host.holds.set(key, () => {
+      site.director.after(0, () => resolve(true))
+      return released
+    }),
+  )
+  return { isHeld, release }
+}
+
+function put({ site, key }: Round, node: ObjectNode, etag: string, condition: Condition = {}) {
+  const size = site.world.dice.pick([1, 1, INLINE_BYTES_MAX + 1])
+  const payload = { size, bytes: [Buffer.alloc(size)], digest: () => ({ size, etag }) }
+  const request = { bucket, key, attributes: { headers: [] }, condition }
+  return at(site, node, ({ store }) => store.put(WAITING, request, payload))
+}
+
+/** Returns '' for an absent object, and null if the read fails. */
+async function etagOf({ site, other, key }: Round): Promise<string | null> {
+  const read = await at(site, other, ({ store }) =>
+    store.read(ROOT, 'read', { bucket, key }, (catalog) => catalog.summary(bucket, key)?.etag),
+  )
+  return read === null ? null : (read.value ?? '')
+}
+
+/** Runs a request at the node, and returns null if it fails. Its caller goes on in the director. */
+function at<T>(
+  { director }: Site,
+  node: ObjectNode,
+  request: (node: ObjectNode) => Promise<T>,
+): Promise<{ value: T } | null> {
+  const answer = new Promise<{ value: T } | null>((resolve) =>
+    node.launch('slow write', () =>
+      request(node).then(
+        (value) => director.after(0, () => resolve({ value })),
+        (error) => {
+          if (!(error instanceof ObjectError)) throw error
+          director.after(0, () => resolve(null))
+        },
+      ),
+    ),
+  )
+  return Promise.race([answer, pause(REQUEST_MS_MAX).then(() => null)])
+}

@@ -4,10 +4,13 @@
  * longer change (docs/internals/backups.md).
  */
 import { integer } from '../../base/pure/shapes.ts'
+import { fallbacksAfter } from '../../objects/catalog/fallbacks.ts'
 import { clusterError, invalid } from '../../objects/errors.ts'
+import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { Backup } from '../service.ts'
 import { LevelError } from '../state/earlier-levels.ts'
 import { type DownloadParts, snapshotAtLevel } from './earlier-snapshot.ts'
@@ -41,7 +44,12 @@ export class ClientLevel {
     const make = async (level: number): Promise<Backup | null> =>
       level < present ? snapshotAtLevel(this.#parts, level, signal) : null
     const known = stated ?? this.#recognised
-    if (known !== null) return atLevel(known, make)
+    if (known !== null)
+      return atLevel(known, async (level) => {
+        const lowest = await betweenEntries(runtime, () => backupLevel(runtime, level))
+        // The conversion needs room on the disk, and a backup matters more than its readers.
+        return lowest < level ? make(lowest).catch(() => make(level)) : make(level)
+      })
     // A run that has reconnected, or that copies a custom machine, looks like a `snapshot save`,
     // which must never be refused. So it gets the lowest level that holds the state.
     if (!(await betweenEntries(runtime, () => this.#mayBeRun))) return null
@@ -58,6 +66,20 @@ export class ClientLevel {
     const catalog = this.#parts.runtime.replica?.keyHistory?.catalog
     return catalog?.points().some(({ stored }) => !stored) ?? true
   }
+}
+
+/**
+ * Returns the level of a backup whose client reads `readsLevel`. Call it between two entries. 0.5.0
+ * calls a backup of a higher level damaged, so a state that needs nothing of level 6 gets level 5.
+ */
+export function backupLevel({ replica, accessSetting }: Runtime, readsLevel: number): number {
+  const catalog = replica?.keyHistory?.catalog
+  const needsMore =
+    (accessSetting ?? 'open') !== 'open' ||
+    catalog?.buckets().some(({ staleReads }) => staleReads) ||
+    (catalog && !fallbacksAfter(catalog).next().done) ||
+    featureLevelOf(replica?.committed ?? null) > ACCESS_LEVEL
+  return needsMore ? readsLevel : Math.min(readsLevel, SEGMENTS_LEVEL)
 }
 
 /** Checks a client's level, and turns a LevelError of `work` into the refusal that it prints. */

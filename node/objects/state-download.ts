@@ -19,7 +19,7 @@ import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { type Cutting, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
-import { atLevel, ClientLevel } from './client-level.ts'
+import { atLevel, backupLevel, ClientLevel } from './client-level.ts'
 import type { DownloadParts } from './earlier-snapshot.ts'
 import { catchUp, inNativeForm } from './node-host.ts'
 import { betweenEntries, streamState } from './state-stream.ts'
@@ -126,7 +126,7 @@ class StateDownload {
     if (!mayClone) return null
     await catchUp(runtime)
     const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
-      streamState({ ...this.#parts, sleep }, 'backup', level),
+      streamState({ ...this.#parts, sleep }, 'backup', backupLevel(runtime, level)),
     )
     const cutting = cuttingFor(estimatedBytes, before, randomId())
     this.#open = { cutting, batches: cutSegments(spans, cutting), batch: [], close }

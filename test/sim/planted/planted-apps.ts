@@ -14,7 +14,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
-    seed: 305,
+    seed: 306,
   },
   {
     name: 'a watch that waited is told what an earlier one was told',
@@ -66,7 +66,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
-    seed: 189,
+    seed: 190,
   },
   {
     name: 'equal watches get the same bytes',
@@ -86,7 +86,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'progress',
-    seed: 128,
+    seed: 138,
   },
   // --- hosts of stateful functions ---------------------------------------------------------------
   {
@@ -108,7 +108,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
-    seed: 19,
+    seed: 32,
   },
   {
     name: 'a holder does not notice that its machine slept',
@@ -117,7 +117,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, clocks',
-    seed: 169,
+    seed: 190,
   },
   {
     name: 'a holder does not watch the age of its lease',
@@ -146,7 +146,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, fencing',
     check: 'proof',
-    seed: 305,
+    seed: 309,
   },
   {
     name: 'the newest candidate is shown as elected',
@@ -165,7 +165,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'let { start } = run\n    if (start < run.end) return run\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, claims',
-    seed: 452,
+    seed: 453,
   },
   {
     name: 'a release does not wake the next caller',
@@ -196,7 +196,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 461,
+    seed: 462,
   },
   {
     name: 'a function that did not finish runs again, though it may not',
@@ -206,7 +206,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 371,
+    seed: 373,
   },
   {
     name: 'two processes take the same tick',
@@ -236,7 +236,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, schedules',
     check: 'schedule',
-    seed: 590,
+    seed: 592,
   },
   {
     name: 'a clock that is a year ahead stops a schedule silently',
@@ -266,7 +266,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
     breaks: 'thesis 6.3',
-    seed: 60,
+    seed: 65,
   },
   {
     name: 'a client stays with a node that answers but does not serve',

@@ -9,6 +9,7 @@ import { BUSY_BUGS } from './planted-busy.ts'
 import { CARRIER_BUGS } from './planted-carriers.ts'
 import { DEFINED_BUGS } from './planted-defined.ts'
 import { ETCD_BUGS } from './planted-etcd.ts'
+import { HELD_BUGS } from './planted-held.ts'
 import { KEY_BUGS } from './planted-keys.ts'
 import { MEMBER_BUGS } from './planted-members.ts'
 import { OBJECT_BUGS } from './planted-objects.ts'
@@ -29,10 +30,12 @@ export interface PlantedBug {
   readonly objectTroubles?: readonly string[]
   /** The simulation of pack files (objects/pack-world.ts) finds it. */
   readonly isForPacks?: boolean
+  /** No simulation runs its code, and this test file finds it. Such a row has no seed. */
+  readonly heldBy?: string
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
   /** A world that shows it. For a new row write 1, and run `npm run sim:planted -- --record`. */
-  readonly seed: number
+  readonly seed?: number
 }
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -113,7 +116,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '      leftover !== null &&\n      leftover.position < 0 &&\n      (leftover.segment',
     preset: 'hell',
     breaks: 'docs/internals/wal.md, saves',
-    seed: 142,
+    seed: 332,
   },
   {
     name: 'a segment is used again before its entries are compacted',
@@ -207,7 +210,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       "    if (transfer) this.onVoteResponse(self, { type: 'voteResponse', term, granted: true })\n" +
       "    else this.#transitions.promise(self, { type: 'voteResponse', term, granted: true })\n",
     breaks: 'rule 1, thesis 3.10',
-    seed: 3,
+    seed: 7,
   },
   {
     name: 'a late pre-vote counts as a vote',
@@ -284,7 +287,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: ' && this.#tracker.isQuorumWith(asker.peer)',
     replace: '',
     breaks: 'rule 59',
-    seed: 76,
+    seed: 119,
   },
   {
     name: 'an asker confirms a leader that has committed nothing',
@@ -292,7 +295,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '!isConfirmed || !this.termCommitted',
     replace: '!isConfirmed',
     breaks: 'rule 59',
-    seed: 18,
+    seed: 25,
   },
   {
     name: 'a read joins a round that has already been sent',
@@ -329,6 +332,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...OPERATED_BUGS,
   ...DEFINED_BUGS,
   ...OBJECT_BUGS,
+  ...HELD_BUGS,
   ...PACK_BUGS,
   // --- sessions and requests ---------------------------------------------------------------------
   {
@@ -439,7 +443,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '2 * Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
     breaks: 'rule 49',
     check: 'lease',
-    seed: 420,
+    seed: 427,
   },
   {
     name: 'ticks from before the last time entry count once more',
@@ -451,7 +455,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    self.fromMs = this.#options.logTimeMs()\n',
     breaks: 'rule 49',
     check: 'lease',
-    seed: 420,
+    seed: 434,
   },
   {
     name: 'a session expires after half its life',
@@ -634,7 +638,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    this.#installing = info\n    this.#parts.storage.keepOnly([info])\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 74,
+    seed: 88,
   },
   {
     name: 'a node that closes lets go of the snapshot in force',
@@ -643,7 +647,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    if (this.#installing !== null) return\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 11,
+    seed: 54,
   },
   {
     name: 'a restart takes the newest snapshot, whether its log knows it or not',
@@ -652,6 +656,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    const info = found[0] ?? null\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 49,
+    seed: 57,
   },
 ]

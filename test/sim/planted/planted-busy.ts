@@ -39,6 +39,6 @@ export const BUSY_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks: 'docs/internals/membership.md, by hand',
     check: 'leave',
-    seed: 67,
+    seed: 142,
   },
 ]

@@ -28,14 +28,14 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/users/users.ts',
     find: '    this.#rights.clear()\n',
     replace: '',
-    seed: 259,
+    seed: 260,
   },
   {
     name: 'users: a replaced token stays valid',
     file: 'node/state/kv/users/users.ts',
     find: 'generation === known.generation',
     replace: 'generation <= known.generation',
-    seed: 305,
+    seed: 306,
   },
   {
     name: 'users: a watch outlives its grant',
@@ -43,7 +43,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: 'this.mayRead(scope?.range ?? rangeOfCursor(cursor))',
     replace: 'this.rank !== null',
     check: 'users',
-    seed: 305,
+    seed: 306,
   },
   {
     name: 'etcd: an outage extends a lease again and again',
@@ -57,7 +57,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/transactions.ts',
     find: '    this.#view.set(item.key, item)\n',
     replace: '',
-    seed: 512,
+    seed: 521,
   },
   {
     name: 'etcd: a past read shows the state before the last change, not the first',
@@ -65,7 +65,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     find: ' || previousRevision > this.#revision',
     replace: '',
     check: 'etcd',
-    seed: 512,
+    seed: 513,
   },
   {
     name: 'etcd: a read-only request is answered without a quorum',
@@ -79,7 +79,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/lease-ids.ts',
     find: '      if (leases.has(lease)) this.#leases.set(String(alias.chosen), lease)\n',
     replace: '',
-    seed: 60,
+    seed: 64,
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',

@@ -43,7 +43,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'if (estimateMs >= 0) return true',
     breaks: 'docs/guide/keys.md, leases',
     check: 'lease',
-    seed: 420,
+    seed: 447,
   },
   {
     name: 'a lease that is kept alive ends when it would have ended before',
@@ -148,7 +148,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     find: '{ ...options, nowMs: this.#parts.nowMs,',
     replace: '{ ...options, nowMs: () => this.#parts.wallClock().getTime(),',
     breaks: 'rule 11',
-    seed: 420,
+    seed: 475,
   },
   {
     name: 'expiry: a put in a transaction counts from the last time entry',
@@ -157,7 +157,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'return false',
     breaks: 'docs/guide/keys.md, keys that expire',
     check: 'ends-early',
-    seed: 322,
+    seed: 335,
   },
   {
     name: 'expiry: a key that is put again keeps its old deadline too',

@@ -74,7 +74,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace:
       '      incoming: peersOf([...this.#configuration.voters, ...this.#configuration.learners]),\n',
     breaks: 'rule 28',
-    seed: 201,
+    seed: 203,
   },
   {
     name: 'a leader that leaves counts itself',
@@ -85,7 +85,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       '    const all = [...new Set([...incoming, this.self])]\n' +
       '    return agreedIndex({ incoming: all, outgoing }, (voter) =>\n',
     breaks: 'rule 6',
-    seed: 577,
+    seed: 582,
   },
   {
     name: 'a removed node is not told',

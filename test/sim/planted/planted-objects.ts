@@ -5,6 +5,7 @@
 import type { PlantedBug } from './planted-bugs.ts'
 
 const breaks = 'docs/internals/objects.md'
+const FENCE = { breaks: 'rule 65', check: 'fence', objectTroubles: ['slow writes'] } as const
 
 export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
@@ -32,6 +33,46 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'catalog.summary(bucket, one.key) === null',
     breaks,
     objectTroubles: ['racing moves'],
+    seed: 1,
+  },
+  {
+    name: 'fence: an overtaken change is applied',
+    file: 'objects/catalog/apply.ts',
+    find: "  if (isOvertaken(catalog, change)) return 'overtaken'\n",
+    replace: '',
+    ...FENCE,
+    seed: 1,
+  },
+  {
+    name: 'fence: a delete leaves no version in its slot',
+    file: 'objects/catalog/apply.ts',
+    find: '    raiseFences(catalog, change.head)\n',
+    replace: '',
+    ...FENCE,
+    seed: 1,
+  },
+  {
+    name: 'fence: a slow write is repeated after a later one',
+    file: 'objects/fenced-write.ts',
+    find: ' || host.nowMs() - report.quietMs > startMs + SIMULTANEOUS_MS',
+    replace: '',
+    ...FENCE,
+    seed: 1,
+  },
+  {
+    name: 'fence: a slow write counts as replaced by an earlier one',
+    file: 'objects/fenced-write.ts',
+    find: 'replacedMs > startMs &&',
+    replace: 'replacedMs > 0 &&',
+    ...FENCE,
+    seed: 1,
+  },
+  {
+    name: 'fence: a slow write counts as replaced by a conditional one',
+    file: 'objects/catalog/fences.ts',
+    find: 'isEmpty(condition) && !source',
+    replace: '!source',
+    ...FENCE,
     seed: 1,
   },
   {
@@ -68,7 +109,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'born >= horizon',
     breaks,
     objectTroubles: ['backups'],
-    seed: 14,
+    seed: 20,
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
@@ -122,7 +163,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
-    seed: 10,
+    seed: 13,
   },
   {
     name: 'objects: a copy is given up before the targets have read theirs',
@@ -131,7 +172,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     objectTroubles: ['flipped bits beside a stopped member'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: the holders are set without a comparison',
@@ -140,7 +181,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'chunk === null',
     breaks,
     objectTroubles: ['new member with late writes'],
-    seed: 2,
+    seed: 3,
   },
   {
     name: 'objects: a removal relies on a member that is leaving',
@@ -167,7 +208,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     breaks,
     objectTroubles: ['two removals during an upload'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: a restore does not hold collection',
@@ -194,7 +235,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],
-    seed: 2,
+    seed: 15,
   },
   {
     name: "objects: two copies are enough for an app's state",
@@ -239,7 +280,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'this.isSound(id)',
     breaks,
     objectTroubles: ['growth'],
-    seed: 33,
+    seed: 41,
   },
   {
     name: 'objects: a copy does not count its references',

@@ -14,7 +14,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'isFull',
     breaks,
     check: 'tolerance',
-    seed: 327,
+    seed: 332,
   },
   {
     name: 'operated: empty disks are taken for stopped nodes',
@@ -23,7 +23,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'successorsOf(gone, applicants.slice(0, 0))',
     breaks,
     check: 'remedy',
-    seed: 16,
+    seed: 113,
   },
   {
     name: 'operated: recover is advised on the shortest log',
@@ -50,7 +50,7 @@ export const OPERATED_BUGS: readonly PlantedBug[] = [
     replace: 'if (position < 0) this.#interrupted',
     breaks: 'docs/internals/snapshots.md',
     check: 'transfer',
-    seed: 106,
+    seed: 112,
   },
   {
     name: 'operated: a --peer address is given up',

@@ -1,6 +1,7 @@
 /**
  * `npm run sim:planted -- ...` bundles the simulator with each mutant, and demands a finding. It
- * tries the mutant's recorded seed, and then the following ones.
+ * tries the mutant's recorded seed, and then the following ones. A mutant with `heldBy` must fail
+ * that test file instead.
  *
  *   --only WORDS,..   the mutants whose name contains one of these
  *   --from SEED       the first seed, in place of the recorded one
@@ -11,10 +12,11 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { bundleProgram } from '../bundle.ts'
+import { failsWith } from './held-search.ts'
 import { PLANTED_BUGS, type PlantedBug } from './planted-bugs.ts'
 import type { Found, SearchTask } from './search.ts'
 
@@ -61,9 +63,15 @@ function record(name: string, seed: number): void {
 }
 
 /** Looks for one bug, in one process. */
-async function hunt(bug: PlantedBug, { seedsMax, from = bug.seed }: Search): Promise<Hunt> {
+async function hunt(bug: PlantedBug, { seedsMax, from = bug.seed ?? 0 }: Search): Promise<Hunt> {
   const path = join(ROOT, bug.file)
-  const changed = new Map([[path, plant(bug, readFileSync(path, 'utf8'))]])
+  const source = plant(bug, readFileSync(path, 'utf8'))
+  if (bug.heldBy !== undefined) {
+    const isFound = await failsWith(ROOT, bug.heldBy, { file: bug.file, source })
+    const found = { seed: 0, kind: 'correctness', check: basename(bug.heldBy) } as const
+    return { bug, found: isFound ? found : null, seeds: 0 }
+  }
+  const changed = new Map([[path, source]])
   const program = await bundleProgram('planted/search.ts', changed)
   const task: SearchTask = { bug, from, seedsMax }
   try {
@@ -128,7 +136,7 @@ async function main(): Promise<number> {
     told: (done) => console.log(row(done)),
   })
   for (const { bug, found } of hunts) {
-    if (found === null || found.seed === bug.seed) continue
+    if (found === null || found.seed === (bug.seed ?? 0)) continue
     if (values.record) record(bug.name, found.seed)
     const hint = values.record ? 'recorded' : '--record writes it into the row'
     console.log(`NEW SEED ${found.seed} for "${bug.name}" (${hint})`)

@@ -1,12 +1,12 @@
-/** Writes the chunks of a backup into the folder of a node that does not run yet. */
+/**
+ * Writes the chunks of a backup or a snapshot file into the folder of a node that does not run yet.
+ */
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { PARALLEL_CHUNKS } from '../../backup/cluster-calls.ts'
-import { chunkOrNull } from '../../backup/refill.ts'
-import type { Repository } from '../../backup/repository.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { inParallel } from '../../base/in-parallel.ts'
@@ -26,6 +26,12 @@ import { CommandError } from '../command.ts'
 
 /** The small chunks among this many share the writes and syncs of a pack. */
 const GROUP_CHUNKS = 128
+
+interface ChunkSource {
+  readonly chunks: readonly Chunk[]
+  /** Returns null if the source lacks the chunk, or its copy is damaged. */
+  readonly read: (chunk: Chunk) => Promise<Uint8Array | null>
+}
 
 interface Restoring {
   readonly folder: string
@@ -94,7 +100,7 @@ export async function hasOtherChunks(folder: string, catalog: Catalog): Promise<
  * the end. Returns the names of those that are lost.
  */
 export async function restoreChunks(
-  repository: Repository,
+  { chunks, read }: ChunkSource,
   catalog: Catalog,
   { folder, member, featureLevel, advance }: Restoring,
 ): Promise<Set<string>> {
@@ -118,7 +124,7 @@ export async function restoreChunks(
     await inParallel(group, PARALLEL_CHUNKS, async (chunk) => {
       const { name, size, crc } = chunk
       if (!mayHaveChunks || !(await isPresent(chunk))) {
-        const bytes = await chunkOrNull(repository, name)
+        const bytes = await read(chunk)
         if (bytes?.length !== size) lost.add(name)
         else if (size <= PACKED_BYTES_MAX && featureLevel >= PACKS_LEVEL)
           records.push({ name, size, crc, pieces: [bytes] })
@@ -133,7 +139,6 @@ export async function restoreChunks(
   }
   nodeDisk.makeDirectory(folder)
   try {
-    const chunks = catalog.chunks('', '', Number.POSITIVE_INFINITY)
     for (let at = 0; at < chunks.length; at += GROUP_CHUNKS)
       await restoreGroup(chunks.slice(at, at + GROUP_CHUNKS))
     // Without their indexes, the node would read all of the new packs at its first start.

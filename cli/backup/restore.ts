@@ -1,7 +1,7 @@
 /** `backup restore` and `backup refill`. */
 
 import { join } from 'node:path'
-import { refillChunks } from '../../backup/refill.ts'
+import { chunkOrNull, refillChunks } from '../../backup/refill.ts'
 import {
   nullIfDamaged,
   type Repository,
@@ -23,7 +23,7 @@ import { MarkedDisk } from '../../node/objects/marked-disk.ts'
 import { freeBlobs } from '../../objects/catalog/blobs.ts'
 import { type Catalog, decodeObject } from '../../objects/catalog/catalog.ts'
 import { changePoint, releaseKept } from '../../objects/catalog/points.ts'
-import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { type Chunk, chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
 import { dataFlag } from '../../options/data-flag.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { EXIT, type Run, report, switchFlag, warn } from '../command.ts'
@@ -88,11 +88,14 @@ export const restore: Run = async (given) => {
       if (catalog?.store && !isStateOnly) {
         const member = old.record.configuration.nextMemberId
         const featureLevel = featureLevelOf(old.record)
+        const source = {
+          chunks: catalog.chunks('', '', ALL),
+          read: ({ name }: Chunk) => chunkOrNull(repository, name),
+        }
         const chunks = await withProgress(
           invocation,
           { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
-          (advance) =>
-            restoreChunks(repository, catalog, { folder, member, featureLevel, advance }),
+          (advance) => restoreChunks(source, catalog, { folder, member, featureLevel, advance }),
         )
         lostCount = chunks.size
         if (lostCount > 0)

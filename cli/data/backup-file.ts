@@ -52,8 +52,7 @@ export async function readBackup(
   name = path,
 ): Promise<BackupFile> {
   const fileBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
-  // The trailer of a file from `etcdctl snapshot save` is ignored, because the snapshot has
-  // checksums of its own.
+  // What follows the snapshot is not checked here, because the snapshot has checksums of its own.
   const tail = nodeDisk.readPart(path, Math.max(0, fileBytes - TRAILER_BYTES), TRAILER_BYTES)
   const sizeBytes = backupBytesIn(fileBytes, tail ?? NOTHING)
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)

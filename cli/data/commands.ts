@@ -77,7 +77,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'save the replicated state in a snapshot file, while writes go on',
         notes: [
           'The file - is stdout: raft-p2p snapshot save - | gzip > snapshot.raft.gz',
-          'A snapshot lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
+          'A snapshot has the code and assets of apps. It lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
         ],
         flags: CLIENT,
         load: async () => (await import('./snapshot-save.ts')).save,
@@ -95,7 +95,10 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
           'The file - is stdin: gunzip < snapshot.raft.gz | raft-p2p snapshot restore - --data DIR',
           'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
         ],
-        flags: RESTORE_FLAGS,
+        flags: {
+          'objects-dir DIR': "write the assets of large sites here, for join's --objects-dir",
+          ...RESTORE_FLAGS,
+        },
         load: async () => (await import('./snapshot-restore.ts')).restore,
       },
       {

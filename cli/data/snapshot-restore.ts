@@ -50,6 +50,7 @@ import { randomId, withFormerLayout, withInvitation, withNotes } from './inherit
 import { type InputStream, inputStream } from './input-stream.ts'
 import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
+import { restoreAssets } from './snapshot-assets.ts'
 
 /** Where the snapshot comes from, and what comes with it. */
 export interface RestoreSource {
@@ -98,11 +99,18 @@ export async function restoreFrom(
   }
   if (reportsDryRun(invocation, plan)) return EXIT.ok
   const { lock, left } = await takeDirectory(nodeDisk, { data: path })
+  let removeCopies = (): void => {}
   try {
     if (left && destination.isSlot) archive(nodeDisk, path)
     requireEmpty(path)
-    const { old, offer } = await load(invocation, source, `${path}/${COPY_FOLDER}`)
+    const folder = `${path}/${COPY_FOLDER}`
+    removeCopies = atAnyEnd(() => nodeDisk.remove(folder))
+    const { old, file } = await load(invocation, source, folder)
+    const { offer } = file
     await confirmOnTerminal(invocation, planFor(offer))
+    // A backup has all chunks, and its `complete` writes them.
+    const assets = complete ? [] : await restoreAssets(invocation, file, old, destination)
+    removeCopies()
     // No invitation of the living cluster may ever lead to a drill.
     const next = isDrill ? randomId() : successorId(offer.clusterId, randomId())
     const clusterId = destination.invites ? next : copyId(next)
@@ -137,31 +145,30 @@ export async function restoreFrom(
     const value = { data: path, clusterId, index: made.start.index, invitationFile }
     return report(invocation, { ...value, ...held.fields, ...fields }, [
       `${path} now holds cluster ${clusterId}, restored from the ${complete === undefined ? 'snapshot' : 'backup'}.`,
+      ...assets,
       ...(completed?.lines ?? held.lines),
       ...layout,
       ...startLines(invocation, destination),
     ])
   } finally {
+    removeCopies()
     await lock.release()
   }
 }
 
-/**
- * Loads the state from the snapshot, using `folder` as temporary space and removing it afterwards.
- */
+/** Loads the state from the snapshot. The returned file is in `folder` if it came as a stream. */
 async function load(invocation: Invocation, source: InputStream | BackupFile, folder: string) {
   nodeDisk.remove(folder)
-  const removeFolder = atAnyEnd(() => nodeDisk.remove(folder))
   try {
     nodeDisk.makeDirectory(folder)
-    const backup =
+    const file =
       'offer' in source ? source : await receiveBackup(invocation, source, `${folder}/received`)
-    return { old: await stateOf(invocation, backup, `${folder}/copy`), offer: backup.offer }
+    const old = await stateOf(invocation, file, `${folder}/copy`)
+    nodeDisk.remove(`${folder}/copy`)
+    return { old, file }
   } catch (error) {
     const isDamaged = error instanceof StorageError && error.code === 'corrupt-snapshot'
     throw isDamaged ? damaged(`${source.name} is damaged, or not all of it is there`) : error
-  } finally {
-    removeFolder()
   }
 }
 

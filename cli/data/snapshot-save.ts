@@ -8,14 +8,17 @@ import { createHash } from 'node:crypto'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Snapshot } from '../../client/client.ts'
 import { findCluster } from '../../locate/find-cluster.ts'
+import { RaftError } from '../../protocol/errors.ts'
+import { paddingAfter } from '../../protocol/etcd/snapshot-trailer.ts'
 import { CommandError, type Invocation, type Run, UsageError, warn } from '../command.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { needWholeOutput } from '../stdio.ts'
+import { appendAssets } from './snapshot-assets.ts'
 
 const STATUS_MS_MAX = 1000
-const METADATA_ONLY = advice`This snapshot holds only the metadata of objects, such as files and the assets of large sites. \`${onCluster('backup')}\` also holds their data.`
+const METADATA_ONLY = advice`This snapshot holds only the metadata of objects, such as files and databases. \`${onCluster('backup')}\` also holds their data.`
 
 export const save: Run = async (invocation) => {
   const [file = ''] = invocation.args
@@ -34,10 +37,7 @@ export const save: Run = async (invocation) => {
     // another node.
     withClientAt(
       { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
-      async (client) => ({
-        ...(await transfer(invocation, await begin(client, timeoutMs), write)),
-        ...((await hasBuckets(invocation, client)) && { lacksObjectData: true }),
-      }),
+      async (client) => saveWhole(invocation, client, await begin(client, timeoutMs), write),
     ),
   )
   const { bytes, index, sha256 } = saved
@@ -47,15 +47,44 @@ export const save: Run = async (invocation) => {
   ])
 }
 
+async function saveWhole(invocation: Invocation, client: Client, snapshot: Snapshot, write: Write) {
+  const hash = createHash('sha256')
+  let bytes = 0
+  const add: Write = (piece) => {
+    hash.update(piece)
+    bytes += piece.length
+    return write(piece)
+  }
+  await transfer(invocation, snapshot, add)
+  if (hash.copy().digest('hex') !== snapshot.checksum)
+    throw brokenOff('its checksum does not match')
+  const stateBytes = bytes
+  const lacksObjectData = await addAssets(invocation, client, add)
+  if (bytes > stateBytes) {
+    await add(paddingAfter(stateBytes, bytes))
+    await add(hash.copy().digest())
+  }
+  const { clusterId, index } = snapshot
+  const sha256 = hash.digest('hex')
+  return { bytes, sha256, clusterId, index, ...(lacksObjectData && { lacksObjectData }) }
+}
+
 /**
- * A node that stops answering after the transfer must not cost a whole snapshot, so that is only a
- * warning.
+ * Returns whether the cluster has objects whose data the file lacks. A node that stops answering
+ * after the transfer must not cost a whole snapshot, so that is only a warning.
  */
-async function hasBuckets({ io }: Invocation, client: Client): Promise<boolean> {
+async function addAssets(invocation: Invocation, client: Client, write: Write): Promise<boolean> {
   try {
-    return ((await client.status()).objects?.buckets ?? 0) > 0
-  } catch {
-    warn(io, advice`the node did not say whether the cluster has buckets. ${METADATA_ONLY}`)
+    const { buckets = 0 } = (await client.status()).objects ?? {}
+    if (buckets === 0) return false
+    const { saved, missing } = await appendAssets(invocation, client, write)
+    return missing > 0 || buckets > (saved > 0 ? 1 : 0)
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error
+    warn(
+      invocation.io,
+      advice`the node did not say whether the cluster has buckets, so the assets of large sites are missing. ${METADATA_ONLY}`,
+    )
     return false
   }
 }
@@ -96,22 +125,14 @@ async function whyNone(client: Client, timeoutMs: number): Promise<CommandError>
   return new CommandError('timeout', what, 'A large state needs more time: --timeout 5m')
 }
 
-async function transfer(invocation: Invocation, snapshot: Snapshot, write: Write) {
-  const hash = createHash('sha256')
-  let bytes = 0
+async function transfer(invocation: Invocation, snapshot: Snapshot, write: Write): Promise<void> {
   const task = { label: 'saving', unit: 'bytes', total: snapshot.sizeBytes } as const
   await withProgress(invocation, task, async (advance) => {
     for await (const chunk of chunksOf(snapshot)) {
-      hash.update(chunk)
-      bytes += chunk.length
       await write(chunk)
       advance(chunk.length)
     }
   })
-  const sha256 = hash.digest('hex')
-  if (sha256 !== snapshot.checksum) throw brokenOff('its checksum does not match')
-  const { clusterId, index } = snapshot
-  return { bytes, sha256, clusterId, index }
 }
 
 async function* chunksOf({ chunks }: Snapshot): AsyncGenerator<Uint8Array> {

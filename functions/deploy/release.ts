@@ -78,9 +78,7 @@ export async function release(
   }
   const tell = ({ files, refusal }: Uploaded): void => {
     if (files.length > 0)
-      notes.push(
-        `${sizeText(bytesOf(files))} of assets are files in the bucket ${ASSETS_BUCKET}. A snapshot file lacks them, and a backup has them.`,
-      )
+      notes.push(`${sizeText(bytesOf(files))} of assets are files in the bucket ${ASSETS_BUCKET}.`)
     if (refusal !== null)
       warnings.push(advice`every member holds the assets in memory, because ${refusal}`)
   }

@@ -6,6 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
+import { readFileOrFail, UnreadableFile } from './readable-file.ts'
 
 export interface BlobId {
   /** SHA-256, in hex. */
@@ -58,23 +59,26 @@ export function holdsBlob(bucket: string, key: string): boolean {
   return bucket === ASSETS_BUCKET && FILE_KEY.test(key)
 }
 
-/** Rejects with RaftError if the blob cannot be read now, and otherwise if it is gone. */
+/** Rejects if the blob is gone, or cannot be read now. */
 export async function loadBlob(client: Client, name: string, id: BlobId): Promise<Uint8Array> {
   const read = (consistency: 'stale' | 'linearizable'): Promise<Uint8Array | null> =>
     findBlob(name, id, {
       value: (key) => client.getBytes(key, { consistency }),
-      async file(key) {
-        const file = await client.files.get(ASSETS_BUCKET, key, { consistency })
-        if (file?.size === id.sizeBytes) return file.bytes()
-        await file?.body.cancel()
-        return null
-      },
+      file: (key) =>
+        readFileOrFail(
+          client,
+          { bucket: ASSETS_BUCKET, key },
+          { sizeBytes: id.sizeBytes, consistency },
+        ),
     })
-  // The hash verifies the bytes, so try a stale read first, which also works without a leader. Its
-  // error names the members that have the chunks, and so is the better one.
+  // The hash verifies the bytes, so try a stale read first, which also works without a leader. A
+  // member that is cut off would wait for one in vain if it lacks the chunks.
   const bytes = await read('stale').then(
     (found) => found ?? read('linearizable'),
-    (error) => read('linearizable').catch(() => Promise.reject(error)),
+    (error) =>
+      error instanceof UnreadableFile
+        ? Promise.reject(error)
+        : read('linearizable').catch(() => Promise.reject(error)),
   )
   if (bytes === null) throw new Error(missingText(name, id))
   return bytes

@@ -198,7 +198,7 @@ export class WorkerdProcess implements Running {
     const site = entry === undefined ? this.#site : null
     if (site !== null) {
       if (!this.#late.isEmpty && this.#late.has(site.pathOf(incoming) ?? ''))
-        return refuse(outgoing, 503, 'this file is on machines that are out of reach')
+        return refuse(outgoing, 503, 'this file is lost, or on machines that are out of reach')
       KNOWN_HASHES.set(outgoing, (etag) => site.hashOf(incoming, etag))
     }
     this.#work('requests', (done) => {

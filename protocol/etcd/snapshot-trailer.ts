@@ -3,6 +3,8 @@
  * followed by a SHA-256, so the backup is padded:
  *
  *     backup | zeros | "RP2PETCD" | size of the backup, 8 bytes, big-endian | SHA-256 of all that precedes it
+ *
+ * `raft-p2p snapshot save` ends a file in the same way if it has put assets after the backup.
  */
 const SECTOR_BYTES = 512
 const MAGIC = 0x5250_3250_4554_4344n
@@ -10,9 +12,13 @@ const FOOTER_BYTES = 16
 const DIGEST_BYTES = 32
 export const TRAILER_BYTES = FOOTER_BYTES + DIGEST_BYTES
 
-/** Returns the bytes between a backup of this size and the SHA-256. */
-export function paddingAfter(sizeBytes: number): Uint8Array {
-  const length = Math.ceil((sizeBytes + FOOTER_BYTES) / SECTOR_BYTES) * SECTOR_BYTES - sizeBytes
+/**
+ * Returns the bytes between `writtenBytes`, which begin with a backup of this size, and the
+ * SHA-256.
+ */
+export function paddingAfter(sizeBytes: number, writtenBytes = sizeBytes): Uint8Array {
+  const length =
+    Math.ceil((writtenBytes + FOOTER_BYTES) / SECTOR_BYTES) * SECTOR_BYTES - writtenBytes
   const padding = new Uint8Array(length)
   const footer = new DataView(padding.buffer, length - FOOTER_BYTES)
   footer.setBigUint64(0, MAGIC)

@@ -32,8 +32,12 @@ export async function writeAssets(
   late: LateAssets | null,
 ): Promise<string> {
   const { files, redirects, headers } = manifestIn(await load(assets.manifest))
-  const write = async (name: string, blob: BlobId, draft?: string): Promise<void> => {
-    const bytes = await load(blob)
+  const write = async (
+    name: string,
+    blob: BlobId,
+    bytes: Uint8Array,
+    draft?: string,
+  ): Promise<void> => {
     const path = join(folder, join('/', name))
     await mkdir(dirname(path), { recursive: true })
     await writeFile(draft ?? path, bytes)
@@ -41,11 +45,17 @@ export async function writeAssets(
     if (draft !== undefined) await rename(draft, path)
   }
   const writeOrDefer = ([name, blob]: [string, BlobId]): Promise<void> =>
-    write(name, blob).catch((error) => {
-      if (late === null || !mayBeFile(blob) || !(error instanceof RaftError)) throw error
-      // workerd runs by then, and must not see half of a file.
-      late.add(name, error.message, () => write(name, blob, `${folder}.late`))
-    })
+    load(blob).then(
+      (bytes) => write(name, blob, bytes),
+      (error: Error) => {
+        // If the node does not answer for a key, it would fail each further one as slowly.
+        if (late === null || (error instanceof RaftError && !mayBeFile(blob))) throw error
+        // workerd runs by then, and must not see half of a file.
+        late.add(name, error.message, async () =>
+          write(name, blob, await load(blob), `${folder}.late`),
+        )
+      },
+    )
   const all = Object.entries(files)
   const isLarge = ([, { sizeBytes }]: [string, BlobId]): boolean => sizeBytes >= LARGE_BYTES_MIN
   await mkdir(folder, { recursive: true })

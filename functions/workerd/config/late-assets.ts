@@ -1,11 +1,12 @@
 /**
- * The assets that a process lacks, because their chunks are on members that are out of reach. The
+ * The assets that a process lacks, because they are lost or on members that are out of reach. The
  * rest of the function runs meanwhile, and each is written as soon as it can be read.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { counted } from '../../../base/pure/amounts.ts'
 
-const RETRY_MS = 5000
+/** A node that has just started may only lack a link, so the first pause is short. */
+const RETRY_MS = { min: 500, max: 5000 }
 
 export class LateAssets {
   /** By their paths, such as `/photos/a.jpg`. */
@@ -30,8 +31,8 @@ export class LateAssets {
     let hasEnded = false
     void ended.then(() => (hasEnded = true))
     log(`${counted(this.#late.size, 'asset')} cannot be read yet: ${first.reason}`)
-    while (!this.isEmpty) {
-      await pause(RETRY_MS, null, { ref: false })
+    for (let waitMs = RETRY_MS.min; !this.isEmpty; waitMs = Math.min(2 * waitMs, RETRY_MS.max)) {
+      await pause(waitMs, null, { ref: false })
       for (const [path, { write }] of this.#late) {
         if (hasEnded) return
         await write().then(

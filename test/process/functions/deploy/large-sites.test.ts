@@ -96,10 +96,7 @@ step('a host that reads no files keeps the assets among the keys, until it is go
   assert.ok(before > 4 * MIB, `${before}`)
 
   const told = await n1.raft('deploy', 'site', siteOf(1))
-  assert.match(
-    told,
-    /4\.1 MiB of assets are files in the bucket fn\.assets\. A snapshot file lacks/,
-  )
+  assert.match(told, /4\.1 MiB of assets are files in the bucket fn\.assets\./)
   assert.ok((await bytesInKeys('site')) < 200_000, 'only the own photo of version 0 is left')
   for (const app of [n1, n2, n3]) await expectVersion(app, 'site', 1)
   await n1.raft('deploy', 'site', '--rollback')
@@ -201,7 +198,10 @@ step('one without the chunks serves the rest, and all once they are in reach', a
   await restart(n3)
   await eventually('the page', async () => `${(await n3.asset('site', '')).body}` === '<h1>7</h1>')
   const { status, body } = await n3.asset('site', 'photos/own.jpg')
-  assert.equal([status, `${body}`], [503, 'this file is on machines that are out of reach\n'])
+  assert.equal(
+    [status, `${body}`],
+    [503, 'this file is lost, or on machines that are out of reach\n'],
+  )
   // The line passes through the node, and so can come after the host's answer.
   await eventually(
     () => n3.log,

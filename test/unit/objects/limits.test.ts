@@ -39,8 +39,8 @@ test('a quota is exact, and a write that does not grow the bucket passes beyond 
   assert.equal([await put('a', 20_000), await put('a', 20_001)], ['done', 'QuotaExceeded'])
 })
 
-test('an upload that is larger than a blob is refused before its data is read', async () => {
-  const { store } = start()
+test('an upload that is larger than a blob or the disk is refused before its data is read', async () => {
+  const { host, store } = start()
   const outcomeFor = async (size: number): Promise<unknown> => {
     const bytes = {
       [Symbol.iterator](): never {
@@ -52,6 +52,8 @@ test('an upload that is larger than a blob is refused before its data is read', 
   }
   assert.is(await outcomeFor(128 * 2 ** 30), 'read')
   assert.is(await outcomeFor(128 * 2 ** 30 + 1), 'EntityTooLarge')
+  host.change({ type: 'describeMembers', members: [1], fields: { diskBytes: 50e9 } })
+  assert.equal([await outcomeFor(50e9), await outcomeFor(100e9)], ['read', 'InsufficientStorage'])
 })
 
 test('the parts of an unfinished upload count once, until it ends', async () => {

@@ -77,7 +77,9 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
     const liveBytes = Math.max(0, catalog.bytesOn(memberId) - pointBytes)
     // A disk that compresses may hold more than its size, so only a capacity has a known rest.
-    return countsCapacity && typeof capacity === 'number' ? Math.max(0, capacity - liveBytes) : ofDisk
+    return countsCapacity && typeof capacity === 'number'
+      ? Math.max(0, capacity - liveBytes)
+      : ofDisk
   }
   const rooms = layout.members.filter(takesChunks).map(({ memberId }) => roomOn(memberId))
   const aloneBytes = layout.soleHolders.reduce((sum, one) => sum + roomOn(one), 0)

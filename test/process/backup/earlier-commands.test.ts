@@ -113,7 +113,7 @@ withReleases('0.5.0 verifies a new backup, unless that would cost it a setting',
   assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
   await run(old, `backup restore ${target} --data ${temporaryDirectory()}`)
   const settings = [
-    ['config set access=strict', 'config set access=open', 'config', /access +strict/],
+    ['config set access=strict', 'config set access=open', 'config', /access = strict/],
     [
       'bucket set stale --stale-reads on',
       'bucket remove stale',

@@ -48,18 +48,23 @@ async function checkStrictAccess(app: AppNode): Promise<void> {
 
 async function checkSite(app: AppNode): Promise<void> {
   for (const [path, bytes] of Object.entries(ASSETS)) {
-    const { body } = await eventually(`the asset ${path}`, async () => {
+    const { body, type } = await eventually(`the asset ${path}`, async () => {
       const answer = await app.asset('album', path.replace('index.html', ''))
       return answer.status === 200 && answer
     })
     assert.ok(body.equals(bytes), path)
+    assert.match(`${type}`, path.endsWith('.jpg') ? 'image/jpeg' : 'text/html')
   }
 }
 
 async function checkWorkflows(app: AppNode): Promise<void> {
   const statusOf = (id: string, passing: RegExp) =>
     app.until(`status,${id}`, ({ status }) => !passing.test(status), 'flows')
-  for (const id of WORKFLOWS) assert.is((await statusOf(id, /running/)).status, 'waiting', id)
+  const countOf = (step: string) => asAdmin(app.node, (admin) => admin.get(`apps/flows/${step}`))
+  // No request has reached the app yet, so its stored alarm must wake this one.
+  await eventually('the end of the overdue sleep', () => countOf('woke'), 90_000)
+  const waiting = WORKFLOWS.filter((id) => id !== 'overdue')
+  for (const id of waiting) assert.is((await statusOf(id, /running/)).status, 'waiting', id)
 
   // A resume replays the code, which must find its sleep where it has left it.
   for (const method of ['pause', 'resume']) {
@@ -67,15 +72,17 @@ async function checkWorkflows(app: AppNode): Promise<void> {
     const { status } = await statusOf('sleep', /running|queued|waitingForPause/)
     assert.is(status, method === 'pause' ? 'paused' : 'waiting')
   }
-  for (const id of WORKFLOWS) await app.ask(`sendEvent,${id},go`, 'flows')
+  for (const id of waiting) await app.ask(`sendEvent,${id},go`, 'flows')
   // The sleep has won the first race, although the event `late` has arrived since.
-  for (const id of ['event', 'race']) {
+  for (const [id, second] of Object.entries({
+    event: 'go event',
+    race: 'go race',
+    overdue: 'woke',
+  })) {
     const { status, output } = await statusOf(id, /waiting|running/)
-    assert.equal([status, output], ['complete', ['slept', `go ${id}`, `early ${id}`]])
+    assert.equal([status, output], ['complete', ['slept', second, `early ${id}`]])
   }
   assert.is((await statusOf('sleep', /running/)).status, 'waiting')
-  const runs = await asAdmin(app.node, (admin) =>
-    Promise.all(WORKFLOWS.map((id) => admin.get(`apps/flows/${id}`))),
-  )
-  assert.equal(runs, ['1', '1', '1'], 'no finished step may run again')
+  for (const step of [...WORKFLOWS, 'woke'])
+    assert.is(await countOf(step), '1', `the step ${step} must run once`)
 }

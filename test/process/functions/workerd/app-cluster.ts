@@ -90,10 +90,17 @@ export class AppNode {
   }
 
   /** Asks at the function's host name, because assets are at the root of an address. */
-  async asset(name: string, path: string): Promise<{ status: number; body: Buffer }> {
+  async asset(
+    name: string,
+    path: string,
+  ): Promise<{ status: number; type?: string; body: Buffer }> {
     const asked = get(`${this.url}/${path}`, { headers: { host: `${name}.localhost` } })
     const [answer] = await once(asked, 'response')
-    return { status: answer.statusCode, body: await buffer(answer) }
+    return {
+      status: answer.statusCode,
+      type: answer.headers['content-type'],
+      body: await buffer(answer),
+    }
   }
 
   /** Returns the JSON of an answer that must succeed. */

@@ -8,7 +8,7 @@
  * It asks the members when they began their writes of the same rows (recent-writes.ts). Example:
  * n1's PUT waits 3 s, and is overtaken by a PUT through n2.
  *
- * - If n2 began later, n1 acknowledges its PUT without applying it. Both were under way at once, so
+ * - If n2 began after n1's request had arrived, n1 acknowledges its PUT without applying it. Both were under way at once, so
  *   nobody can tell that from a PUT that was applied and replaced at once.
  * - If no member began later, none of their writes came after the caller gave up, and n1 repeats
  *   its PUT. It must not drop it, because n2's may have been acknowledged before n1's began.
@@ -25,7 +25,8 @@ import { failureOf } from './catalog/conditions.ts'
 import { type FencedChange, isFenced, replacesWhole, rowsOf } from './catalog/fences.ts'
 import { KEYS } from './catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
-import type { Caller, Host } from './host.ts'
+import type { Caller, Host, Moment } from './host.ts'
+import { longestSince } from './moment.ts'
 
 /**
  * Of many writers of one object, each round lets one through. So that none starves, the attempt
@@ -34,8 +35,13 @@ import type { Caller, Host } from './host.ts'
 const FENCED_ATTEMPTS_MAX = 4
 /** An attempt that takes longer is slow. */
 const PROMPT_MS = 2000
-/** A caller is taken to wait at least this long before it gives up. */
-const SIMULTANEOUS_MS = 250
+/** The clocks of two members run at speeds that differ by at most this factor. */
+const DRIFT = 1.002
+/**
+ * A report cannot tell the order of two writes that began within its round trip. They count as
+ * simultaneous, unless that leaves more than this in doubt.
+ */
+const DOUBT_MS = { min: 5, max: 250 }
 /** The members' reports wait behind all other traffic on a full line. */
 const REPORTS_MS_MAX = 20_000
 /** A later write that is itself being repeated has replaced the object after this time. */
@@ -48,7 +54,7 @@ export interface FenceParts {
 
 export async function writeFenced(
   parts: FenceParts,
-  { enclose, hasGivenUp }: Pick<Caller, 'enclose' | 'hasGivenUp'>,
+  { enclose, hasGivenUp, since }: Pick<Caller, 'enclose' | 'hasGivenUp' | 'since'>,
   change: Change,
   inline?: Uint8Array,
 ): Promise<Outcome[]> {
@@ -74,7 +80,7 @@ export async function writeFenced(
     if (outcomes[0] !== 'overtaken') return outcomes
     if (hasGivenUp === undefined) await host.catchUp()
     else if (!(await catchesUpBy(host, startMs + PROMPT_MS)))
-      return finishSlowWrite(parts, { change, startMs, hasGivenUp, write })
+      return since ? finishSlowWrite(parts, { change, since, hasGivenUp, write }) : outcomes
   }
 }
 
@@ -87,8 +93,8 @@ async function catchesUpBy(host: Host, endMs: number): Promise<boolean> {
 
 interface SlowWrite {
   readonly change: FencedChange
-  /** When the slow attempt began. The caller is known to have waited until then. */
-  readonly startMs: number
+  /** The caller is known to have waited only at this moment, when its request arrived. */
+  readonly since: Moment
   readonly hasGivenUp: () => boolean
   readonly write: (seen: number) => Promise<Outcome[]>
 }
@@ -122,7 +128,7 @@ type Verdict = 'replaced' | { readonly seen: number } | null
 
 async function verdictOf(
   { host, copies }: FenceParts,
-  { change, startMs }: SlowWrite,
+  { change, since }: SlowWrite,
 ): Promise<Verdict> {
   const { self, leader = self, members } = host.view()
   // This node may lag, so the version is the leader's. It is read first, so that the reports cover
@@ -130,16 +136,16 @@ async function verdictOf(
   const seen = (await copies.writesOn(leader, []))?.version
   const away = await host.read((catalog) => catalog.store?.away ?? [])
   const writers = members.filter((one) => one.isReachable || !away.includes(one.memberId))
-  const askedMs = host.nowMs()
+  const waitedMs = { min: host.nowMs() - since.ms, max: longestSince(host, since) }
   let isQuiet = true
   return new Promise((resolve) => {
     const reports = writers.map(async ({ memberId }) => {
       const report = await copies.writesOn(memberId, rowsOf(change))
       // A report is made between the question and its answer. Each test takes the safe end of that.
-      const replacedMs = askedMs - (report?.replacedAgoMs ?? Number.POSITIVE_INFINITY)
-      if (replacedMs > startMs && replacesWhole(change)) resolve('replaced')
-      if (report === null || host.nowMs() - report.quietMs > startMs + SIMULTANEOUS_MS)
-        isQuiet = false
+      const { quietMs = 0, replacedAgoMs = Number.POSITIVE_INFINITY } = report ?? {}
+      if (replacedAgoMs * DRIFT < waitedMs.min && replacesWhole(change)) resolve('replaced')
+      const isLater = quietMs * DRIFT + DOUBT_MS.min < waitedMs.max
+      if (isLater || quietMs + DOUBT_MS.max < longestSince(host, since)) isQuiet = false
     })
     void Promise.all(reports).then(() => resolve(isQuiet && seen !== undefined ? { seen } : null))
   })

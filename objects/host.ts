@@ -198,6 +198,12 @@ export interface Host {
   warn(what: string, detail: string): void
 }
 
+export interface Moment {
+  /** By `Host.nowMs`. */
+  readonly ms: number
+  readonly wallMs: number
+}
+
 /** Who makes a request. */
 export interface Caller {
   /** The name of its user, if it has one. */
@@ -211,6 +217,8 @@ export interface Caller {
   readonly enclose?: (operation: Uint8Array) => Uint8Array
   /** Whether the caller has given its request up, and may have gone on with others. */
   readonly hasGivenUp?: (() => boolean) | undefined
+  /** When its request arrived. Without it, a slow write that was overtaken is refused. */
+  readonly since?: Moment
 }
 
 export const ANONYMOUS: Caller = { rights: () => ({ read: [], write: [] }) }

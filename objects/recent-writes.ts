@@ -4,11 +4,10 @@
  */
 import type { Outcome } from './catalog/changes.ts'
 import { KEYS } from './catalog/records.ts'
-import type { Host } from './host.ts'
+import type { Host, Moment } from './host.ts'
+import { longestSince, momentOn } from './moment.ts'
 
 const ROWS_MAX = 8192
-/** An age is raised by this factor, because the clock of the node that asks may run faster. */
-const DRIFT = 1.01
 
 /** What one member knows of some rows. Ages are durations, so no two clocks are compared. */
 export interface WriteReport {
@@ -24,7 +23,7 @@ interface Row {
   begunMs: number
   /** It resolves when the latest attempt has its outcome. */
   settled?: Promise<unknown>
-  replaced?: { readonly ms: number; readonly wallMs: number }
+  replaced?: Moment
 }
 
 export class RecentWrites {
@@ -57,7 +56,7 @@ export class RecentWrites {
 
   /** Runs an attempt to replace the row whole, and notes its start if it succeeds. */
   replace(key: string, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
-    const replaced = { ms: this.#host.nowMs(), wallMs: this.#host.wallClockMs() }
+    const replaced = momentOn(this.#host)
     const result = attempt()
     const row = this.#rows.get(key)
     if (row === undefined) return result
@@ -80,10 +79,6 @@ export class RecentWrites {
     const begunMs = Math.max(0, ...rows.map((row) => row?.begunMs ?? this.#forgottenMs))
     const quietMs = host.nowMs() - begunMs
     const replaced = rows[0]?.replaced
-    if (replaced === undefined) return { version, quietMs }
-    // The monotonic clock stands still while a machine is suspended. An age that is too low would
-    // lose the asker's write, so the wall clock may raise it.
-    const agoMs = Math.max(host.nowMs() - replaced.ms, host.wallClockMs() - replaced.wallMs)
-    return { version, quietMs, replacedAgoMs: agoMs * DRIFT }
+    return { version, quietMs, ...(replaced && { replacedAgoMs: longestSince(host, replaced) }) }
   }
 }

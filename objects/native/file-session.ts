@@ -24,7 +24,8 @@ import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'
 import { found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
-import { type Caller, type Host, propose } from '../host.ts'
+import { type Caller, type Host, type Moment, propose } from '../host.ts'
+import { momentOn } from '../moment.ts'
 import { PointSession } from '../points/requests.ts'
 import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
@@ -82,6 +83,7 @@ export class FileSession {
     }
     // The caller's bytes are a view of a buffer that may be reused.
     const { head, body } = decodeMessage(new Uint8Array(message))
+    const since = momentOn(this.#parts.store.host)
     this.#queued++
     return this.#order.run(async () => {
       try {
@@ -89,7 +91,7 @@ export class FileSession {
         const { role, level } = FILE_ROWS[request.type]
         if (role === 'admin') await this.#requireAdmin(request)
         if (level !== undefined) requireLevel(this.#parts.store.host, level)
-        const answer = await this.#run(request, body)
+        const answer = await this.#run(request, body, since)
         return answer instanceof Uint8Array
           ? encodeMessage(null, answer)
           : encodeMessage(answer ?? null)
@@ -130,8 +132,9 @@ export class FileSession {
     )
   }
 
-  async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {
-    const { caller, credentialsOf, memberIdOf } = this.#parts
+  async #run(request: FileRequest, body: Uint8Array, since: Moment): Promise<unknown> {
+    const { credentialsOf, memberIdOf } = this.#parts
+    const caller = { ...this.#parts.caller, since }
     const { host } = this.#parts.store
     const reads = readsOf(host, request)
     const store = reads ? this.#parts.store.withReads(reads) : this.#parts.store

@@ -150,10 +150,10 @@ export function requireLevel(host: Host, level = LAYOUT_LEVEL): void {
 /** No grant covers these changes, so they run in the node's name. */
 async function changeAsAdmin(
   store: ObjectStore,
-  { hasGivenUp }: Caller,
+  { enclose: _, ...caller }: Caller,
   change: Change,
 ): Promise<void> {
-  for (const outcome of await writeFenced(store, { hasGivenUp }, change)) requireDone(outcome)
+  for (const outcome of await writeFenced(store, caller, change)) requireDone(outcome)
 }
 
 function unsafe(message: Text): ObjectError {

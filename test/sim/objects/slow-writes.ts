@@ -7,13 +7,18 @@ import type { Condition } from '../../../objects/catalog/conditions.ts'
 import { INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import type { Caller } from '../../../objects/host.ts'
+import { momentOn } from '../../../objects/moment.ts'
 import { pause } from '../apps/app-context.ts'
 import { wrong } from '../failure.ts'
 import type { ObjectNode } from './object-node.ts'
 import type { Server, Site } from './site.ts'
 import { BUCKET as bucket, ROOT } from './workload.ts'
 
-const WAITING: Caller = { ...ROOT, hasGivenUp: () => false }
+const waitingAt = ({ host }: ObjectNode): Caller => ({
+  ...ROOT,
+  since: momentOn(host),
+  hasGivenUp: () => false,
+})
 /** A request at a node that has died never ends. */
 const REQUEST_MS_MAX = 60_000
 
@@ -58,8 +63,9 @@ async function overtaken(round: Round): Promise<void> {
   const { isHeld, release } = holdWrite(round)
   const late = put(round, slow, 'slow')
   const wasHeld = await Promise.race([isHeld, late])
-  await pause(dice.between(400, 3000))
-  const change = (one: Change) => at(site, other, ({ store }) => store.change(WAITING, one))
+  await pause(dice.magnitude(300, 3000))
+  const change = (one: Change) =>
+    at(site, other, ({ store }) => store.change(waitingAt(other), one))
   const later = await {
     put: () => put(round, other, 'later'),
     delete: () => change({ type: 'delete', bucket, objects: [{ key, condition: {} }] }),
@@ -103,7 +109,7 @@ function put({ site, key }: Round, node: ObjectNode, etag: string, condition: Co
   const size = site.world.dice.pick([1, 1, INLINE_BYTES_MAX + 1])
   const payload = { size, bytes: [Buffer.alloc(size)], digest: () => ({ size, etag }) }
   const request = { bucket, key, attributes: { headers: [] }, condition }
-  return at(site, node, ({ store }) => store.put(WAITING, request, payload))
+  return at(site, node, ({ store }) => store.put(waitingAt(node), request, payload))
 }
 
 /** Returns '' for an absent object, and null if the read fails. */

@@ -9,10 +9,12 @@ import {
   CHANGES,
   type Change,
   decodeChange,
+  encodeChange,
 } from '../../../objects/catalog/changes.ts'
 import { isFenced } from '../../../objects/catalog/fences.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../../objects/catalog/records.ts'
 import type { Caller } from '../../../objects/host.ts'
+import { momentOn } from '../../../objects/moment.ts'
 import { setLayout } from '../../../objects/native/layout-requests.ts'
 import { importObject } from '../../../objects/points/importing.ts'
 import { ObjectStore } from '../../../objects/store.ts'
@@ -20,6 +22,11 @@ import { FakeHost } from './fake-host.ts'
 
 const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }) }
 const [bucket, key, upload, attributes] = ['bucket', 'a', 'a'.repeat(24), { headers: [] }]
+const waitingAt = (host: FakeHost, hasGivenUp = () => false): Caller => ({
+  ...ROOT,
+  since: momentOn(host),
+  hasGivenUp,
+})
 const LARGE = INLINE_BYTES_MAX + 1
 
 /** Writes the `round`th value. Round 1 is held back and retried, and round 2 follows. */
@@ -188,9 +195,11 @@ for (const [
           return new Promise((answer) => (release = () => answer(write(operation))))
         }
       })
-      const late = held(store, { ...ROOT, hasGivenUp: () => hasGivenUp }, 1).catch(
-        ({ code }) => code,
-      )
+      const late = held(
+        store,
+        waitingAt(host, () => hasGivenUp),
+        1,
+      ).catch(({ code }) => code)
       await finish(host, isHeld)
       hasGivenUp = isNoticed
       if (!isNoticed) await host.run(20_000)
@@ -234,7 +243,7 @@ async function whilePaused(...writes: [atMs: number, Write][]) {
     await host.sleep(atMs)
     host.write = (operation) =>
       new Promise((answer) => held.set(at, () => answer(write(operation))))
-    return one(store, { ...ROOT, hasGivenUp: () => false }, at + 1).then(
+    return one(store, waitingAt(host), at + 1).then(
       () => 'done',
       ({ code }) => code,
     )
@@ -257,9 +266,42 @@ test('writes of one object that wait together for a paused leader all succeed', 
 
 test('a slow write is never taken for replaced by one that has seen the object', async () => {
   const swap = put(1, key, { match: ['0'] })
-  assert.equal(await whilePaused([100, swap], [0, put(1)]), ['done', 'done', '2'])
-  assert.equal(await whilePaused([1000, swap], [0, put(1)]), ['done', 'ServiceUnavailable', '1'])
+  assert.equal(await whilePaused([1, swap], [0, put(1)]), ['done', 'done', '2'])
+  assert.equal(await whilePaused([50, swap], [0, put(1)]), ['done', 'ServiceUnavailable', '1'])
   assert.equal(await whilePaused([1000, swap], [0, swap]), ['done', 'PreconditionFailed', '1'])
+})
+
+test('a slow write never replaces what was begun after its request arrived', async () => {
+  const cases = [
+    // The upload stalls before its first attempt, at a node that has not seen the later write.
+    { stallMs: 8000, laterMs: 3000, heldMs: 3000 },
+    { stallMs: 0, laterMs: 100, heldMs: 20_000 },
+    // The machine is suspended, so its monotonic clock shows only the 3 s.
+    { stallMs: 0, laterMs: 0, heldMs: 3000, sleptMs: 60_000 },
+  ]
+  for (const { stallMs, laterMs, heldMs, sleptMs = 0 } of cases)
+    for (const later of [put(1), put(1, key, { match: ['0'] })]) {
+      const [host, store] = await open()
+      await host.run(1000)
+      const caller = waitingAt(host)
+      const { count: seen } = host.catalog.counter(KEYS.versions)
+      const write = host.write.bind(host)
+      host.write = (operation) => {
+        const { head, body } = decodeChange(operation) ?? (assert.unreachable() as never)
+        if (!('content' in head && head.content.etag === '1')) return write(operation)
+        host.write = write
+        return host.sleep(heldMs).then(() => write(encodeChange({ ...head, seen } as Change, body)))
+      }
+      const late = host.sleep(stallMs).then(() => put(1)(store, caller, 1))
+      await host.run(laterMs)
+      host.wallMs += sleptMs
+      await finish(host, later(store, ROOT, 2))
+      await finish(
+        host,
+        late.catch(() => {}),
+      )
+      assert.is(host.catalog.summary(bucket, key)?.etag, '2', `${[stallMs, laterMs, sleptMs]}`)
+    }
 })
 
 test('a slow write is repeated without the report of a member only once that is marked as away', async () => {
@@ -271,7 +313,7 @@ test('a slow write is repeated without the report of a member only once that is 
     await host.run(1000)
     const write = host.write.bind(host)
     host.write = (operation) => host.sleep(2500).then(() => write(operation))
-    const waiting = { ...ROOT, hasGivenUp: () => false }
+    const waiting = waitingAt(host)
     const both = Promise.allSettled([1, 2].map((round) => put(1)(store, waiting, round)))
     const statuses = (await finish(host, both)).map(({ status }) => status)
     assert.equal(statuses, ['fulfilled', isAway ? 'fulfilled' : 'rejected'])

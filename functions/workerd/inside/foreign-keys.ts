@@ -133,17 +133,28 @@ class Script {
     // Drizzle turns foreign keys on again after the first of several rebuilds in a file, so the
     // pragmas do not count for a rebuild.
     const isOtherMode = this.isEnforced !== (this.#isWanted && !isRebuild)
-    if (isOtherMode && this.#isGuarded(verb, table))
+    if (isOtherMode && this.#isGuarded(verb, table, at))
       this.#refuseActions(table, at, isRebuild && this.#isWanted)
     if (/^(CREATE|ALTER|DROP)/i.test(statement)) this.#actions = null
   }
 
-  /** A rebuild may empty its table before it drops it, and must keep the children then too. */
-  #isGuarded(verb: TableUse['verb'], table: string): boolean {
+  /**
+   * A rebuild may empty its table before it drops it, or copy the rows away and back. It must keep
+   * the children then too.
+   */
+  #isGuarded(verb: TableUse['verb'], table: string, at: number): boolean {
     if (verb !== 'delete' && verb !== 'replace') return verb === 'drop'
     if (!this.#mayCascade) return true
     this.#dropped ??= new Set(tablesDroppedBy(this.#statements))
-    return this.#dropped.has(table)
+    const refills = (use: TableUse): boolean => use.table === table && use.sources.length > 0
+    return (
+      this.#dropped.has(table) ||
+      (this.#copied.has(table) &&
+        this.#statements
+          .slice(at + 1)
+          .map(tableUseOf)
+          .some(refills))
+    )
   }
 
   #refuseActions(table: string, at: number, isRebuild: boolean, reached = new Set([table])): void {

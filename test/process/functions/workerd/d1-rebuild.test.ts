@@ -204,6 +204,8 @@ test("an app's batch is refused if a rebuild would lose children, or orphans rem
     USERS + REMOVE,
     partial,
     partial.replace('DROP TABLE', 'DELETE FROM users; DROP TABLE'),
+    `CREATE TABLE saved AS SELECT * FROM users WHERE id = 1; DELETE FROM users;
+    INSERT INTO users SELECT * FROM saved; DROP TABLE saved;`,
     'UPDATE posts SET ref = 9;',
   ]) {
     assert.match(await batch(OFF + sql), /FOREIGN KEY constraint failed.*no row of Users/)

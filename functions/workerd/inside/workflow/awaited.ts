@@ -55,10 +55,10 @@ const FRAMES_MAX = 100
 class StepPromise {}
 
 /** `awaitedOf` returns null for a call that has nothing to do with a Workflow's steps. */
-export function replaceCombinators(awaitedOf: () => Awaited | null): void {
+export function replaceCombinators(awaitedOf: (isRace: boolean) => Awaited | null): void {
   for (const name of ['race', 'any', 'all', 'allSettled']) {
     const apply = (original: Combine, self: unknown, [values]: [unknown[]]): Promise<unknown> => {
-      const awaited = self === Promise ? awaitedOf() : null
+      const awaited = self === Promise ? awaitedOf(name === 'race' || name === 'any') : null
       if (awaited === null) return original.call(self, values)
       try {
         return awaited.combine([...values], (members) => original.call(self, members))

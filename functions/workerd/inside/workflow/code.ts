@@ -44,10 +44,10 @@ export function withSteps(
 /** All classes share the scopes, because the combinators are global. */
 function sharedScopes(Storage: typeof AsyncLocalStorage): Scopes {
   if (shared !== undefined) return shared
-  replaceCombinators(() => {
+  replaceCombinators((isRace) => {
     const { steps, isCallback } = shared?.getStore() ?? {}
-    // A callback may run many combinators of its own, and they matter only beside a wait.
-    return steps && (!isCallback || steps.awaited.hasWaits) ? steps.awaited : null
+    // A callback may run many combinators of its own. Only a race matters before it has a wait.
+    return steps && (!isCallback || isRace || steps.awaited.hasWaits) ? steps.awaited : null
   })
   shared = new Storage()
   return shared

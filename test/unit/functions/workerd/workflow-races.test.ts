@@ -162,6 +162,19 @@ test('a loser that is awaited again after a newer wait takes the next event', as
   assert.equal(await outputAfter(world, 1, 2), [1, 2])
 })
 
+test("a wait that begins late in a race of a step's callback leaves its event too", async () => {
+  const world = await begun(async (step) => {
+    const late = async () => {
+      await work(step)
+      return await wait(step)
+    }
+    await step.do('outer', () => Promise.race([late(), step.sleep('short', 100)]))
+    await step.sleep('between', HOUR_MS)
+    return waiting(step)
+  })
+  assert.is(await outputAfter(world, 1), 1)
+})
+
 const LOSERS: Record<string, Part> = {
   'an await of no step': async (step) => {
     await Promise.resolve()

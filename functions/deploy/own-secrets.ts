@@ -49,10 +49,15 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     read: read.token,
   })
   const { clusterId } = await access.client.status()
+  // An admin token from before a rotation may still be accepted, or open the secrets of apps.
+  const rotated = await callAdmin(access.client, 'functions.earlier-tokens', {}).catch(
+    noneIfRefused,
+  )
+  const earlier = [...(rotated?.trusted ?? []), ...(rotated?.retired ?? [])]
   let s3Secrets: readonly string[] | undefined
   const ownSecretIn = async (contents: readonly Content[]): Promise<string | undefined> => {
     const has = (secret: string): boolean => contents.some(({ text }) => text.includes(secret))
-    if (tokens.some(([, token]) => has(token))) return 'a token'
+    if (tokens.some(([, token]) => has(token)) || earlier.some(has)) return 'a token'
     if (has(`.${clusterId}`)) return 'an invitation'
     if (!contents.some(({ text }) => mentionsS3Keys(text))) return undefined
     s3Secrets ??= await s3SecretsOf(access)
@@ -85,13 +90,13 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
   return { plan: planWithout(plan, left), code: codeWithout(code, left), warnings }
 }
 
+/** A revoked user has no keys, and an old cluster lacks users or that operation. */
+function noneIfRefused(error: unknown): null {
+  if (error instanceof RaftError && ['bad-request', 'unsupported'].includes(error.code)) return null
+  throw error
+}
+
 async function s3SecretsOf({ client }: Access): Promise<string[]> {
-  // A revoked user has no keys, and a cluster before 0.3.0 has no users.
-  const noneIfRefused = (error: unknown): null => {
-    if (error instanceof RaftError && ['bad-request', 'unsupported'].includes(error.code))
-      return null
-    throw error
-  }
   const listed = await callAdmin(client, 'users.list', {}).catch(noneIfRefused)
   const secrets: string[] = []
   await inParallel(listed?.users ?? [], PARALLEL_CALLS, async ({ name }) => {

@@ -146,6 +146,7 @@ function publishedIn(
     return !isLeftOut(name, name, reasons)
   })
   for (const [name, reason] of site?.withheldOf([...kept.keys()]) ?? []) {
+    if (list.asksFor(name, reason)) continue
     left.set(name, reason)
     kept.delete(name)
   }

@@ -27,8 +27,10 @@ export function redirectRules(
   const rules: RedirectRule[] = []
   for (const line of linesOf(text, file)) {
     const rule = line.text.replace(/\s#.*/, '').trimEnd()
-    const [from = ''] = rule.split(/\s/, 1)
-    if (ROLE.test(rule) ? mayCover(from, paths) : REFUSAL.test(rule) && hiddenBy(rule, paths))
+    // A rewrite may be the only way to its target, so a role guards that too.
+    const guards = (): boolean =>
+      rule.split(/\s+/, 2).some((one, at) => (at === 0 || one[0] === '/') && mayCover(one, paths))
+    if (ROLE.test(rule) ? guards() : REFUSAL.test(rule) && hiddenBy(rule, paths))
       throw unguarded(line.place, 'roles and the statuses 401 and 403 are not supported')
     try {
       rules.push(redirectOf(rule))

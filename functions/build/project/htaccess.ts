@@ -20,7 +20,9 @@ export interface Denial {
 }
 
 const ALLOW = /^Allow\s+from\s+all\b/i
-const REQUIRE = /^Require\s+(valid-user|user|group|ip|all\s+denied)\b/i
+/** Modules add their own kinds, such as `ldap-group`. `not` only bans single visitors. */
+const REQUIRE = /^Require\s+(?!all\s+granted|not\s|method\s.*\bGET\b)\S/i
+const FOR_NOBODY = /^(Deny\s+from\s+all|Require\s+all\s+denied)/i
 const AUTH_TYPE = /^AuthType\s+(?!none)\S/i
 /** Apache has two mechanisms, and each must let the visitor pass. */
 const MECHANISMS: readonly { readonly denial: RegExp; grants(has: Has): boolean }[] = [
@@ -101,7 +103,8 @@ export function denialOf(name: string, scopes: readonly Scope[]): Denial | undef
     let found: Denial[] = []
     for (const { lines, isBoilerplate } of applying) {
       const line = lines.find(({ text }) => denial.test(text))
-      if (line !== undefined) found.push({ line, isBoilerplate })
+      if (line !== undefined)
+        found.push({ line, isBoilerplate: isBoilerplate && FOR_NOBODY.test(line.text) })
       else if (grants((directive) => lines.some(({ text }) => directive.test(text)))) found = []
     }
     return found

@@ -7,7 +7,12 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { hintIn, UsageError } from '../../../base/command-error.ts'
 import { advice, messageIn } from '../../../base/pure/advice.ts'
-import { programsIn, serverInFolder, serverOfPackage } from '../servers/recognise.ts'
+import {
+  otherModulesIn,
+  programsIn,
+  serverInFolder,
+  serverOfPackage,
+} from '../servers/recognise.ts'
 import type { Job } from './compile.ts'
 import { pagesOutputAt, pagesProjectAt, staticSiteAt } from './site/find-site.ts'
 import { nameOfFolder, type Translation } from './translation.ts'
@@ -57,6 +62,7 @@ export async function recogniseFolder(request: FolderRequest): Promise<Translati
     return []
   })
   const serverCode = programs.flatMap(({ modules }) => modules)
+  if (serverCode.length > 0) serverCode.push(...(await otherModulesIn(path, touch)))
   const readings = {
     site: isUsable(site) ? { ...site, serverCode } : site,
     server: server ?? (programs.length > 0 ? noServer(path) : null),

@@ -65,7 +65,7 @@ const FILE_NAME = /^[\w./@~-]+\.[a-z\d]{2,5}$/
 const S3_FORMS = [
   /secret_?(access_?)?key["']?\s*[=:]\s*["']?[\da-f]{40}\b/i,
   /endpoint(_url)? ?= ?\S{1,999}\s+((export aws_(default_)?)?region ?= ?'?us-east-1'?\s+){1,2}(export )?(aws_)?access_key_id ?=/i,
-  /us-east-1'?\s+(export )?(aws_)?access_key_id ?= ?'?A[KS]IA(?!\w{0,16}EXAMPLE)/i,
+  /us-east-1'?\s+(export )?(aws_)?access_key_id ?= ?'?(?!\S{0,40}(example|your|xxx|[<$*]|\.\.\.))(A[KS]IA|\S{1,199}\s+(export )?(aws_)?secret_access_key)/i,
   /"secretKey":\s*"(?:[^"\\]|\\.){1,999}",\s*"region":\s*"us-east-1",\s*"endpoints"/,
 ]
 /** Every manual of an S3 client has such lines. */
@@ -203,7 +203,12 @@ function isKeyPair([, seed, publicKey = '']: RegExpMatchArray): boolean {
 
 /** A manual cuts its sample short, or has a placeholder in its place. */
 function isWholeKey(body: string): boolean {
-  return body.length >= PEM_CHARS_MIN && !/\.\.\.|\xe2\x80\xa6/.test(body.slice(0, KEY_BYTES_MAX))
+  // Without its last line the key is followed by any text, whose dots say nothing about it.
+  const [key = ''] = body
+    .slice(0, KEY_BYTES_MAX)
+    .trimStart()
+    .split(/\n[ \t]*[a-z]{1,20} /i, 1)
+  return body.length >= PEM_CHARS_MIN && !/\.\.\.|\xe2\x80\xa6/.test(key)
 }
 
 /** Finds a secret without a mark of its own, as a command writes it into a file. */

@@ -26,7 +26,7 @@ import {
 import { type Outline, outlineOf } from './outline.ts'
 import type { Server } from './server.ts'
 import { isOwn, packageOf } from './sources.ts'
-import { type Start, startsIn } from './starts.ts'
+import { otherProcessesIn, type Start, startsIn } from './starts.ts'
 
 type Recognised = Required<Pick<Translation, 'recognised' | 'server'>>
 
@@ -83,6 +83,16 @@ export async function programsIn(
     else if (same.some((one) => one.isNamed)) programs.push({ isUsual, modules: [] })
   }
   return programs
+}
+
+/** Returns the main modules of the Procfile's other processes, and the files that they import. */
+export async function otherModulesIn(path: string, touch: Touch): Promise<string[]> {
+  const root = realpathSync(path)
+  const mains = otherProcessesIn(root, touch).filter(
+    (one) => isReadable(one) && packageOf(relative(root, one)) === '',
+  )
+  const outlines = await Promise.all(mains.map((main) => outlineOf(main, root, touch)))
+  return outlines.flatMap(({ files }) => files)
 }
 
 function ownStartsIn(root: string, touch: Touch, mode: Job['mode']): Start[] {

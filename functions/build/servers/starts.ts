@@ -47,7 +47,7 @@ const TOOL =
 export function startsIn(root: string, touch: Touch, mode: Job['mode']): Start[] {
   const { scripts, main, module } = packageIn(root, touch).values
   const { tasks, exports } = denoConfigIn(root, touch).values
-  const all = { ...Object(scripts), ...Object(tasks), Procfile: webProcessIn(root, touch) }
+  const all = { ...Object(scripts), ...Object(tasks), Procfile: processesIn(root, touch).web }
   const named = (names: readonly unknown[]): Start[] =>
     names
       .filter(TEXT.has)
@@ -72,10 +72,23 @@ function bare({ launch: _, ...start }: Start): Start {
   return start
 }
 
-function webProcessIn(root: string, touch: Touch): string | undefined {
+/** Returns the commands of the Procfile, by their names. */
+function processesIn(root: string, touch: Touch): Readonly<Record<string, string>> {
   const file = join(root, 'Procfile')
   touch(file)
-  return isFile(file) ? /^web:(.*)/m.exec(sourceText(file))?.[1] : undefined
+  const lines = isFile(file) ? [...sourceText(file).matchAll(/^([\w-]+):(.*)/gm)] : []
+  return Object.fromEntries(lines.toReversed().map(([, name, command]) => [name, command]))
+}
+
+/** Lists the modules that the Procfile starts beside the server, such as a worker or a migration. */
+export function otherProcessesIn(root: string, touch: Touch): string[] {
+  const { web: _, ...others } = processesIn(root, touch)
+  const { scripts } = packageIn(root, touch).values
+  return Object.values(others)
+    .flatMap((Procfile) =>
+      startsOfScript(root, { ...Object(scripts), Procfile }, 'Procfile', 'production'),
+    )
+    .map(({ path }) => path)
 }
 
 function startsOfScript(root: string, scripts: Scripts, name: string, mode: Job['mode']): Start[] {

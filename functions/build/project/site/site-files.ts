@@ -11,14 +11,17 @@ import type { Touch } from '../wrangler-file.ts'
 export interface Withheld {
   /** The real paths of the server's files and folders. */
   readonly code: readonly string[]
-  /** The real paths of the modules that the server imports. A page may load them too. */
+  /** The real paths of the modules that the functions of Pages import. A page may load them too. */
   readonly imported: readonly string[]
+  /** The same for a server that lies in the site's project, with its main module. */
+  readonly ofServer: readonly string[]
   /** The real path of the file from which the command takes its topic. */
   readonly topicFile: string | null
 }
 
 const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
 const PROBABLY_SERVER: Secret = { what: 'probably server code', certainty: 'possible' }
+const SCRIPT = /\.m?js$/i
 /** These are no assets by convention, so nobody needs to be told. */
 const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
@@ -46,14 +49,7 @@ export function siteFilesIn(folder: string, withheld: Withheld, touch: Touch): A
         ])
         .flat()
     },
-    withheldOf(names) {
-      const paths = onlyForTheServer(
-        names.map((name) => `/${name}`),
-        root,
-        withheld.imported,
-      )
-      return new Map(paths.map((path) => [path.slice(1), SERVER_CODE]))
-    },
+    withheldOf: (names) => serverFilesAmong(names, root, withheld),
   })
 }
 
@@ -94,17 +90,55 @@ function looksLikeServer(path: string, root: string): boolean {
   return isCandidate && OF_A_SERVER.test(sourceText(path))
 }
 
-/** Returns the server's modules that no published page or script names, directly or not. */
-function onlyForTheServer(paths: string[], root: string, imported: readonly string[]): string[] {
-  const unnamed = new Set(paths.filter((one) => imported.includes(realpathSync(join(root, one)))))
-  const published = paths.filter((one) => /\.(html?|m?js)$/i.test(one) && !unnamed.has(one))
-  for (const path of published) {
+/**
+ * A server also reads files that it does not import. So the scripts and JSON files in the subfolders
+ * of its modules are withheld too, unless a page leads to them.
+ */
+function serverFilesAmong(
+  names: readonly string[],
+  root: string,
+  { imported, ofServer }: Withheld,
+): Map<string, Secret> {
+  const paths = names.map((name) => `/${name}`)
+  const among = (modules: readonly string[]): string[] =>
+    modules.length === 0
+      ? []
+      : paths.filter((one) => modules.includes(realpathSync(join(root, one))))
+  const own = among(ofServer)
+  const folders = own
+    .map((one) => one.slice(0, one.lastIndexOf('/') + 1))
+    .filter((one) => one !== '/')
+  const beside = paths.filter(
+    (one) => /\.([cm]?[jt]s|json)$/i.test(one) && folders.some((folder) => one.startsWith(folder)),
+  )
+  const ofPages = among(imported)
+  const scripts = paths.filter((one) => SCRIPT.test(one) && !ofPages.includes(one))
+  const pages = paths.filter((one) => /\.html?$/i.test(one))
+  // A script that no page loads may be a tool of the server, so it makes none of its modules public.
+  const loaded = own.length === 0 ? new Set() : namedFrom(pages, paths, root)
+  const named = ofPages.length === 0 ? new Set() : namedFrom([...pages, ...scripts], ofPages, root)
+  const withheld = (all: readonly string[], kept: ReadonlySet<unknown>, reason: Secret) =>
+    all.filter((one) => !kept.has(one)).map((one) => [one.slice(1), reason] as const)
+  return new Map([
+    ...withheld(beside, loaded, PROBABLY_SERVER),
+    ...withheld(own, loaded, SERVER_CODE),
+    ...withheld(ofPages, named, SERVER_CODE),
+  ])
+}
+
+/** Returns those of the paths that one of the first files names, directly or by way of a script. */
+function namedFrom(first: readonly string[], paths: readonly string[], root: string): Set<string> {
+  const unnamed = new Set(paths)
+  const named = new Set<string>()
+  const unread = [...first]
+  for (const path of unread) {
     if (unnamed.size === 0) break
-    const text = sourceText(join(root, path))
-    for (const [address] of text.matchAll(/[^\s"'`=<>()?#]+/g)) {
-      const named = join(address[0] === '/' ? '/' : parse(path).dir, address)
-      if (unnamed.delete(named)) published.push(named)
+    for (const [address] of sourceText(join(root, path)).matchAll(/[^\s"'`=<>()?#]+/g)) {
+      const found = join(address[0] === '/' ? '/' : parse(path).dir, address)
+      if (!unnamed.delete(found)) continue
+      named.add(found)
+      if (/\.([cm]?[jt]sx?|json)$/i.test(found)) unread.push(found)
     }
   }
-  return [...unnamed]
+  return named
 }

@@ -68,7 +68,8 @@ export async function sitePlanOf(
   const isServerCode = functions !== null || existsSync(join(inner, 'package.json'))
   const withheld = {
     code: realPathsOf([functions, isServerCode ? inner : null]),
-    imported: [...(imports?.modules ?? []), ...realPathsOf(request.serverCode)],
+    imported: imports?.modules ?? [],
+    ofServer: realPathsOf(request.serverCode),
     topicFile: realPathsOf([topicFile ?? null])[0] ?? null,
   }
   let assetFiles = output === null ? NO_FILES : siteFilesIn(output, withheld, touch)

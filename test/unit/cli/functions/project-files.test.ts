@@ -193,6 +193,7 @@ test('a guard stops the deploy only if it is meant for a published file', async 
     ['_headers', (folder) => `/${folder}/*\n  Basic-Auth: ada:hunter2`],
     ['_headers', (folder) => `https://a.example/${folder.toUpperCase()}\n  Basic-Auth: a:hunter2`],
     ['_redirects', (folder) => `/${folder}/* 200! Role=admin`],
+    ['_redirects', (folder) => `/members/* /${folder}/:splat 200! Role=admin`],
     ['netlify.toml', (one) => `[[headers]]\nfor = "/${one}/*"\nvalues = {Basic-Auth = "hunter2"}`],
     ['netlify.toml', (one) => `[[redirects]]\nfrom = "/${one}/*"\nconditions = {Role = ["a"]}`],
     ['staticwebapp.config.json', (one) => `{"routes":[{"route":"/${one}*","allowedRoles":["a"]}]}`],
@@ -223,6 +224,15 @@ test('a guard stops the deploy only if it is meant for a published file', async 
     [{ '.htaccess': section('Files', '"*.txt"', deny) }, '[id].txt'],
     [{ '.htaccess': section('Files', 'notes.tx?', deny) }, 'privé/notes.txt'],
     [{ 'privé/.htaccess': password }, 'privé/notes.txt'],
+    [{ 'privé/.htaccess': `${password}Require ldap-group cn=staff` }, 'privé/notes.txt'],
+    [
+      { '.htaccess': password + section('FilesMatch', '^notes', 'Require valid-user') },
+      'privé/notes.txt',
+    ],
+    [
+      { '.htaccess': section('RequireAll', '', 'Require all granted', 'Require not ip 192.0.2.1') },
+      null,
+    ],
     [{ 'privé/.htaccess': section('Limit', 'GET', deny) }, 'privé/notes.txt'],
     [{ 'privé/.htaccess': section('IfModule', 'mod_authz_core.c', deny) }, 'privé/notes.txt'],
     [{ 'privé/.htaccess': `${deny}\n${images}` }, 'privé/notes.txt'],

@@ -87,6 +87,8 @@ test('the same text stays out if it is a whole key, or its name calls it a secre
     'tls.txt': `-----BEGIN PRIVATE KEY-----\nMIIE...\n-----END PRIVATE KEY-----\n${pem}...`,
     'node.html': `<pre>{"secretKey": "${Buffer.from(newKeyPair().secretKey).toString('hex')}"}</pre>`,
     'prod.env': 'KEY=1',
+    'rclone.txt': 'region = us-east-1\naccess_key_id = alice\nsecret_access_key = Zx81kfjw0sLLq7',
+    'notes.txt': `${`${pem}`.replace(/-----END.*/, '')}to do...`,
   }
   for (const [kind, own] of Object.entries(KINDS)) {
     const { names } = await outcomeIn(folderOf({ ...secrets, ...own }))

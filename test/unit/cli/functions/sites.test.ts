@@ -171,6 +171,28 @@ test('a folder that could be either keeps the kind of its app, unless a flag cha
   }
 })
 
+test("a site withholds the server's other processes, and what lies beside its modules", async () => {
+  const files = {
+    'index.html': '<script src="app/page.js"></script>',
+    Procfile: 'web: node app/main.js\nworker: node jobs/mail.js\nrelease: node migrate.js',
+    'app/main.js': 'require("./config.js"); require("node:http").createServer().listen(3000)',
+    'app/config.js': '',
+    'app/settings.json': {},
+    'app/page.js': 'fetch("/app/words.json")',
+    'app/words.json': {},
+    'app/logo.png': '',
+    'jobs/mail.js': '',
+    'migrate.js': '',
+    'seed.js': 'require("./app/config.js")',
+  }
+  const published = ['/app/logo.png', '/app/page.js', '/app/words.json', '/index.html', '/seed.js']
+  const namesIn = async (more = {}) =>
+    (await plan(folderOf({ ...files, ...more }))).files.filter((one) => one !== '/Procfile').sort()
+  assert.equal(await namesIn(), published)
+  const requested = { '.assetsignore': '!app/settings.json\n!app/config.js' }
+  assert.equal(await namesIn(requested), [...published, '/app/settings.json'].sort())
+})
+
 test('a server that cannot start does not become a site', async () => {
   const deployedKind = async (): Promise<Kind> => 'server'
   for (const files of [{}, { 'dist/a.js': 'console.log(1)' }]) {

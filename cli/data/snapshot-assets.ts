@@ -110,6 +110,7 @@ export async function restoreAssets(
   const catalog = old.applied.changes?.catalog
   const assets = catalog ? assetsIn(catalog) : []
   if (!catalog || assets.length === 0) return []
+  const folder = objectsDir ?? join(path, OBJECTS_FOLDER)
   const starts = assetStarts(file)
   const offsets = new Map<string, number>()
   for (const asset of assets) {
@@ -130,7 +131,7 @@ export async function restoreAssets(
   const lost = await withProgress(invocation, task, async (advance) => {
     if (chunks.length === 0) return new Set<string>()
     return restoreChunks({ chunks, read }, catalog, {
-      folder: objectsDir ?? join(path, OBJECTS_FOLDER),
+      folder,
       member: old.record.configuration.nextMemberId,
       featureLevel: featureLevelOf(old.record),
       advance,
@@ -143,7 +144,10 @@ export async function restoreAssets(
   const missing = assets.filter((one) =>
     one.chunks.some(({ name }) => !offsets.has(name) || lost.has(name)),
   )
-  if (missing.length === 0) return [`It also has ${assetsText(assets)}.`]
+  if (missing.length === 0)
+    return [
+      `${folder} has ${assetsText(assets)}.${objectsDir === null ? ' If the node has --objects-dir, move the contents there.' : ''}`,
+    ]
   warn(
     invocation.io,
     `the new cluster lacks ${assetsText(missing)}. Join with the old data directories, or deploy again`,

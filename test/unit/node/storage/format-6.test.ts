@@ -8,9 +8,15 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BACKUP_NOTES, isOutcome, isPlaces, isVerified } from '../../../../backup/schedule.ts'
 import { StateReader } from '../../../../backup/state-reader.ts'
+import { manifestIn } from '../../../../functions/bindings/asset-manifest.ts'
 import type { Access } from '../../../../functions/host/access.ts'
 import { ASSET_FILES_LEVEL } from '../../../../functions/store/blob-files.ts'
-import { ASSETS_BUCKET, findBlob, idOfBlob } from '../../../../functions/store/blobs.ts'
+import {
+  ASSETS_BUCKET,
+  blobsPrefix,
+  findBlob,
+  idOfBlob,
+} from '../../../../functions/store/blobs.ts'
 import { noteStarted } from '../../../../functions/store/last-started.ts'
 import type { FunctionRecord } from '../../../../functions/store/record.ts'
 import { ONE_VOTER_LEVEL } from '../../../../node/members/change-request.ts'
@@ -107,6 +113,14 @@ test("the site's photos are found among the files, and its page among the keys",
     assert.ok(found && bytes.equals(found), path)
   }
   assert.equal(inFiles, ['photos/large.jpg', 'photos/small.jpg'])
+})
+
+test("the site's manifest has the size and the type of each asset", async () => {
+  const manifests = []
+  for await (const { value } of state.items('keys', blobsPrefix('album')))
+    if (Buffer.from(value).includes('/photos/large.jpg')) manifests.push(manifestIn(value))
+  const { sizeBytes, contentType } = manifests[0]?.files['/photos/large.jpg'] ?? {}
+  assert.equal([sizeBytes, contentType], [ASSETS['photos/large.jpg'].length, 'image/jpeg'])
 })
 
 test('a host notes a started version as the release did', async () => {

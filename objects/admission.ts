@@ -68,18 +68,15 @@ export function requireBlobSize(size: number): void {
  */
 export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, size: number): void {
   if (size <= CHUNK_BYTES || isAppState(catalog, to)) return
-  // Garbage is about to make room. Without points, a file somewhat beyond a capacity can still be
-  // stored, and costs nothing else. Only the size of the disks is a sure bound then.
-  const countsCapacity = catalog.has(KEYS.horizon) && catalog.garbage('', 1).length === 0
+  // Garbage is about to make room, so what a member holds now counts only without any.
+  const hasGarbage = catalog.garbage('', 1).length > 0
   const [layout, pointBytes] = [layoutOf(catalog, host), bytesOfPoints(catalog)]
   const roomOn = (memberId: number): number => {
     const { capacity, diskBytes } = layout.member(memberId)
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
-    const liveBytes = Math.max(0, catalog.bytesOn(memberId) - pointBytes)
+    const liveBytes = hasGarbage ? 0 : Math.max(0, catalog.bytesOn(memberId) - pointBytes)
     // A disk that compresses may hold more than its size, so only a capacity has a known rest.
-    return countsCapacity && typeof capacity === 'number'
-      ? Math.max(0, capacity - liveBytes)
-      : ofDisk
+    return typeof capacity === 'number' ? Math.max(0, capacity - liveBytes) : ofDisk
   }
   const rooms = layout.members.filter(takesChunks).map(({ memberId }) => roomOn(memberId))
   const aloneBytes = layout.soleHolders.reduce((sum, one) => sum + roomOn(one), 0)
@@ -89,7 +86,7 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   if (size <= roomBytes) return
   throw new ObjectError(
     'InsufficientStorage',
-    advice`the file has ${size} bytes, but the members' capacity leaves at most ${roomBytes}; see \`${onCluster('layout')}\``,
+    advice`the file has ${size} bytes, but the members' disks and capacities take at most ${roomBytes}; see \`${onCluster('layout')}\``,
   )
 }
 

@@ -8,8 +8,9 @@
  * It asks the members when they began their writes of the same rows (recent-writes.ts). Example:
  * n1's PUT waits 3 s, and is overtaken by a PUT through n2.
  *
- * - If n2 began after n1's request had arrived, n1 acknowledges its PUT without applying it. Both were under way at once, so
- *   nobody can tell that from a PUT that was applied and replaced at once.
+ * - If n2 began after n1's request had arrived, n1 acknowledges its PUT without applying it. Both
+ *   were under way at once, so nobody can tell that from a PUT that was applied and replaced at
+ *   once.
  * - If no member began later, none of their writes came after the caller gave up, and n1 repeats
  *   its PUT. It must not drop it, because n2's may have been acknowledged before n1's began.
  */

@@ -54,6 +54,8 @@ test('an upload that is larger than a blob or the disk is refused before its dat
   assert.is(await outcomeFor(128 * 2 ** 30 + 1), 'EntityTooLarge')
   host.change({ type: 'describeMembers', members: [1], fields: { diskBytes: 50e9 } })
   assert.equal([await outcomeFor(50e9), await outcomeFor(100e9)], ['read', 'InsufficientStorage'])
+  host.change({ type: 'describeMembers', members: [1], fields: { capacity: 2e8 } })
+  assert.equal([await outcomeFor(2e8), await outcomeFor(3e8)], ['read', 'InsufficientStorage'])
 })
 
 test('the parts of an unfinished upload count once, until it ends', async () => {

@@ -12,7 +12,13 @@ import { type Content, contentsOf } from '../build/project/file-contents.ts'
 import { IGNORE_FILE, IgnoreList } from '../build/project/ignore-list.ts'
 import type { Plan } from '../build/project/plan.ts'
 import type { Code } from '../build/project/project.ts'
-import { isProgram, mentionsS3Keys, secretIn, USER_TOKEN } from '../build/project/secret-files.ts'
+import {
+  isProgram,
+  lookalikeIn,
+  mentionsS3Keys,
+  secretIn,
+  USER_TOKEN,
+} from '../build/project/secret-files.ts'
 import type { Access } from '../host/access.ts'
 import { PROJECT_MODULES } from '../workerd/server-program.ts'
 
@@ -23,6 +29,8 @@ interface Published {
   readonly bytes: () => Uint8Array
   /** Whether a line of .assetsignore asks for it by name. */
   readonly isRequested: boolean
+  /** Whether any visitor can get it. A server's own files may have the keys that it needs. */
+  readonly isServed: boolean
   /** Whether the file may hold a token of this role. */
   readonly mayHold: (role: string, isProgram: boolean) => boolean
 }
@@ -34,6 +42,7 @@ interface Searched {
 }
 
 const PARALLEL_CALLS = 8
+const DERIVED_S3_SECRET = /(?<![\da-f])[\da-f]{40}(?![\da-f])/g
 
 /**
  * Leaves out the files that looked like a secret and hold one of the cluster's. A token within
@@ -54,25 +63,40 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     noneIfRefused,
   )
   const earlier = [...(rotated?.trusted ?? []), ...(rotated?.retired ?? [])]
-  let s3Secrets: readonly string[] | undefined
+  let asked: Promise<Set<string>> | undefined
+  const s3Secrets = (): Promise<Set<string>> => (asked ??= s3SecretsOf(access))
   const ownSecretIn = async (contents: readonly Content[]): Promise<string | undefined> => {
     const has = (secret: string): boolean => contents.some(({ text }) => text.includes(secret))
     if (tokens.some(([, token]) => has(token)) || earlier.some(has)) return 'a token'
     if (has(`.${clusterId}`)) return 'an invitation'
     if (!contents.some(({ text }) => mentionsS3Keys(text))) return undefined
-    s3Secrets ??= await s3SecretsOf(access)
-    return s3Secrets.some(has) ? 'S3 keys' : undefined
+    return [...(await s3Secrets())].some(has) ? 'S3 keys' : undefined
+  }
+  // A chosen S3 secret may be a common word, but a derived one is a secret wherever it stands.
+  const hasDerivedSecret = async (contents: readonly Content[]): Promise<boolean> => {
+    for (const { text } of contents)
+      for (const [digits] of text.matchAll(DERIVED_S3_SECRET))
+        if ((await s3Secrets()).has(digits)) return true
+    return false
   }
   const warnings: string[] = []
   const left = new Set<string>()
-  for (const { key, path, bytes, isRequested, mayHold } of files) {
+  for (const { key, path, bytes, isRequested, isServed, mayHold } of files) {
     const contents = contentsOf(Buffer.from(bytes()), path)
-    const what = isRequested ? undefined : await ownSecretIn(contents)
-    if (what !== undefined && contents.some((one) => secretIn(one)?.certainty === 'unlikely')) {
+    const found = await ownSecretIn(contents)
+    const isLookalike = (): boolean =>
+      contents.some((one) => secretIn(one)?.certainty === 'unlikely')
+    const hasS3Keys = isServed && (await hasDerivedSecret(contents))
+    const what = hasS3Keys ? 'S3 keys' : found && isLookalike() ? found : undefined
+    if (what !== undefined && !isRequested) {
       warnings.push(`left out: ${path} (${what} of this cluster)`)
       left.add(key)
       continue
     }
+    if (what === 'S3 keys')
+      warnings.push(
+        `${path} is deployed with S3 keys of this cluster, which all its readers can use`,
+      )
     for (const content of contents) {
       const [role] = tokens.find(([, token]) => content.text.includes(token)) ?? []
       if (role !== undefined && !mayHold(role, isProgram(content))) {
@@ -96,12 +120,12 @@ function noneIfRefused(error: unknown): null {
   throw error
 }
 
-async function s3SecretsOf({ client }: Access): Promise<string[]> {
+async function s3SecretsOf({ client }: Access): Promise<Set<string>> {
   const listed = await callAdmin(client, 'users.list', {}).catch(noneIfRefused)
-  const secrets: string[] = []
+  const secrets = new Set<string>()
   await inParallel(listed?.users ?? [], PARALLEL_CALLS, async ({ name }) => {
     const keys = await callAdmin(client, 'buckets.credentials', { user: name }).catch(noneIfRefused)
-    if (keys !== null) secrets.push(keys.secretKey)
+    if (keys !== null) secrets.add(keys.secretKey)
   })
   return secrets
 }
@@ -119,6 +143,7 @@ function assetsOf({ assetFiles, config }: Plan): Published[] {
       path: relative('', join(directory, key)),
       bytes: () => blobs.get(hash)?.bytes() ?? new Uint8Array(0),
       isRequested,
+      isServed: true,
       mayHold: (role, isProgram) => role !== 'admin' && (isProgram || isRequested),
     }
   })
@@ -135,6 +160,7 @@ function filesOfServer({ server, job }: Plan, { source }: Code): Published[] {
       path: name,
       bytes: () => Buffer.from(content, 'base64'),
       isRequested: list.names(relative(PROJECT_MODULES, name)),
+      isServed: false,
       mayHold: (role, isProgram) => role !== 'admin' || isProgram || /\.[cm]?tsx?$/.test(name),
     }))
 }
@@ -149,12 +175,16 @@ function planWithout(plan: Plan, keys: ReadonlySet<string>): Plan {
     manifest: { ...manifest, files: Object.fromEntries(kept) },
     blobs: blobs.filter(({ hash }) => hashes.has(hash)),
   }
-  return { ...plan, assetFiles }
+  const warnings = plan.warnings.filter((one) => !keys.has(`/${lookalikeIn(one)}`))
+  return { ...plan, assetFiles, warnings }
 }
 
 function codeWithout(code: Code, keys: ReadonlySet<string>): Code {
   const { workerd } = code.source
   if (workerd === undefined) return code
   const modules = workerd.modules.filter(({ name }) => !keys.has(name))
-  return { ...code, source: { ...code.source, workerd: { ...workerd, modules } } }
+  const warnings = code.warnings.filter(
+    (one) => !keys.has(join(PROJECT_MODULES, `${lookalikeIn(one)}`)),
+  )
+  return { ...code, warnings, source: { ...code.source, workerd: { ...workerd, modules } } }
 }

@@ -93,6 +93,7 @@ const FORMS: readonly (readonly [what: string, Secret['certainty'], RegExp])[] =
     /^\{\s*"invite":\s*"[^\n]+\.[\da-f]{32}(\.i[\da-f]{32})?",\s*"clusterId"/,
   ],
 ]
+const LOOKS_LIKE = ' has text that looks like '
 const KEY_BYTES_MAX = 16 * 1024
 /** A larger file cannot be deployed anyway. */
 export const SEARCHED_BYTES_MAX = 32 * 2 ** 20
@@ -231,7 +232,13 @@ function bareSecretIn({ path, text }: Content): Secret | null {
 
 /** Returns the warning about a file that is `unlikely` to hold a secret. */
 export function lookalikeWarning(name: string, { what }: Secret): string {
-  return `${name} has text that looks like ${what}. If that is a real secret, remove it, or list the file in .assetsignore`
+  return `${name}${LOOKS_LIKE}${what}, and is published. If that is a real secret, list the file in .assetsignore; if not, add the line !${name} there`
+}
+
+/** Returns the name of the file if the warning is from `lookalikeWarning`. */
+export function lookalikeIn(warning: unknown): string | undefined {
+  const at = typeof warning === 'string' ? warning.indexOf(LOOKS_LIKE) : -1
+  return at === -1 ? undefined : `${warning}`.slice(0, at)
 }
 
 function isJsonKey(text: string): boolean {

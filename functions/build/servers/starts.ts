@@ -80,7 +80,9 @@ function processesIn(root: string, touch: Touch): Readonly<Record<string, string
   return Object.fromEntries(lines.toReversed().map(([, name, command]) => [name, command]))
 }
 
-/** Lists the modules that the Procfile starts beside the server, such as a worker or a migration. */
+/**
+ * Lists the modules that the Procfile starts beside the server, such as a worker or a migration.
+ */
 export function otherProcessesIn(root: string, touch: Touch): string[] {
   const { web: _, ...others } = processesIn(root, touch)
   const { scripts } = packageIn(root, touch).values

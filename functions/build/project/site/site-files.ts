@@ -91,8 +91,8 @@ function looksLikeServer(path: string, root: string): boolean {
 }
 
 /**
- * A server also reads files that it does not import. So the scripts and JSON files in the subfolders
- * of its modules are withheld too, unless a page leads to them.
+ * A server also reads files that it does not import. So the scripts and JSON files in the
+ * subfolders of its modules are withheld too, unless a page leads to them.
  */
 function serverFilesAmong(
   names: readonly string[],
@@ -114,7 +114,8 @@ function serverFilesAmong(
   const ofPages = among(imported)
   const scripts = paths.filter((one) => SCRIPT.test(one) && !ofPages.includes(one))
   const pages = paths.filter((one) => /\.html?$/i.test(one))
-  // A script that no page loads may be a tool of the server, so it makes none of its modules public.
+  // A script that no page loads may be a tool of the server, so it makes none of its modules
+  // public.
   const loaded = own.length === 0 ? new Set() : namedFrom(pages, paths, root)
   const named = ofPages.length === 0 ? new Set() : namedFrom([...pages, ...scripts], ofPages, root)
   const withheld = (all: readonly string[], kept: ReadonlySet<unknown>, reason: Secret) =>

@@ -125,6 +125,16 @@ test("the cluster's S3 keys and invitation are told from a sample", async () => 
   }
 })
 
+test('a derived S3 secret stays out of the assets in any text, unless it is requested', async () => {
+  const [secret] = /[\da-f]{40}/.exec(`${outputs.get(S3)}`) ?? []
+  const files = { 'passwd-s3fs': `s3_photos:${secret}`, 'page.html': `<p>${secret}</p>` }
+  const folder = writeFiles(temporaryDirectory(), { ...files, 'index.html': 'ab'.repeat(20) })
+  assert.equal(await publishedOf(folder), ['index.html'])
+  writeFiles(folder, { '.assetsignore': '!page.html' })
+  const { stderr } = await app.attempt(['deploy', 'keys', folder, '--dry-run'])
+  assert.match(stderr, 'page.html is deployed with S3 keys of this cluster')
+})
+
 test('a deployed site serves neither a snapshot nor a token, and says so', async () => {
   const files = { a: outputs.get('snapshot'), b: outputs.get('token --role admin') } as ProjectFiles
   const folder = writeFiles(temporaryDirectory(), { ...files, 'index.html': 'home' })
@@ -132,6 +142,7 @@ test('a deployed site serves neither a snapshot nor a token, and says so', async
   const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--port', `${port}`])
   assert.is(code, 0, stderr)
   assert.match(stderr, /a \(a cluster's snapshot\).*b \(a token of this cluster\)/s)
+  assert.not.match(stderr, 'is published')
   for (const path of ['/a', '/b'])
     assert.is((await http(`http://127.0.0.1:${port}`, path)).text, 'home')
 })

@@ -93,7 +93,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'make a data directory that begins a new cluster from a snapshot file',
         notes: [
           'The file - is stdin: gunzip < snapshot.raft.gz | raft-p2p snapshot restore - --data DIR',
-          'To move to a new topic, name the old one here, which opens the secrets of functions, and give join the new one.',
+          'To move to a new topic, name the old one here, without which no app runs until its next deploy, and give join the new one.',
         ],
         flags: {
           'objects-dir DIR': "write the assets of large sites here, for join's --objects-dir",

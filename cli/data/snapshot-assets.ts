@@ -148,9 +148,11 @@ export async function restoreAssets(
     return [
       `${folder} has ${assetsText(assets)}.${objectsDir === null ? ' If the node has --objects-dir, move the contents there.' : ''}`,
     ]
+  const named = new Set(assets.map(hashOf))
+  const isDamaged = [...starts.keys()].some((one) => !named.has(one))
   warn(
     invocation.io,
-    `the new cluster lacks ${assetsText(missing)}. Join with the old data directories, or deploy again`,
+    `the new cluster lacks ${assetsText(missing)}${isDamaged ? `, and ${file.name} is damaged there` : ''}. ${isDamaged ? 'Restore another copy of it, join' : 'Join'} with the old data directories, or deploy again`,
   )
   return []
 }

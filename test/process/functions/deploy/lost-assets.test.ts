@@ -111,7 +111,7 @@ step('a damaged asset costs only itself', async () => {
   bytes.fill(0, bytes.indexOf(PHOTOS[7] as Buffer) + 10, bytes.indexOf(PHOTOS[7] as Buffer) + 20)
   writeFileSync(damaged, bytes)
   const restored = await restore(damaged)
-  assert.match(restored.stderr, 'lacks 1 large asset of site')
+  assert.match(restored.stderr, /lacks 1 large asset of site, and .* is damaged/)
   const app = await restored.start()
   assert.equal(await missingAt(app), [7])
   const { code, stderr, stdout } = await app.attempt(['snapshot', 'save', damaged, '--json'])

@@ -123,7 +123,7 @@ export async function copyChanged(
   // Each request in flight listens to the signal.
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
-  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL }
+  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL, wantsLowest: true }
   const { head } = await askFiles(client, 'openState', wanted, options)
   if (head === null) return copyWhole(copying)
   const { clusterId, index, cutting } = head

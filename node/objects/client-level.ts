@@ -44,12 +44,7 @@ export class ClientLevel {
     const make = async (level: number): Promise<Backup | null> =>
       level < present ? snapshotAtLevel(this.#parts, level, signal) : null
     const known = stated ?? this.#recognised
-    if (known !== null)
-      return atLevel(known, async (level) => {
-        const lowest = await betweenEntries(runtime, () => backupLevel(runtime, level))
-        // The conversion needs room on the disk, and a backup matters more than its readers.
-        return lowest < level ? make(lowest).catch(() => make(level)) : make(level)
-      })
+    if (known !== null) return atLevel(known, make)
     // A run that has reconnected, or that copies a custom machine, looks like a `snapshot save`,
     // which must never be refused. So it gets the lowest level that holds the state.
     if (!(await betweenEntries(runtime, () => this.#mayBeRun))) return null
@@ -69,10 +64,11 @@ export class ClientLevel {
 }
 
 /**
- * Returns the level of a backup whose client reads `readsLevel`. Call it between two entries. 0.5.0
- * calls a backup of a higher level damaged, so a state that needs nothing of level 6 gets level 5.
+ * Returns the lowest level for a backup whose client reads `readsLevel`. Call it between two
+ * entries. 0.5.0 calls a backup of a higher level damaged, so a state that needs nothing of level 6
+ * gets level 5.
  */
-export function backupLevel({ replica, accessSetting }: Runtime, readsLevel: number): number {
+export function lowestLevel({ replica, accessSetting }: Runtime, readsLevel: number): number {
   const catalog = replica?.keyHistory?.catalog
   const needsMore =
     (accessSetting ?? 'open') !== 'open' ||

@@ -19,7 +19,7 @@ import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { type Cutting, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import type { OpenFiles } from '../gateway/ws/client-connection.ts'
-import { atLevel, backupLevel, ClientLevel } from './client-level.ts'
+import { atLevel, ClientLevel, lowestLevel } from './client-level.ts'
 import type { DownloadParts } from './earlier-snapshot.ts'
 import { catchUp, inNativeForm } from './node-host.ts'
 import { betweenEntries, streamState } from './state-stream.ts'
@@ -100,9 +100,11 @@ class StateDownload {
   }
 
   async #answer(request: Record<string, unknown>): Promise<Uint8Array> {
-    const { type, cutting, segment, readsLevel = SEGMENTS_LEVEL } = request
+    const { type, cutting, segment, readsLevel = SEGMENTS_LEVEL, wantsLowest } = request
     if (type === 'openState')
-      return encodeMessage(await atLevel(readsLevel, (level) => this.#begin(cutting, level)))
+      return encodeMessage(
+        await atLevel(readsLevel, (level) => this.#begin(cutting, level, wantsLowest === true)),
+      )
     const open = this.#open
     if (open === null)
       throw new ObjectError(
@@ -119,14 +121,22 @@ class StateDownload {
     return encodeMessage(null, found.content)
   }
 
-  async #begin(before: unknown, level: number): Promise<StateRequests['openState'][1]> {
+  async #begin(
+    before: unknown,
+    level: number,
+    wantsLowest: boolean,
+  ): Promise<StateRequests['openState'][1]> {
     if (!isCutting(before)) throw invalid('"cutting"', CUTTING_RULE, before)
     this.#end()
     const { runtime, mayClone } = this.#parts
     if (!mayClone) return null
     await catchUp(runtime)
     const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
-      streamState({ ...this.#parts, sleep }, 'backup', backupLevel(runtime, level)),
+      streamState(
+        { ...this.#parts, sleep },
+        'backup',
+        wantsLowest ? lowestLevel(runtime, level) : level,
+      ),
     )
     const cutting = cuttingFor(estimatedBytes, before, randomId())
     this.#open = { cutting, batches: cutSegments(spans, cutting), batch: [], close }

@@ -176,12 +176,17 @@ const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } a
 export const STATE_OPERATIONS = {
   // The node keeps `cutting` if that still fits. The answer null asks the client to use a snapshot
   // file. `readsLevel` is the highest feature level that the client reads, which 0.5.0 omits.
+  // With `wantsLowest` the node sends an earlier level if that holds the whole state.
   'state.open': {
     ...ADMIN_READ,
     summary: 'clone the state',
     command: null,
     filesType: 'openState',
-    args: { cutting: optional(unchecked<Cutting>()), readsLevel: optional(WHOLE) },
+    args: {
+      cutting: optional(unchecked<Cutting>()),
+      readsLevel: optional(WHOLE),
+      wantsLowest: optional(FLAG),
+    },
     result: orNull(object({ clusterId: TEXT, index: WHOLE, cutting: unchecked<Cutting>() })),
   },
   'state.next': {

@@ -265,6 +265,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'base/files/owner.ts#isShared': 'looks at the mode of a directory',
   'cli/transfer/key-file.ts': 'splits lines for parseKeyLine, which has a row',
   'directory/directory.ts#isProgramFolder': 'compares one text with a pattern',
+  'objects/catalog/conditions.ts#isEmpty': 'counts the fields of a condition',
+  'functions/store/readable-file.ts#readFileOrFail': 'collects the bytes of a download',
   'cli/stdio.ts#isHarmless': 'looks at the code of an error',
   'cli/output/output-file.ts#isStdout': 'compares one text with three names',
   'cli/data/backup-file.ts#readBackup': 'reads through decodeSnapshotHeader, which has a row',

@@ -37,6 +37,7 @@ const RUNS: readonly { seed: number; troubles: string[] }[] = [
   { seed: 16, troubles: ['zones', 'power cut of a zone', 'drain'] },
   { seed: 1, troubles: ['racing moves', 'late writes'] },
   { seed: 1, troubles: ['slow writes'] },
+  { seed: 3, troubles: ['slow writes'] },
   { seed: 2, troubles: ['slow writes', 'kill of the leader', 'freeze', 'wrong clocks'] },
   { seed: 1, troubles: ['growth'] },
   { seed: 6, troubles: ['growth'] },

@@ -35,7 +35,7 @@ export async function writeSlowly(site: Site, { node: slow }: Server): Promise<v
   if (slow === null || !site.nodes.includes(slow) || others.length === 0) return
   const round = () => ({ site, slow, other: dice.pick(others), key: `slow/${dice.hex(8)}` })
   await Promise.all([overtaken(round()), overtaken(round()), overtaken(round())])
-  await lagging(round())
+  for (let left = 3; left > 0; left--) await lagging(round())
 }
 
 /**

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 /** Returns whether the test fails. Throws if it does not run, as when the mutant does not build. */
 export async function failsWith(
   root: string,
-  test: string,
+  [test = '', ...given]: readonly string[],
   mutant: { readonly file: string; readonly source: string },
 ): Promise<boolean> {
   const copy = mkdtempSync(join(tmpdir(), 'rp-mutant-'))
@@ -18,15 +18,15 @@ export async function failsWith(
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'))
     writeFileSync(join(copy, mutant.file), mutant.source)
     const flags = test.startsWith('test/process/') ? [] : ['--no-build']
-    const args = ['run', '-s', 'test:all', '--', test, ...flags]
+    const args = ['run', '-s', 'test:all', '--', test, ...given, ...flags]
     const output = await new Promise<string>((resolve) =>
       execFile('npm', args, { cwd: copy, maxBuffer: 2 ** 28 }, (_, stdout, stderr) =>
         resolve(stdout + stderr),
       ),
     )
-    const [, passed = '0', failed] = /^(\d+) passed, (\d+) failed/m.exec(output) ?? []
-    if (passed === '0') throw new Error(`some test of ${test} must pass, but none did:\n${output}`)
-    return failed !== '0'
+    if (/^\d+ passed, 0 failed/m.test(output)) return false
+    if (/^ +FAIL +.*"/m.test(output)) return true
+    throw new Error(`the tests of ${test} must run, but its output is:\n${output}`)
   } finally {
     rmSync(copy, { recursive: true, force: true })
   }

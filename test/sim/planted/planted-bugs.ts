@@ -30,8 +30,11 @@ export interface PlantedBug {
   readonly objectTroubles?: readonly string[]
   /** The simulation of pack files (objects/pack-world.ts) finds it. */
   readonly isForPacks?: boolean
-  /** No simulation runs its code, and this test file finds it. Such a row has no seed. */
-  readonly heldBy?: string
+  /**
+   * No simulation runs its code, and this test file, with these flags, finds it. Such a row has no
+   * seed.
+   */
+  readonly heldBy?: readonly [test: string, ...flags: string[]]
   /** Which check must be the one that finds it, where only one will do. */
   readonly check?: string
   /** A world that shows it. For a new row write 1, and run `npm run sim:planted -- --record`. */

@@ -11,7 +11,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'if (this.versionOf(name) === version) return true',
     replace: 'if (this.versionOf(name) === version || version >= 0) return true',
     breaks: 'rule 63',
-    heldBy: 'test/process/cli/confirmed.test.ts',
+    heldBy: ['test/process/cli/confirmed.test.ts'],
   },
   {
     name: 'successor: the only voter goes on beside its successor',
@@ -19,7 +19,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'if (this.#believes(replica, nodeKey)) return',
     replace: 'if (this.#believes(replica, nodeKey) && nowMs < 0) return',
     breaks: 'rule 64',
-    heldBy: 'test/process/data/successor.test.ts',
+    heldBy: ['test/process/data/successor.test.ts', '--test=an old voter'],
   },
   {
     name: 'successor: the copy of a linked stand-by stops the voter',
@@ -27,7 +27,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'return this.#parts.peers.linkTo(peerIdOf(member)) === null',
     replace: 'return peerIdOf(member) !== null',
     breaks: 'rule 64',
-    heldBy: 'test/process/data/successor.test.ts',
+    heldBy: ['test/process/data/successor.test.ts', '--test=a recovered copy'],
   },
   {
     name: 'fence: a write goes on although its caller has gone',
@@ -35,7 +35,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: "    if (hasGivenUp?.()) return ['overtaken']\n",
     replace: '',
     breaks: 'rule 65',
-    heldBy: 'test/unit/objects/late-writes.test.ts',
+    heldBy: ['test/unit/objects/late-writes.test.ts'],
   },
   {
     name: 'fallbacks: the version with two copies is not kept',
@@ -43,7 +43,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: "  if (change.type !== 'putInline') yield* keepFallback(catalog, change, extents)\n",
     replace: '',
     breaks: 'rule 66',
-    heldBy: 'test/sim/objects/losses.test.ts',
+    heldBy: ['test/sim/objects/losses.test.ts'],
   },
   {
     name: 'fallbacks: the stand-by deletes the files of one',
@@ -51,7 +51,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: ' && !isRetained(catalog, one, head.asker ?? 0)',
     replace: '',
     breaks: 'rule 66',
-    heldBy: 'test/sim/objects/losses.test.ts',
+    heldBy: ['test/sim/objects/losses.test.ts'],
   },
   {
     name: 'backups: the second copy of a damaged file is not read',
@@ -59,7 +59,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: '      if (twin === null) throw error\n',
     replace: '      if (twin !== path) throw error\n',
     breaks: 'rule 67',
-    heldBy: 'test/sim/backup/damage.test.ts',
+    heldBy: ['test/sim/backup/damage.test.ts'],
   },
   {
     name: 'backups: a prune takes the files of a run that is under way',
@@ -67,7 +67,31 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'isRunning && !gone.has(',
     replace: 'false && !gone.has(',
     breaks: 'rule 67',
-    heldBy: 'test/sim/backup/pruning.test.ts',
+    heldBy: ['test/sim/backup/pruning.test.ts'],
+  },
+  {
+    name: 'deploy: a snapshot is not recognised as a secret',
+    file: 'functions/build/project/secret-files.ts',
+    find: '/RP2SNP\\r\\n/',
+    replace: '/RP2SNX\\r\\n/',
+    breaks: 'rule 68',
+    heldBy: ['test/unit/cli/functions/secret-search.test.ts'],
+  },
+  {
+    name: 'deploy: a guard of a published file counts as absent',
+    file: 'functions/build/project/asset-files.ts',
+    find: '    if (isForeignGuard(name)) guards.push(name)\n',
+    replace: '',
+    breaks: 'rule 68',
+    heldBy: ['test/unit/cli/functions/project-files.test.ts'],
+  },
+  {
+    name: 'workflows: a wait that has lost takes the event',
+    file: 'functions/workerd/inside/workflow/run.ts',
+    find: 'wait !== undefined && !losers.has(id)',
+    replace: 'wait !== undefined',
+    breaks: 'rule 70',
+    heldBy: ['test/unit/functions/workerd/workflow-races.test.ts'],
   },
   {
     name: 'full disk: the only voter reads before it has applied its log',
@@ -75,7 +99,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'Math.max(log.stableIndex, log.configuration?.index ?? 0)',
     replace: '0',
     breaks: 'rule 69',
-    heldBy: 'test/unit/node/replica/full-disk-reads.test.ts',
+    heldBy: ['test/unit/node/replica/full-disk-reads.test.ts'],
   },
   {
     name: 'full disk: one of three voters reads without a leader',
@@ -83,7 +107,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: 'isSoleVoter = tracker.selfIsVoter && tracker.voters.length === 1',
     replace: 'isSoleVoter = tracker.selfIsVoter',
     breaks: 'rule 69',
-    heldBy: 'test/unit/node/replica/full-disk-reads.test.ts',
+    heldBy: ['test/unit/node/replica/full-disk-reads.test.ts'],
   },
   {
     name: 'empty objects: a folder is deleted although it has changed',
@@ -91,6 +115,6 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: "    if (!namesAll(catalog, { bucket, key: folder }, objects)) return ['PreconditionFailed']\n",
     replace: '',
     breaks: 'rule 70',
-    heldBy: 'test/unit/objects/empty-databases.test.ts',
+    heldBy: ['test/unit/objects/empty-databases.test.ts'],
   },
 ]

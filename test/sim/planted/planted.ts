@@ -68,7 +68,7 @@ async function hunt(bug: PlantedBug, { seedsMax, from = bug.seed ?? 0 }: Search)
   const source = plant(bug, readFileSync(path, 'utf8'))
   if (bug.heldBy !== undefined) {
     const isFound = await failsWith(ROOT, bug.heldBy, { file: bug.file, source })
-    const found = { seed: 0, kind: 'correctness', check: basename(bug.heldBy) } as const
+    const found = { seed: 0, kind: 'correctness', check: basename(bug.heldBy[0]) } as const
     return { bug, found: isFound ? found : null, seeds: 0 }
   }
   const changed = new Map([[path, source]])

@@ -290,7 +290,7 @@ test('a file that no eviction would make room for is refused before it fills the
   const check = (size: number) =>
     refuseHopeless(host, host.catalog, { bucket: 'bucket', key: 'k' }, size)
   check(150e6)
-  assert.throws(() => check(151e6), /leaves at most 150000000/)
+  assert.throws(() => check(151e6), /take at most 150000000/)
 })
 
 test.run()

@@ -51,7 +51,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     find: ' && !isRetained(catalog, one, head.asker ?? 0)',
     replace: '',
     breaks: 'rule 66',
-    heldBy: ['test/sim/objects/losses.test.ts'],
+    heldBy: ['test/unit/node/storage/format-6.test.ts'],
   },
   {
     name: 'backups: the second copy of a damaged file is not read',

@@ -29,6 +29,7 @@ import {
   objectsOf,
   retainedChunks,
 } from '../../../../objects/catalog/fallbacks.ts'
+import { Copies } from '../../../../objects/chunks/copies.ts'
 import {
   ACCESS_LEVEL,
   ACCESS_SETTINGS,
@@ -39,6 +40,7 @@ import { OBJECTS_CODE } from '../../../../protocol/objects.ts'
 import { isPurge } from '../../../../protocol/purge.ts'
 import { ASSETS, BUCKET, EARLIER_VERSION, REPLACED } from '../../../fixtures/v6/contents.ts'
 import { filesIn } from '../../../support/backup-lab.ts'
+import { FakeHost } from '../../objects/fake-host.ts'
 import { checkKnown, chunksIn, openFixture, unusedIn } from './released-data.ts'
 
 const { data, commands, expected, record, applied, checkState, replayChanges } =
@@ -97,6 +99,17 @@ test("the fallback of the replaced file is read from the stand-by's disk, which 
   assert.ok(EARLIER_VERSION.equals(await standBy.read(chunks)))
   for (const { name } of chunks)
     assert.equal([isRetained(catalog, name, 1), isRetained(catalog, name, 2)], [false, true])
+  // A member asks before it deletes a file, because its catalog may have changed since it looked.
+  const host = new FakeHost()
+  host.read = async (look) => look(catalog)
+  const names = chunks.map(({ name }) => name)
+  for (const [self, deleted] of [
+    [1, names],
+    [2, []],
+  ] as const) {
+    host.cluster = { ...host.cluster, self }
+    assert.equal(await new Copies(host).unknownTo(self, names), deleted)
+  }
 })
 
 test("the site's photos are found among the files, and its page among the keys", async () => {

@@ -89,27 +89,29 @@ export class Files {
     options: PutFileOptions = {},
   ): Promise<FileStat> {
     checkFields('files.put', options, PUT)
+    // The caller may change its object for the next call, while this one waits for a connection.
+    const { signal, timeoutMs, onProgress } = options
     const etag = etagOf(options)
     const keepsExisting = Boolean(options.ifAbsent)
     if (keepsExisting && etag !== undefined)
       throw new TypeError('files.put takes either "ifAbsent" or "ifMatch", but has both')
     const source = sourceOf(body, options.size)
     const mediaType = options.mediaType ?? mediaTypeOf(body)
-    const ended = linkedSignal(options.signal ?? undefined, this.#client.closed)
+    const ended = linkedSignal(signal ?? undefined, this.#client.closed)
     try {
       return await this.#transfers.use(ended.signal, (connection) =>
         upload(connection, {
           source,
           signal: ended.signal,
-          stallMs: options.timeoutMs,
+          stallMs: timeoutMs,
           begin: (size) =>
             this.#create(
               connection,
               { bucket, key, size, mediaType, keepsExisting, etag },
-              options,
+              { signal, timeoutMs },
             ),
           onProgress: (bytes, size) =>
-            options.onProgress?.({ bytes, total: size ?? likelySize(body, bytes) }),
+            onProgress?.({ bytes, total: size ?? likelySize(body, bytes) }),
         }),
       )
     } catch (error) {

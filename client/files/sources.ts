@@ -27,7 +27,10 @@ export interface UploadSource {
 /** The streams of Node and the generators that an upload has taken. */
 const taken = new WeakSet<object>()
 
-/** `size` is what the caller has announced. Throws TypeError for anything but a FileBody. */
+/**
+ * Takes the data over at once, because an upload may wait long for a connection. `size` is what the
+ * caller has announced. Throws TypeError for anything but a FileBody.
+ */
 export function sourceOf(body: FileBody, size: number | null = null): UploadSource {
   const given = Object(body)
   if (typeof given.stream === 'function' && typeof given.size === 'number') {
@@ -56,13 +59,19 @@ export function sourceOf(body: FileBody, size: number | null = null): UploadSour
     // A stream of Node may fail while the upload waits for a connection, as that of a missing file
     // does. Without a listener that would end the process. Reading it throws the same error.
     given.on?.('error', () => {})
+    // A `data` listener or a pipe makes a stream flow, and its data would be gone by then. With
+    // this listener it flows only as it is read. Other emitters keep their data for an iterator.
+    given.on?.('readable', () => {})
+    const iterator = given[Symbol.asyncIterator]()
+    const chunks = { [Symbol.asyncIterator]: () => iterator }
     return {
       isRepeatable: false,
-      read: async () => ({ size, chunks: given }),
+      read: async () => ({ size, chunks }),
       cancel: () => void given.destroy?.(),
     }
   }
-  const bytes = bytesOf(body)
+  // The caller may reuse its buffer as soon as the call has returned.
+  const bytes = typeof body === 'string' ? toBytes(body) : new Uint8Array(bytesOf(body))
   return { isRepeatable: true, read: async () => ({ size: size ?? bytes.length, chunks: [bytes] }) }
 }
 

@@ -1,13 +1,15 @@
 /** `db.files` on an embedded node. */
 
-import { randomBytes } from 'node:crypto'
-import { createReadStream } from 'node:fs'
+import { createHash, randomBytes } from 'node:crypto'
+import { createReadStream, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client, FileContent, RaftError } from '../../../client/client.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { UNREAD_MS } from '../../../client/files/content.ts'
+import type { FileBody } from '../../../client/files/sources.ts'
 import { createNode, type LocalNode } from '../../../node/node.ts'
 import { randomTopic } from '../../../protocol/secure/topic.ts'
 import { TOUR } from '../../support/file-tour.ts'
@@ -42,6 +44,39 @@ test.after(() => node.stop().then(cleanUp))
 
 test('each method works', async () => {
   assert.is(await (await import(TOUR)).tour(db), 'done')
+})
+
+test('a put owns its data while it waits for a connection', async () => {
+  const file = join(temporaryDirectory(), 'file')
+  writeFileSync(file, LARGE)
+  const forms: Record<string, () => [FileBody, after?: () => unknown]> = {
+    'a data listener': () => [createReadStream(file).on('data', () => {})],
+    'a pipe': () => {
+      const stream = createReadStream(file)
+      stream.pipe(new PassThrough({ highWaterMark: 1 })).resume()
+      return [stream]
+    },
+    'a later resume': () => {
+      const stream = createReadStream(file)
+      return [stream, () => stream.resume()]
+    },
+    'a web stream': () => [new Blob([LARGE]).stream()],
+    'a reused buffer': () => {
+      const buffer = Buffer.from(LARGE)
+      return [buffer, () => buffer.fill(0)]
+    },
+  }
+  const etag = createHash('md5').update(LARGE).digest('hex')
+  for (const [form, make] of Object.entries(forms)) {
+    const puts = Array.from({ length: 24 }, (_, at) => {
+      const [body, after] = make()
+      const put = db.files.put('bucket', `owned/${at}`, body)
+      after?.()
+      return put
+    })
+    assert.equal([...new Set((await Promise.all(puts)).map((one) => one.etag))], [etag], form)
+  }
+  for (let at = 0; at < 24; at++) await db.files.delete('bucket', `owned/${at}`)
 })
 
 test('each form of data is stored with its media type', async () => {

@@ -6,7 +6,7 @@ import type { StateReader } from '../../backup/state-reader.ts'
 import { objectsIn } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
-import { type DatedObject, secondsOf } from '../../client/files/local-metadata.ts'
+import type { DatedObject } from '../../client/files/local-metadata.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
@@ -23,14 +23,12 @@ import {
 } from '../command.ts'
 import { dateDownload } from '../objects/file-metadata.ts'
 import { placeOf } from '../objects/folders/place.ts'
+import { etagOfFile } from '../objects/folders/same-content.ts'
 import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { namesKey, openBackup } from './given.ts'
 import { withIntactState } from './salvaging.ts'
-
-/** FAT and some shares round a file's time by this much. */
-const TIME_STEP_MS = 2000
 
 export const get: Run = async (invocation) => {
   const { args } = invocation
@@ -123,14 +121,14 @@ async function extractAll(
     const file = placeOf(folder, name, object.size === 0)
     if (file === null) return
     const found = lstatSync(file, { throwIfNoEntry: false })
-    // Before 0.6.0 an extracted file got the time of its upload.
-    const times = [secondsOf(datesOf(object)) * 1000, object.modifiedMs]
-    if (
-      found?.size === object.size &&
-      times.some((ms) => Math.abs(found.mtimeMs - ms) <= TIME_STEP_MS)
-    )
+    const stored = { ...object, partSizes: object.extents.map(({ size }) => size) }
+    const isComparable = found?.isFile() && found.size === object.size
+    if (isComparable && (await etagOfFile(file, stored)) === object.etag)
       return void counts.present++
-    if (found) throw new Error(`${file} exists with another size or time, and is not replaced`)
+    if (found)
+      throw new Error(
+        `${file} exists with other content, and is not replaced: move it away to get that of the backup`,
+      )
     await extract(invocation, repository, object, file)
     counts.files++
     counts.size += object.size

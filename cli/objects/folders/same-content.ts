@@ -15,20 +15,37 @@ export async function hasSameContent(
 ): Promise<boolean> {
   if (file.size !== size) return false
   if (hashes.vouchesFor(file, etag)) return true
-  if (!etag.includes('-'))
-    return (await hashes.learn(file.path, () => md5Of(file.path, 0, size, true))) === etag
-  // A multipart ETag is the MD5 of the parts' MD5s. If the node names no parts, nothing matches.
-  const { partSizes = [] } = await ask(client, 'files.where', { bucket, key })
-  const etagOfParts = async (): Promise<string> => {
-    const hash = createHash('md5')
-    let start = 0
-    for (const [at, length] of partSizes.entries()) {
-      hash.update(await md5Of(file.path, start, length, at === partSizes.length - 1), 'hex')
-      start += length
-    }
-    return `${hash.digest('hex')}-${partSizes.length}`
+  const partSizes = isMultipart(etag)
+    ? (await ask(client, 'files.where', { bucket, key })).partSizes
+    : []
+  const own = () => etagOfFile(file.path, { size, etag, partSizes: partSizes ?? [] })
+  return (await hashes.learn(file.path, own)) === etag
+}
+
+/**
+ * Returns the ETag that the file would have if it were stored like this object, which must have its
+ * size. That of a multipart object is the MD5 of the parts' MD5s, so without parts nothing matches.
+ */
+export async function etagOfFile(
+  path: string,
+  {
+    size,
+    etag,
+    partSizes,
+  }: Pick<FileInfo, 'size' | 'etag'> & { readonly partSizes: readonly number[] },
+): Promise<string> {
+  if (!isMultipart(etag)) return md5Of(path, 0, size, true)
+  const hash = createHash('md5')
+  let start = 0
+  for (const [at, length] of partSizes.entries()) {
+    hash.update(await md5Of(path, start, length, at === partSizes.length - 1), 'hex')
+    start += length
   }
-  return (await hashes.learn(file.path, etagOfParts)) === etag
+  return `${hash.digest('hex')}-${partSizes.length}`
+}
+
+function isMultipart(etag: string): boolean {
+  return etag.includes('-')
 }
 
 /**

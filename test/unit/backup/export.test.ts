@@ -289,4 +289,20 @@ test('an export and backup get give a file its stored date and executable bit', 
   assert.match(await lab.raft(`backup get T empty/ ${extracted}`), '(0 files')
 })
 
+test('backup get compares the content of a file that is there, and not its date', async () => {
+  const [file, folder] = [fresh(), fresh()]
+  fs.writeFileSync(file, 'whole')
+  await lab.raft(`files put ${file} empty/same/a`)
+  await lab.raft('backup run T')
+  const get = () => lab.raft(`backup get T empty/same/ ${folder}`).catch(String)
+  await get()
+  const { mtime } = fs.statSync(`${folder}/a`)
+  fs.writeFileSync(`${folder}/a`, 'wh0le')
+  fs.utimesSync(`${folder}/a`, mtime, mtime)
+  assert.match(await get(), 'exists with other content')
+  fs.writeFileSync(`${folder}/a`, 'whole')
+  fs.utimesSync(`${folder}/a`, 1e9, 1e9)
+  assert.match(await get(), '1 already there')
+})
+
 test.run()

@@ -28,7 +28,9 @@ export const get: Run = suggestingStale(async (invocation) => {
   const path = isStdout(named) ? objectOf(source) : pathOf(source)
   const isIntoFolder =
     !isStdout(named) && (named.endsWith('/') || look(named, statSync)?.isDirectory())
-  const [stallMs, excludes] = [stallMsOf(invocation), exclusionOf(invocation)]
+  const stallMs = stallMsOf(invocation)
+  // A wrong pattern is an error before anything is asked of the cluster.
+  exclusionOf(invocation, named)
   return withFiles(invocation, 'read', async (client, _, target) => {
     let absence: unknown
     const noObject = (error: unknown): null => {
@@ -54,6 +56,7 @@ export const get: Run = suggestingStale(async (invocation) => {
     if (objects.length === 0 && path.key !== '')
       throw absence ?? new CommandError('not-found', `there are no objects at ${pathText(prefix)}`)
     const folder = given ?? nameIn('.', prefix.key.slice(0, -1) || prefix.bucket)
+    const excludes = exclusionOf(invocation, folder)
     return getFolder(
       folderCopyOf({ invocation, client, target, prefix, folder, excludes }),
       objects,

@@ -45,7 +45,7 @@ async function store(invocation: Invocation): Promise<number> {
       invocation,
       prefix: asFolder(given),
       folder: file,
-      excludes: exclusionOf(invocation),
+      excludes: exclusionOf(invocation, file),
     }
     return withFiles(invocation, 'write', (client, _, target) =>
       putFolder(folderCopyOf({ ...copy, client, target })),

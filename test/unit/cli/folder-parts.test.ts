@@ -2,7 +2,7 @@
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import fc from 'fast-check'
 import { test } from 'uvu'
@@ -216,18 +216,38 @@ test('a name that is composed as ASCII does not take the file of that ASCII name
 })
 
 test('patterns match as in .gitignore, in either Unicode form, and slips are refused', () => {
-  const excludes = exclusionOf({
-    flags: { exclude: ['*.tmp', '!keep.tmp', '#recycle', `/${NFD}/`, 'a (1)'] },
-  })
+  const excludes = exclusionOf(
+    {
+      flags: { exclude: ['*.tmp', '!keep.tmp', '#recycle', `/${NFD}/`, 'a (1)'] },
+    },
+    top,
+  )
   for (const name of ['x/.y.tmp', '#recycle/x', `${NFC}/x`, `${NFD}/`, 'a (1)', '../x.tmp'])
     assert.ok(excludes(name), name)
   for (const name of ['', 'keep.tmp', 'x.TMP', NFC, `x/${NFC}/y`, '/x', 'a//b'])
     assert.not.ok(excludes(name), name)
   for (const pattern of ['', './cache', '*.{a,b}', 'a\nb', 'a\\'])
     assert.throws(
-      () => exclusionOf({ flags: { exclude: [pattern] } }),
+      () => exclusionOf({ flags: { exclude: [pattern] } }, top),
       /--exclude must be .*, but is/,
     )
+})
+
+test('a path into the copied folder excludes what it names', () => {
+  const album = fresh()
+  for (const name of ['private', 'trip [2020]']) fs.mkdirSync(join(album, name))
+  const link = `${album}-link`
+  fs.symlinkSync(album, link)
+  const names = ['private/', 'trip [2020]/', 'a/private/', 'a.tmp']
+  const excluded = (folder: string, ...exclude: string[]) =>
+    names.filter(exclusionOf({ flags: { exclude } }, folder))
+  for (const folder of [album, `${album}/`, relative('', album), link])
+    for (const path of [`${album}/private`, `${album}/private/`, relative('', `${album}/private`)])
+      assert.equal(excluded(folder, path), ['private/'], `${folder} ${path}`)
+  assert.equal(excluded(album, `${album}/trip [2020]`), ['trip [2020]/'])
+  assert.equal(excluded(album, `${album}/*.tmp`), ['a.tmp'])
+  assert.equal(excluded(album, 'private', `!${album}/private`), ['a/private/'])
+  assert.equal(excluded(album, `${album}-other/private`), [])
 })
 
 test.run()

@@ -48,11 +48,14 @@ export const salvage: Run = (invocation) => {
     const lost: ObjectPath[] = []
     for (const bucket of buckets) {
       for (const key of await damagedUnits(client, bucket)) {
-        const earlier = await callAdmin(client, 'files.salvage', { bucket, key }, LONG).catch(
-          (error) => Promise.reject(withoutDoubt(error)),
+        // After a recovery the catalog calls every file damaged until the disks have listed their
+        // chunks again, so a file may turn out to be complete.
+        const asked = { bucket, key, saysComplete: true }
+        const earlier = await callAdmin(client, 'files.salvage', asked, LONG).catch((error) =>
+          Promise.reject(withoutDoubt(error)),
         )
         if (earlier === null) lost.push({ bucket, key })
-        else offers.push({ bucket, key, ...earlier })
+        else if (earlier !== 'complete') offers.push({ bucket, key, ...earlier })
       }
     }
     const rest =

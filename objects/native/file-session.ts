@@ -237,7 +237,9 @@ export class FileSession {
         return checkPage(store, caller, request)
       case 'salvage': {
         const salvage = new Salvage(store, caller, request)
-        return request.version === undefined ? salvage.offer() : salvage.run(request.version)
+        if (request.version !== undefined) return salvage.run(request.version)
+        const offer = await salvage.offer()
+        return offer === 'complete' && !request.saysComplete ? null : offer
       }
       case 'sweep':
         return new EmptyDatabases(store, caller, request.bucket).sweep(request.after)

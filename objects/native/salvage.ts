@@ -78,9 +78,10 @@ export class Salvage {
     this.#isDatabase = unitOf(bucket, `${this.#unit}/`) === this.#unit
   }
 
-  /** Returns null if the newest version is complete, or none is. */
-  async offer(): Promise<EarlierVersion | null> {
+  /** Returns `complete` if the newest version is, and null if no version is. */
+  async offer(): Promise<EarlierVersion | 'complete' | null> {
     const plan = await this.#plan(await this.#look())
+    if (plan === 'complete') return plan
     return plan && { unit: plan.unit, version: plan.version, modifiedMs: plan.modifiedMs }
   }
 
@@ -88,7 +89,7 @@ export class Salvage {
   async run(version: number): Promise<void> {
     const situation = await this.#look()
     const plan = await this.#plan(situation)
-    if (plan?.version !== version) throw errorOfOutcome('PreconditionFailed')
+    if (plan === 'complete' || plan?.version !== version) throw errorOfOutcome('PreconditionFailed')
     const { position, missing, keys } = plan
     for (const [key, stored] of missing) await this.#put(situation, key, stored)
     if (position === undefined) return
@@ -136,7 +137,13 @@ export class Salvage {
     )
   }
 
-  async #plan({ layout, newest, files, fallback, kept }: Situation): Promise<Plan | null> {
+  async #plan({
+    layout,
+    newest,
+    files,
+    fallback,
+    kept,
+  }: Situation): Promise<Plan | 'complete' | null> {
     const readable = async (all: readonly (Stored | undefined)[]): Promise<number> => {
       for (const [at, one] of all.entries())
         for (const chunk of one?.chunks ?? [])
@@ -157,7 +164,7 @@ export class Salvage {
       }
     }
     const count = await readable([...newest.values()])
-    if (count === newest.size) return null
+    if (count === newest.size) return 'complete'
     const [start, last, position] = [files.slice(0, count), files[count - 1], fallback?.position]
     const isNewer = fallback !== null && !(last && position && !isBefore(last, position))
     if (!isNewer || (await readable([...kept.values()])) < kept.size)

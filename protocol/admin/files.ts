@@ -149,13 +149,14 @@ export const FILE_OPERATIONS = {
     result: unchecked<CheckedPage>(),
   },
   // With the `version` of its first answer, it stores that version again, and answers null.
+  // Without `saysComplete`, and on 0.6.0, null also stands for a newest version that is complete.
   'files.salvage': {
     ...ADMIN_WRITE,
     summary: 'find the newest complete version of a damaged file, or of its database',
     command: null,
     filesType: 'salvage',
-    args: { ...PATH, version: optional(WHOLE) },
-    result: unchecked<EarlierVersion | null>(),
+    args: { ...PATH, version: optional(WHOLE), saysComplete: optional(FLAG) },
+    result: unchecked<EarlierVersion | 'complete' | null>(),
   },
   // `owned` counts those that stay because their owner runs. Below feature level 6 it answers null.
   'files.sweep': {

@@ -7,10 +7,11 @@
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { callAdmin } from '../../../client/admin/call.ts'
 import { BUCKET, EARLIER_VERSION, FILES, REPLACED } from '../../fixtures/v6/contents.ts'
 import { filesIn, flipBit } from '../../support/backup-lab.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
-import { adminStatusOf } from '../../support/process/s3-cluster.ts'
+import { adminStatusOf, asAdmin } from '../../support/process/s3-cluster.ts'
 import { started } from './fixture-node.ts'
 import { checkServed, expected, unpacked } from './format-6-checks.ts'
 import { commandOf, outputOf } from './versions.ts'
@@ -22,6 +23,14 @@ test("the stand-by's directory is recovered, and a file goes back to its earlier
   const confirm = ['--confirm', expected.clusterId.slice(0, 8)]
   assert.match(await outputOf('present', ['recover', '--data', data, ...confirm]), 'files salvage')
   const app = await started(data)
+  // For a moment the catalog knows no holder of any file, but none is lost.
+  const plan = await app.raft('files', 'salvage', '--dry-run', '--json')
+  assert.equal(JSON.parse(plan).lost, [])
+  const whole = { bucket: BUCKET, key: 'packed' }
+  await asAdmin(app.node, async (admin) => {
+    assert.is(await callAdmin(admin, 'files.salvage', { ...whole, saysComplete: true }), 'complete')
+    assert.is(await callAdmin(admin, 'files.salvage', whole), null)
+  })
   const { memberId } = await adminStatusOf(app.node)
   await app.raft('layout', 'set', `${memberId}`, '--capacity', 'disk', '--yes')
   const { salvaged, lost } = JSON.parse(await app.raft('files', 'salvage', '--yes', '--json'))

@@ -118,7 +118,7 @@ export async function loseOneMachine(world: BusyWorld): Promise<void> {
     for (const [unit, floor] of [...floors].filter(([, floor]) => floor > 0)) {
       const salvage = new Salvage(store, ROOT, { bucket: APP, key: unit })
       const offer = await salvage.offer()
-      if (offer !== null) {
+      if (offer !== null && offer !== 'complete') {
         await salvage.run(offer.version)
         count(unit === DATABASE ? 'a database is salvaged' : 'a file is salvaged')
       }

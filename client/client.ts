@@ -184,7 +184,7 @@ export interface ConnectOptions extends CallOptions {
   readonly WebSocket?: WebSocketConstructor | undefined
   /**
    * Refuses nodes of any other cluster. By default the client stays with the first cluster that it
-   * reaches.
+   * reaches. Calls wait while its node has no cluster yet.
    */
   readonly clusterId?: string | undefined
   /**
@@ -915,7 +915,8 @@ export class Client implements OperationMethods {
   ): Promise<T> {
     const json = encodeJson(args)
     const ofNode = name === 'stop' || name === 'leave'
-    const request = { type: 'admin', name: toBytes(name), json, ofNode } as const
+    const needsNoCluster = ['stop', 'flags', 'token'].includes(name)
+    const request = { type: 'admin', name: toBytes(name), json, ofNode, needsNoCluster } as const
     return this.#dispatcher.call(request, options, read)
   }
 

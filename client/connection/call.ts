@@ -47,6 +47,8 @@ export type CallRequest =
        * The operation applies to the node that was asked, so it must not be sent to another one.
        */
       readonly ofNode: boolean
+      /** A node that has no cluster runs it too. */
+      readonly needsNoCluster?: boolean
       /** The operation is not sent again, even after a transient refusal. */
       readonly isSingle?: boolean
     }
@@ -164,6 +166,11 @@ export class ClientCall {
   get maybeApplied(): boolean {
     const type = this.request.type
     return (type === 'write' || type === 'admin') && (this.doubt || this.inFlight)
+  }
+
+  get needsCluster(): boolean {
+    const { request } = this
+    return request.type === 'admin' ? !request.needsNoCluster : request.type !== 'status'
   }
 
   get mustGoOn(): boolean {

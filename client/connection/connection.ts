@@ -133,8 +133,10 @@ export interface ConnectionFailure {
 }
 
 export interface ConnectionOwner {
-  /** The node answered; requests may be sent. Returns why this node must not be used, or null. */
-  introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null
+  /** The node answered; requests may be sent. */
+  introduced(connection: Connection, introduction: Introduction): void
+  /** The node has named its cluster. Returns why this node must not be used, or null. */
+  identified(connection: Connection, clusterId: string): ConnectionFailure | null
   answered(connection: Connection, call: ClientCall, answer: Answer): void
   /** The dial takes too long, but goes on. `introduced` or `ended` follows. */
   overdue(connection: Connection, failure: ConnectionFailure): void
@@ -155,6 +157,8 @@ export interface ConnectionOwner {
 export class Connection {
   readonly url: string
   memberId: number | null = null
+  /** It is true until the node has named its cluster, which the owner has accepted. */
+  isBlank = true
   /** What the node last said of its leader. */
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** The number of clients connected to the node, as it last reported. */
@@ -406,6 +410,8 @@ export class Connection {
     const { requestId } = answer
     if (requestId === OWN_ID) {
       if (!this.#introduced) this.#introduce(answer)
+      else if (this.isBlank && answer.type === 'json')
+        this.#identify(readIntroduction(decodeJsonObject(answer.json)))
       return
     }
     const slot = requestId % SLOTS
@@ -447,10 +453,17 @@ export class Connection {
     const introduction = readIntroduction(
       answer.type === 'json' ? decodeJsonObject(answer.json) : null,
     )
-    this.memberId = introduction.memberId
     this.leader = introduction.leader ?? this.leader
-    const failure = this.#owner.introduced(this, introduction)
-    if (failure !== null) this.#end(failure)
+    this.#identify(introduction)
+    if (!this.#isOver()) this.#owner.introduced(this, introduction)
+  }
+
+  #identify({ clusterId, memberId }: Introduction): void {
+    if (clusterId === null) return
+    const failure = this.#owner.identified(this, clusterId)
+    if (failure !== null) return this.#end(failure)
+    this.memberId = memberId
+    this.isBlank = false
   }
 
   /**

@@ -177,7 +177,7 @@ export class Connector implements ConnectionOwner {
     this.#scouts.close()
     this.#candidate?.close()
     this.#next?.close()
-    if (this.#current !== null) last?.(this.#current)
+    if (this.#current?.isBlank === false) last?.(this.#current)
     const unanswered = this.#current?.close() ?? []
     this.#candidate = this.#next = this.#current = null
     return unanswered
@@ -202,23 +202,24 @@ export class Connector implements ConnectionOwner {
 
   // --- what connections report -------------------------------------------------------------------
 
-  introduced(connection: Connection, introduction: Introduction): ConnectionFailure | null {
-    const failure = this.#checkCluster(connection, introduction.clusterId)
-    if (failure !== null) return failure
+  identified(connection: Connection, clusterId: string): ConnectionFailure | null {
+    this.#clusterId ??= clusterId
+    if (clusterId === this.#clusterId) return null
+    const message = `${connection.url} belongs to cluster ${clusterId}, not to ${this.#clusterId}`
+    return { code: 'wrong-cluster', message, refused: true, tooBig: false }
+  }
+
+  introduced(connection: Connection, introduction: Introduction): void {
     for (const url of introduction.memberUrls) this.#options.addresses.learn(url)
     this.#options.addresses.noteMembers(introduction.nodeKeys)
     this.#dials.delete(connection)
     this.#overdue.delete(connection)
     if (this.#candidate === connection) this.#candidate = null
-    if (this.#current !== null && this.#scouts.has(connection)) {
-      this.#lookAround()
-      return null
-    }
+    if (this.#current !== null && this.#scouts.has(connection)) return this.#lookAround()
     if (this.#current === null) this.#adopt(connection)
     else if (this.#next === null) this.#moveTo(connection)
     else connection.close()
     if (introduction.leader !== null) this.leader(connection, introduction.leader)
-    return null
   }
 
   overdue(connection: Connection, failure: ConnectionFailure): void {
@@ -370,14 +371,6 @@ export class Connector implements ConnectionOwner {
       this.#failures.push(notReached(`${url}: ${error instanceof Error ? error.message : error}`))
       return null
     }
-  }
-
-  #checkCluster(connection: Connection, clusterId: string | null): ConnectionFailure | null {
-    if (clusterId === null) return null
-    this.#clusterId ??= clusterId
-    if (clusterId === this.#clusterId) return null
-    const message = `${connection.url} belongs to cluster ${clusterId}, not to ${this.#clusterId}`
-    return { code: 'wrong-cluster', message, refused: true, tooBig: false }
   }
 
   // --- moving ------------------------------------------------------------------------------------

@@ -20,6 +20,7 @@ import {
   decodeOutcome,
   decodeSessionId,
   type ErrorBody,
+  errorBody,
   type Outcome,
   UNCHANGED,
   type WatchRefusal,
@@ -463,15 +464,25 @@ export class Dispatcher implements ConnectorEvents {
     const connection = this.#connector.sendable
     if (this.#closed || connection === null || this.#pauseTimer !== null) return
     const nowMs = performance.now()
+    // A blank node can form or join any cluster of its topic at any moment. So it is asked again,
+    // and a client that has a cluster holds its calls back until the node names that one.
+    if (connection.isBlank) connection.ask(askStatus)
+    const wanted = connection.isBlank ? this.#connector.clusterId : null
+    const held: ClientCall[] = []
     while (connection.hasRoom(this.#sendWindow.size)) {
       const call = this.#take(nowMs)
       if (call === null) break
       if (!call.mayGoTo(connection.url)) this.#failMoved(call)
+      else if (wanted !== null && call.needsCluster) held.push(call)
       else if (this.#isTooLate(call, nowMs)) this.#expire(call)
       else this.#post(connection, call, nowMs)
     }
     this.#sendWindow.sent(connection.due)
     connection.flush()
+    for (const call of held) {
+      const message = `${connection.url} must be in cluster ${wanted}, but has no cluster yet`
+      this.#refused(connection, call, errorBody('not-founded', message))
+    }
   }
 
   /**

@@ -96,7 +96,8 @@ export class StandInCluster {
 export class StandInNode {
   readonly url: string
   readonly memberId: number
-  clusterId: string
+  /** Null: it is blank. */
+  clusterId: string | null
   /** False: it waits for admission, and knows neither its own number nor a leader. */
   isMember = true
   /** Decides about each request except `status`, which `silent` alone stops. */

@@ -48,9 +48,9 @@ function hear(frame: Uint8Array): Heard {
     'ws://h/v1/client',
     { WebSocket, protocols: [] },
     {
+      identified: () => null,
       introduced: (_connection, one) => {
         introduction = one
-        return null
       },
       answered: () => assert.unreachable('nothing was asked'),
       answersRead: () => {},

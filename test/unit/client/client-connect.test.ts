@@ -88,6 +88,61 @@ connecting(
   },
 )
 
+for (const [how, isGiven, isBlankAtFirst] of [
+  ['was given', true, false],
+  ['has met', false, false],
+  ['has seen forming', false, true],
+] as const) {
+  connecting(
+    `a blank node that forms another cluster than a client ${how} is refused`,
+    async () => {
+      const cluster = await StandInCluster.start(1)
+      const node = cluster.node(1)
+      if (isBlankAtFirst) node.clusterId = null
+      const db = await within(
+        connect(cluster.urls, isGiven ? { clusterId: cluster.clusterId } : {}),
+      )
+      try {
+        node.clusterId = cluster.clusterId
+        await db.put('k', 'v')
+        node.clusterId = null
+        node.cut()
+        assert.is((await db.status()).clusterId, null)
+        const served = node.requests.length
+        assert.is((await failure(db.get('k', { timeoutMs: 100 }))).code, 'not-founded')
+        const calls = [db.put('k', 'w'), db.get('k'), db.admin('users.list'), db.watch('').next()]
+        node.clusterId = 'e'.repeat(32)
+        for (const error of await Promise.all(calls.map(failure)))
+          assert.equal(plain(error), {
+            code: 'wrong-cluster',
+            retriable: false,
+            maybeApplied: false,
+          })
+        assert.is(node.requests.length, served)
+      } finally {
+        db.close()
+        await cluster.stop()
+      }
+    },
+  )
+}
+
+connecting("calls wait for a blank node that joins the client's cluster", async () => {
+  const cluster = await StandInCluster.start(1)
+  cluster.node(1).clusterId = null
+  const db = await within(connect(cluster.urls, { clusterId: cluster.clusterId }))
+  try {
+    const put = db.put('k', 'v')
+    assert.equal(await db.admin('flags'), { name: 'flags', args: {}, memberId: 1 })
+    cluster.node(1).clusterId = cluster.clusterId
+    assert.is((await within(put)).revision, 1)
+    assert.is(cluster.node(1).connections, 1)
+  } finally {
+    db.close()
+    await cluster.stop()
+  }
+})
+
 connecting('the leader that a stranger names, in a later term, is not followed', async () => {
   const [cluster, stranger] = await Promise.all([StandInCluster.start(2), StandInCluster.start(1)])
   stranger.term = 99

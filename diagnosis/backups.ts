@@ -15,14 +15,20 @@ import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
 import { BACKUP_KEY_FILE } from './outlook.ts'
 
-export function pointsText({ schedule, count, bytes, newestAgeMs }: PointsStatus): Text {
+/** Writes a schedule in words. Without it, or if it returns null, the expression is shown. */
+type InWords = (schedule: string) => string | null
+
+export function pointsText(
+  { schedule, count, bytes, newestAgeMs }: PointsStatus,
+  inWords?: InWords,
+): Text {
   const held =
     newestAgeMs === null
       ? 'no restore point'
       : `${counted(count, 'restore point')}, ${sizeText(bytes)}, the newest ${durationText(newestAgeMs)} old`
   if (schedule === null)
     return advice`${held}; turn them on: ${onCluster('config set restore-points=on')}`
-  return `${held}; schedule ${schedule}`
+  return `${held}; ${inWords?.(schedule) ?? `schedule ${schedule}`}`
 }
 
 /** Returns the age of the newest backup on any target, or null if there is none. */
@@ -31,7 +37,10 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
   return ages.length === 0 ? null : Math.min(...ages)
 }
 
-export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): string {
+export function backupText(
+  { ageMs, cron, target, others = [] }: BackupStatus,
+  inWords?: InWords,
+): string {
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
   const ofOthers = others.map((one, at) => {
     // Disks that take turns at one mount point, or a folder that was begun anew, share a path.
@@ -41,7 +50,8 @@ export function backupText({ ageMs, cron, target, others = [] }: BackupStatus): 
     const where = isReplaced ? `another target that was at ${one.target}` : one.target
     return `${durationText(one.ageMs)} old in ${where}${one.isOfRemovedMember ? ', on a removed machine' : ''}`
   })
-  if (cron !== undefined) return [last, `at ${cron} to ${target}`, ...ofOthers].join('; ')
+  if (cron !== undefined)
+    return [last, `${inWords?.(cron) ?? `at ${cron}`} to ${target}`, ...ofOthers].join('; ')
   // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
   const isRepeated = others.some((one) => one.ageMs === ageMs)
   return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')

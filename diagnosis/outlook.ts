@@ -1,6 +1,6 @@
 /** What the loss of a machine would cost at the cluster's size, and the next step against that. */
 import { onCluster, onMember } from '../base/pure/advice.ts'
-import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import type { BackupStatus, FolderRisks, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER } from './alarms.ts'
 import {
   durationText,
@@ -23,6 +23,11 @@ export interface Outlook {
    * What protects the cluster most: a backup, a further machine, or alerts. Null if all is done.
    */
   readonly nextStep: Step | null
+  /**
+   * Present if there are backups, but none would survive its machine. It says why, as a clause for
+   * the headline. It does not change `health`.
+   */
+  readonly backupRisk?: string
 }
 
 /** Every hint names this file, or a user who follows two of them would have two keys. */
@@ -31,9 +36,11 @@ export const BACKUP_KEY_FILE = '~/raft-p2p-backup.key'
 export function outlookOf(status: NodeStatus, toleratedFailures: number): Outlook {
   if (status.memberId === null) return { loss: null, nextStep: null }
   if (status.leaderId === null) return { loss: lossInOutage(status), nextStep: null }
+  const backupRisk = status.isDrill ? undefined : backupRiskOf(status)
   return {
     loss: lossText(status, toleratedFailures),
     nextStep: status.isDrill ? null : nextStep(status),
+    ...(backupRisk !== undefined && { backupRisk }),
   }
 }
 
@@ -82,20 +89,35 @@ function lossInOutage(status: NodeStatus): string {
   return `If ${listed(absent.map(({ name }) => name))} ${verb} lost, a recovery gives the cluster without ${what} that only ${they}. ${ofAll}`
 }
 
-function totalLoss({ backup }: NodeStatus): string {
+/** Returns the last backup of each target. */
+function backupsOf({ backup }: NodeStatus): NonNullable<BackupStatus['others']> {
   const { ageMs = null, target = '', others = [] } = backup ?? {}
   // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
   const isRepeated = target === '' && others.some((one) => one.ageMs === ageMs)
-  const all = ageMs === null || isRepeated ? others : [...others, { ...backup, target, ageMs }]
-  const [newest] = all
-    .filter(({ isBesideData, isOfRemovedMember }) => !isBesideData && !isOfRemovedMember)
+  return ageMs === null || isRepeated ? others : [...others, { ...backup, target, ageMs }]
+}
+
+function survives({ isBesideData, isOfRemovedMember }: FolderRisks): boolean {
+  return !isBesideData && !isOfRemovedMember
+}
+
+function backupRiskOf(status: NodeStatus): string | undefined {
+  const all = backupsOf(status)
+  if (all.some(survives)) return undefined
+  if ([status.backup, ...all].some((one) => one?.isBesideData))
+    return 'the backup is on the same disk'
+  return all.length > 0 ? 'the backup is on a machine that was removed' : undefined
+}
+
+function totalLoss(status: NodeStatus): string {
+  const { backup } = status
+  const [newest] = backupsOf(status)
+    .filter(survives)
     .toSorted((a, b) => a.ageMs - b.ageMs)
-  if (newest === undefined) {
-    if ([backup, ...all].some((one) => one?.isBesideData))
-      return 'all data is gone: the backup is on the same disk'
-    return `all data is gone: ${all.length > 0 ? 'the backup is on a machine that was removed' : 'there is no backup'}`
-  }
-  const isDoubtful = newest.target === target && (backup?.damagedFiles || backup?.readFailure)
+  if (newest === undefined)
+    return `all data is gone: ${backupRiskOf(status) ?? 'there is no backup'}`
+  const isDoubtful =
+    newest.target === (backup?.target ?? '') && (backup?.damagedFiles || backup?.readFailure)
   const doubt = isDoubtful ? ', but it may not be whole' : ''
   const condition = newest.target.startsWith('/') ? ', provided that its folder survives' : ''
   return `the backup of ${durationText(newest.ageMs)} ago is left${condition}${doubt}`
@@ -104,7 +126,7 @@ function totalLoss({ backup }: NodeStatus): string {
 function nextStep(status: NodeStatus): Step | null {
   const { length } = steadyOf(status)
   const { cron, isBesideData } = status.backup ?? {}
-  if (cron === undefined || (isBesideData && length === 1))
+  if (cron === undefined || (isBesideData && length === 1) || backupRiskOf(status))
     return step(
       'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
       onCluster(`backup schedule <target> --key-file ${BACKUP_KEY_FILE}`),

@@ -114,15 +114,18 @@ function screenOf(blocks: readonly (readonly string[])[]): string {
 }
 
 function verdict(status: NodeStatus, look: Look): string {
-  const { health, nextFailure, findings } = diagnose(status)
+  const { health, nextFailure, findings, backupRisk } = diagnose(status)
   const paint = paintOf(look)
   // A cluster can have a quorum while its data is at risk, so the headline points to a critical
   // finding.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
   const warning = isCritical ? paint.red('; see CRITICAL below') : ''
-  return paint.bold(
-    `${paint[TONES[health]](health.toUpperCase().padEnd(8))} ${escapeControls(nextFailure)}${warning}`,
-  )
+  const isAtRisk = health === 'healthy' && backupRisk !== undefined
+  const word = health.toUpperCase().padEnd(8)
+  const headline = isAtRisk
+    ? paint.yellow(`${word} but ${backupRisk};`)
+    : paint[TONES[health]](word)
+  return paint.bold(`${headline} ${escapeControls(nextFailure)}${warning}`)
 }
 
 function facts(status: NodeStatus, look: Look): string[] {

@@ -72,18 +72,18 @@ function Logs({ client, name, title, onClose }: Props) {
     <Dialog title={title} closing="Close" buttons={refresh} onClose={onClose}>
       <div class="log">
         <Scroller>
-          <pre class="lines">
+          <div>
             {logs === null && 'Reading…'}
             {lines?.length === 0 && 'No machine has lines of this app.'}
             {lines?.map(({ at, node, text }, index) => (
-              <div key={index}>
+              <pre key={index} class="lines">
                 <span class="muted">
                   {timeText(at)} {node}
                 </span>{' '}
                 {text}
-              </div>
+              </pre>
             ))}
-          </pre>
+          </div>
         </Scroller>
       </div>
       {silent.length > 0 && <p class="warn">No answer from {silent.join(', ')}.</p>}

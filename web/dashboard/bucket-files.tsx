@@ -52,7 +52,12 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
     </button>
   )
   const action = (verb: string, key: string, run: () => void) => (
-    <button type="button" aria-label={`${verb}: ${key}`} onClick={run}>
+    <button
+      type="button"
+      class={verb === 'Delete' ? 'apart' : ''}
+      aria-label={`${verb}: ${key}`}
+      onClick={run}
+    >
       {verb}
     </button>
   )
@@ -66,7 +71,11 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
       '',
       '',
       '',
-      isGranted(write, one) && action('Delete', one, () => setDoomed(one)),
+      isGranted(write, one) && (
+        <div key="actions" class="actions">
+          {action('Delete', one, () => setDoomed(one))}
+        </div>
+      ),
     ]),
     ...page.files.map((file) => [
       <span key="name" class="file-name">

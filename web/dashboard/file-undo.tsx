@@ -3,6 +3,7 @@
  * confirmed undo unless it would do exactly what the preview has shown.
  */
 import { useState } from 'preact/hooks'
+import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { reasonOf } from '../../protocol/point-text.ts'
@@ -69,6 +70,7 @@ function Preview(props: Props & { client: Client; points: readonly PointInfo[] }
         <Problem text={result.warnings.join('. ') || null} />
       </Dialog>
     )
+  const shownPath = escapeControls(props.path)
   const differs = plan && plan.added + plan.changed + plan.removed > 0
   const again = (problem || plan === null) && (
     <button type="button" onClick={() => change({})}>
@@ -88,8 +90,14 @@ function Preview(props: Props & { client: Client; points: readonly PointInfo[] }
         <label>
           Bucket, folder or file
           <input
-            defaultValue={props.path}
-            onChange={({ currentTarget }) => change({ path: currentTarget.value })}
+            defaultValue={shownPath}
+            onChange={({ currentTarget: { value } }) =>
+              change({
+                path: value.startsWith(shownPath)
+                  ? props.path + value.slice(shownPath.length)
+                  : value,
+              })
+            }
           />
         </label>
         <label>

@@ -14,6 +14,7 @@ import { Apps } from './apps.tsx'
 import { Card, Command, Problem, Scroller, Table, timeText } from './elements.tsx'
 import { type Store, useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
+import { cronWords } from './schedule-words.ts'
 
 const PREFIX = 'functions/'
 const LINE_FEED = 0x0a
@@ -45,8 +46,8 @@ export function Functions({
     fieldText(record?.version),
     typeof record?.deployedAt === 'string' ? timeText(record.deployedAt) : '–',
     Array.isArray(record?.crons)
-      ? record.crons.map((cron) => fieldText(cron?.text)).join('; ') || '–'
-      : fieldText(record?.cron),
+      ? record.crons.map((cron) => scheduleText(cron?.expression, cron?.text)).join('; ') || '–'
+      : scheduleText(record?.cron, record?.cron),
     fieldText(record?.watch),
   ])
   return (
@@ -77,7 +78,7 @@ export function Functions({
             <pre>
               {opened.record?.bundle
                 ? 'A bundle, which is stored compressed.'
-                : fieldText(opened.record?.code)}
+                : fieldText(opened.record?.code).replaceAll('\r\n', '\n')}
             </pre>
           </Scroller>
           {buttonsOf(opened.name)}
@@ -111,6 +112,11 @@ async function readAll(client: Client, known: Map<string, Deployed>, options: Re
     all.push(deployed)
   }
   return all
+}
+
+/** `text` is as the user wrote it, perhaps in Cloudflare's dialect, where weekday 1 is Sunday. */
+function scheduleText(expression: unknown, text: unknown): string {
+  return cronWords(fieldText(expression)) ?? fieldText(text)
 }
 
 function fieldText(field: unknown): string {

@@ -24,22 +24,26 @@ export function Health(props: { cluster: LiveCluster; showsFindings: boolean }) 
     )
   }
   if (status === null) return <Banner tone="muted" headline="Connecting" summary="" />
-  const { health, nextFailure, findings, loss, nextStep } = diagnose(status)
+  const { health, nextFailure, findings, loss, nextStep, backupRisk } = diagnose(status)
   // A critical finding turns the banner red even while the cluster has a quorum, because data is in
   // danger.
   const isCritical = health === 'degraded' && findings[0]?.severity === 'critical'
+  const isAtRisk = health === 'healthy' && backupRisk !== undefined
+  const caveat = isAtRisk ? `, but ${backupRisk}` : ''
   return (
     <Banner
-      tone={isCritical ? 'bad' : TONES[health]}
-      headline={isCritical ? 'Act now' : headlineOf(health, status)}
+      tone={isCritical ? 'bad' : isAtRisk ? 'warn' : TONES[health]}
+      headline={isCritical ? 'Act now' : headlineOf(health, status) + caveat}
       summary={nextFailure}
       aside={`as ${status.name} sees it`}
     >
       {props.showsFindings
         ? causesIn(findings).map((finding, at) => <Alarm key={at} finding={finding} />)
-        : health !== 'healthy' && <a href="#overview">What is wrong, and what to do</a>}
+        : (health !== 'healthy' || isAtRisk) && (
+            <a href="#overview">What is wrong, and what to do</a>
+          )}
       {props.showsFindings && loss !== null && (
-        <p class="muted small">
+        <p>
           {loss}{' '}
           {nextStep?.command && (
             <>

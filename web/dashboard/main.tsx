@@ -14,6 +14,7 @@ import {
   storedCredentials,
   takeLinkCredentials,
 } from './credentials.ts'
+import { escapeRenderedText } from './escaping.ts'
 import { Functions } from './functions.tsx'
 import { Health, Reach } from './health.tsx'
 import { Keys } from './keys.tsx'
@@ -107,4 +108,5 @@ for (const type of ['dragover', 'drop'] as const)
   addEventListener(type, (event) => {
     if (event.dataTransfer?.types.includes('Files')) event.preventDefault()
   })
+escapeRenderedText()
 render(<Dashboard />, document.getElementById('page') as HTMLElement)

@@ -7,14 +7,15 @@ import { objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { Card, Figures, numberText, Table } from './elements.tsx'
+import { cronWords, retentionWords } from './schedule-words.ts'
 
 export function Upkeep({ status }: { status: NodeStatus }) {
   const { points, backup, alerts, zones = [], domains = [] } = status
   const rows = [
     ['Room', roomText(status)],
     ...zones.map((one) => ['Zone', zoneText(status, one)]),
-    ['Undo', points && plain(pointsText(points))],
-    ['Backups', backup ? backupText(backup) : 'none'],
+    ['Undo', points && plain(pointsText(points, retentionWords))],
+    ['Backups', backup ? backupText(backup, cronWords) : 'none'],
     ['Alerts', alerts ? `to ${alerts}` : 'no webhook is set'],
     ...domains.map((one) => ['Domain', domainText(one, status.reports)]),
   ]

@@ -1,4 +1,5 @@
 /** Keys and values are bytes. This file writes them as text, JSON or hex, and reads that back. */
+import { escapeControls } from '../../base/text/escape.ts'
 
 export const FORMATS = ['Text', 'JSON', 'Hex'] as const
 export type Format = (typeof FORMATS)[number]
@@ -46,8 +47,7 @@ export function bestFormat(bytes: Uint8Array): Format {
  */
 export function labelOf(bytes: Uint8Array): string {
   const text = decode(bytes)
-  if (text === null) return `0x${hexOf(bytes).replaceAll(' ', '')}`
-  return text.replace(/[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`)
+  return text === null ? `0x${hexOf(bytes).replaceAll(' ', '')}` : escapeControls(text)
 }
 
 /** The start of a value, in one line. */
@@ -55,7 +55,9 @@ export function previewOf(bytes: Uint8Array): string {
   let end = PREVIEW_BYTES_MAX
   // A cut within a character would make the text look like binary data.
   while (end > PREVIEW_BYTES_MAX - 3 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end--
-  const line = labelOf(bytes.subarray(0, end)).replace(/(\\u\{[9ad]\} *)+/g, ' ')
+  const start = bytes.subarray(0, end)
+  const text = decode(start)?.replace(/([\t\n\r] *)+/g, ' ')
+  const line = text === undefined ? labelOf(start) : escapeControls(text)
   return bytes.length > end ? `${line}…` : line
 }
 

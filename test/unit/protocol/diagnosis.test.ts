@@ -437,6 +437,25 @@ diagnosis('says what a loss costs also while there is no leader', () => {
   assert.is(lossIn({ leaderId: null }), ofAll)
 })
 
+diagnosis('the headline says that no backup would survive its machine, and health stays', () => {
+  const beside = { ...BACKUP, isBesideData: true }
+  const cases = [
+    [beside, 'the backup is on the same disk'],
+    [{ ...beside, ageMs: null }, 'the backup is on the same disk'],
+    [{ ...BACKUP, isOfRemovedMember: true }, 'the backup is on a machine that was removed'],
+    [{ ...beside, others: [{ target: '/usb', ageMs: 5 }] }, undefined],
+    [BACKUP, undefined],
+  ] as const
+  for (const [backup, risk] of cases) {
+    const status = statusOf({ backup })
+    const { health, backupRisk, nextStep } = diagnose(status)
+    assert.equal([health, backupRisk], ['healthy', risk])
+    assert.is(/backup schedule/.test(`${nextStep?.command}`), risk !== undefined)
+    const screen = statusScreen(status, { color: true, isTerminal: false, width: () => 100 })
+    assert.match(screen, risk ? `\x1b[33mHEALTHY  but ${risk};` : '\x1b[32mHEALTHY')
+  }
+})
+
 diagnosis('each backup stands once in the status, and no two targets look alike', () => {
   const [byHand, older] = [
     { target: '/b', ageMs: 9000 },

@@ -1,4 +1,5 @@
 /** The pure parts of the dashboard. test/process/web/dashboard.test.ts has the page. */
+import { Cron } from 'croner'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,6 +9,7 @@ import { Exposition } from '../../../node/metrics/exposition.ts'
 import { toBytes } from '../../../protocol/kv/transaction.ts'
 import type { NodeStatus } from '../../../protocol/status.ts'
 import { Rates } from '../../../web/dashboard/rates.ts'
+import { cronWords, retentionWords } from '../../../web/dashboard/schedule-words.ts'
 import { bestInformed } from '../../../web/dashboard/statuses.ts'
 import {
   bestFormat,
@@ -79,6 +81,53 @@ dashboard('labels show invisible characters, and previews end between characters
   assert.is(labelOf(toBytes('a\u202eb')), 'a\\u{202e}b')
   assert.is(labelOf(Uint8Array.of(0xff, 0)), '0xff00')
   assert.match(previewOf(toBytes('€'.repeat(99))), /^€+…$/)
+})
+
+dashboard('a schedule is written in exact words, or not at all', () => {
+  const words = {
+    '0 3 * * *': 'every day at 03:00 UTC',
+    '@weekly': 'every Sunday at 00:00 UTC',
+    '30 6,18 * * 1-5': 'every Monday to Friday at 06:30 and 18:30 UTC',
+    '0 0 * * SAT,7': 'every Sunday and Saturday at 00:00 UTC',
+    '0 4 1,15 * *': 'every month on day 1 and 15 at 04:00 UTC',
+    '* * * * *': 'every minute',
+    '0,20,40 * * * *': 'every 20 minutes',
+    '*/10 * * * * *': 'every 10 seconds',
+    '0 * * * *': 'every hour',
+    '17 */2 * * *': 'every 2 hours from 00:17 UTC',
+    '*/5 * * * mon': 'every 5 minutes, every Monday (UTC)',
+  }
+  for (const [cron, text] of Object.entries(words)) assert.is(cronWords(cron), text)
+  const others = `*/7 * * * *;0 */5 * * *;0 0 31 * *;0 0 */2 * *;0 0 1 * 1;0 0 1-31 * 1;0 0 * 6 *
+    ;0 0 L * *;0 0 * * FRI#L;0 0 * * 1#2;0 0 * * +1;0 0 * * FRI-SUN;5/15 * * * *;* 3 * * *
+    ;30 0 3 * * *;0 0 3 * * * 2030;60 * * * *;2030-01-01T00:00:00Z;constructor;`
+  for (const cron of others.split(';')) assert.is(cronWords(cron.trim()), null, cron)
+  assert.is(retentionWords('1h:1d,1d:1w'), 'every hour for 1 day, and every day for 7 days')
+  assert.is(retentionWords('90m:4h'), 'every 90 minutes for 3 hours')
+  assert.is(retentionWords('off'), null)
+})
+
+dashboard('expressions with the same words have the same ticks', () => {
+  const ticksByWords = new Map<string, string>()
+  for (const minute of ['*', '0', '*/30', '0,30', '0-59/30', '*/45', '0,45', '15-59/30', '15,45'])
+    for (const hour of ['*', '0-23', '*/12', '0,12', '*/13', '0,13'])
+      for (const days of [
+        '* * *',
+        '* * 0-6',
+        '* * 7',
+        '* * SUN',
+        '* * */3',
+        '* * 0,3,6',
+        '1 * *',
+      ]) {
+        const cron = `${minute} ${hour} ${days}`
+        const words = cronWords(cron)
+        if (words === null) continue
+        const ticks = `${new Cron(cron, { utcOffset: 0 }).nextRuns(30, new Date(0)).map(Number)}`
+        assert.is(ticks, ticksByWords.get(words) ?? ticks, cron)
+        ticksByWords.set(words, ticks)
+      }
+  assert.ok(ticksByWords.size > 30)
 })
 
 dashboard.run()

@@ -35,6 +35,7 @@ import {
   keyOf,
   openWithAny,
   type Stopped,
+  withSettingsOf,
 } from '../../functions/store/record.ts'
 import {
   type Draft,
@@ -231,7 +232,7 @@ export class AppUndo {
       // Only the answer to the last write was lost, and the function may have new data by now.
       if (this.#isWritten && present && present.stopped?.is !== 'restoring') return present
       if (this.#planned !== undefined) requireAsPlanned(this.#planned, present)
-      const draft = this.#draftOver(present)
+      const draft = this.#draftOver(await recordAt(access, this.#old.name))
       const before = present?.stopped
       // An interrupted undo needs a point too, for what others have written to its keys and
       // objects.
@@ -259,13 +260,10 @@ export class AppUndo {
     })
   }
 
-  /**
-   * As in a rollback, the present secrets, settings and addresses stay. A copy has no addresses.
-   */
-  #draftOver(present: FunctionRecord | null): Draft {
-    const { codeOf: _, ...old } = this.#old
-    const { settings, secrets, port, hosts, keepsRunning } = present ?? old
-    if (old.name === this.#name) return { ...old, settings, secrets, port, hosts, keepsRunning }
+  /** A copy has the present settings of the original, but no addresses. */
+  #draftOver(original: FunctionRecord | null): Draft {
+    const { codeOf: _, ...old } = withSettingsOf(original ?? this.#old, this.#old)
+    if (old.name === this.#name) return old
     const kv = Object.fromEntries(
       Object.entries(old.bindings.kv).map(([binding, id]) => [binding, this.#namespaceFor(id)]),
     )

@@ -17,6 +17,7 @@ import {
   NO_BINDINGS,
   replacedBy,
   stoppedText,
+  withSettingsOf,
 } from '../store/record.ts'
 import { whileHeld } from '../store/uploads.ts'
 import { addVersion, exclusively, keptRecords, presentOf, previousCode } from '../store/versions.ts'
@@ -66,7 +67,6 @@ export async function rolledBack(
       `a rollback must name a kept version of ${name}, but version ${to} is none`,
       kept.map((one) => `Version ${one.version} is of ${one.deployedAt}`).join('\n') || null,
     )
-  const { settings, secrets, port, hosts, stopped, allowed, memoryMb, keepsRunning } = present
   if (earlier === undefined)
     throw new CommandError('not-found', `there is no earlier version of ${name} to roll back to`)
   if (present.codeOf !== 0 && !haveSameClasses(present.bindings, earlier.bindings)) {
@@ -78,18 +78,7 @@ export async function rolledBack(
   // A rollback leaves the data as it is, and so also whose data the function uses.
   const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
   checkStillKept(present, bindings, await othersOf(access, name))
-  return {
-    ...earlier,
-    bindings,
-    settings,
-    secrets,
-    port,
-    hosts,
-    stopped,
-    allowed,
-    memoryMb,
-    keepsRunning,
-  }
+  return { ...withSettingsOf(present, earlier), bindings, stopped: present.stopped }
 }
 
 /** Whether a rollback to version `to` has nothing to do. */

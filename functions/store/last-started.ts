@@ -4,7 +4,7 @@
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import type { Access } from '../host/access.ts'
-import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion } from './record.ts'
+import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion, withSettingsOf } from './record.ts'
 import { storedAt } from './versions.ts'
 
 /** A host also starts while its node is cut off. */
@@ -23,19 +23,17 @@ export async function noteStarted(
 
 /**
  * Returns null if the newest code has started somewhere, because its failure here then has another
- * cause. As in a rollback, the earlier code gets the present settings and secrets.
+ * cause.
  */
 export async function lastStarted(
   access: Access,
   newest: FunctionRecord,
 ): Promise<FunctionRecord | null> {
-  const { name, settings, secrets, port, hosts, allowed, memoryMb, keepsRunning } = newest
+  const { name } = newest
   const text = (await access.client.get(keyOfStarted(name), STALE)) ?? ''
   const { version, codeOf } = decodeJsonObject(Buffer.from(text)) ?? {}
   if (typeof version !== 'number' || typeof codeOf !== 'number') return null
   if (version >= newest.version || codeOf === newest.codeOf) return null
   const kept = (await storedAt(access, name, keyOfVersion(name, codeOf), STALE))?.record ?? null
-  return (
-    kept && { ...kept, version, settings, secrets, port, hosts, allowed, memoryMb, keepsRunning }
-  )
+  return kept && { ...withSettingsOf(newest, kept), version }
 }

@@ -175,6 +175,18 @@ export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord
   return replaces?.version === codeOf - 1 ? replaces : undefined
 }
 
+type OfVersion = 'name' | 'version' | 'codeOf' | 'replaces' | 'deployedAt' | 'stopped'
+type OfCode = 'code' | 'bundle' | 'bindings' | 'crons' | 'watch' | 'retries'
+/** A new field of a record does not compile until it is listed above, or kept below. */
+type Kept = Required<Omit<FunctionRecord, OfVersion | OfCode>>
+
+/** Gives earlier code the present settings, so that it cannot bring back what was revoked. */
+export function withSettingsOf(present: FunctionRecord, earlier: FunctionRecord): FunctionRecord {
+  const { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning } = present
+  const kept: Kept = { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning }
+  return { ...earlier, ...kept }
+}
+
 export function engineOf({ bindings }: Pick<FunctionRecord, 'bindings'>): Engine {
   return bindings.workerd === undefined ? 'built-in' : 'workerd'
 }

@@ -1,22 +1,16 @@
 /** Replaces a missing or damaged file of a target from its twin (rule 67). */
 import { inParallel } from '../base/in-parallel.ts'
 import { PARALLEL_CHUNKS } from './cluster-calls.ts'
-import {
-  hasState,
-  nullIfDamaged,
-  nullIfUnusable,
-  ownerOf,
-  PATHS,
-  type Repository,
-  twinOf,
-} from './repository.ts'
+import { nullIfDamaged } from './damage.ts'
+import { hasState, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
+import { nullIfRefused } from './target.ts'
 
 export type Write = (path: string, content: Uint8Array) => Promise<void>
 
 /** Returns false if neither the file nor its twin is whole. */
 export async function mend(repository: Repository, path: string, write: Write): Promise<boolean> {
   const pair = [path, `${twinOf(path)}`]
-  const found = await Promise.all(pair.map((one) => repository.readOne(one).catch(nullIfUnusable)))
+  const found = await Promise.all(pair.map((one) => repository.readOne(one).catch(nullIfDamaged)))
   const content = found[0] ?? found[1]
   if (!content) return false
   for (const [at, one] of pair.entries())
@@ -52,8 +46,8 @@ export async function mendListed(
     if (twin !== null && files.get(twin) !== size && !odd.has(twin)) odd.add(path)
   }
   let failure: Error | undefined
-  const noted = (error: Error & { code?: string }): void => {
-    if (error.code !== 'io') throw error
+  const noted = (error: Error): void => {
+    nullIfRefused(error)
     failure ??= error
   }
   // A target may refuse to replace one file, and still take the others.

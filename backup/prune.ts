@@ -6,13 +6,13 @@ import type { Client } from '../client/client.ts'
 import type { Extent } from '../objects/catalog/records.ts'
 import type { Segment } from '../objects/segments/segment-index.ts'
 import { isBackingUp, PARALLEL_CHUNKS, usedBlobs } from './cluster-calls.ts'
+import { nullIfDamaged } from './damage.ts'
 import type { Turn } from './exclusive.ts'
 import {
   absentChunks,
   hasState,
   type Listing,
   namesWithState,
-  nullIfDamaged,
   ownerOf,
   PATHS,
   type Repository,
@@ -20,6 +20,7 @@ import {
   withTwin,
 } from './repository.ts'
 import { type Dated, keptBackups } from './retention.ts'
+import { UNKNOWN_SIZE } from './target.ts'
 
 export interface PrunePlan {
   readonly removed: readonly StoredBackup[]
@@ -45,7 +46,7 @@ interface Planning {
   readonly client?: Client
   /** On a full target, a recent backup stays only if it is the last of its period. */
   readonly isFull?: boolean
-  /** The paths of files that are known to be damaged. */
+  /** The paths of files that were found damaged. Each counts only if its seal still fails. */
   readonly damaged?: readonly string[] | undefined
   /** A backup that will be made before the prune. */
   readonly next?: Dated
@@ -61,14 +62,19 @@ interface Planning {
  * restore. One whose manifest is damaged has no known time, and stays.
  */
 export async function planPrune(
-  repository: Repository,
+  opened: Repository,
   tiers: readonly Tier[],
   planning: Planning,
 ): Promise<PrunePlan> {
   const { isAlone, client, isFull = false, damaged = [], next, only } = planning
+  const repository = opened.forPrune()
   // The files are listed first, so that none is newer than the list of backups.
   const files = await repository.filesAfter(isAlone ? planning.listing : undefined)
-  for (const path of damaged) if (files.has(path)) files.set(path, 0)
+  for (const [path, size] of files)
+    if (size === UNKNOWN_SIZE) throw new CommandError('io', `the size of ${path} cannot be read`)
+  for (const path of damaged)
+    if (files.has(path) && (await repository.damageOf(path))?.fault === 'damaged')
+      files.set(path, 0)
   const names = await repository.names()
   const all = await repository.backups(names)
   const keptOf = (some: readonly Dated[]): Set<Dated> =>

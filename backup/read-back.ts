@@ -9,14 +9,8 @@ import type { Client } from '../client/client.ts'
 import { encodeExtents } from '../objects/catalog/records.ts'
 import { isChunkName } from '../protocol/object-names.ts'
 import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
-import {
-  type Listing,
-  nullIfDamaged,
-  ownerOf,
-  PATHS,
-  type Repository,
-  twinOf,
-} from './repository.ts'
+import { nullIfDamaged } from './damage.ts'
+import { type Listing, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
 import { pacer } from './run.ts'
 import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'
 
@@ -36,7 +30,7 @@ interface Reading {
 }
 
 /**
- * `unreadable` is the first error of a file that could not be read, which says nothing about it.
+ * `unreadable` is the first error of a file that cannot be read although it was just replaced.
  * `isListingStale` tells that a file of the given listing has vanished.
  */
 export async function readBack(
@@ -51,25 +45,25 @@ export async function readBack(
   const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
   let unreadable: Error | undefined
   let isListingStale = false
-  const check = async (path: string): Promise<void> => {
-    if ((await repository.readOne(path).catch(nullIfDamaged)) === null) {
-      // A prune may have removed the file since the run has listed it.
-      present ??= reading.listing ? repository.files() : Promise.resolve(files)
-      if (!(await present).has(path)) {
-        isListingStale = true
-        return void damaged.delete(path)
-      }
-      damaged.add(path)
-      if (!(await replaceFile(client, repository, path, signal))) return
-    }
-    damaged.delete(path)
-  }
   await inParallel(new Set([...damaged, ...share]), PARALLEL_CHUNKS, async (path) => {
     await pace(files.get(path) ?? 0, signal)
-    await check(path).catch((error: Error) => {
+    const damage = await repository.damageOf(path)
+    if (damage === null) return void damaged.delete(path)
+    // The access is at fault, as with keys that may only write, so more uploads would not help.
+    if (unreadable && damage.fault === 'unreadable') return
+    // A prune may have removed the file since the run has listed it.
+    present ??= reading.listing ? repository.files() : Promise.resolve(files)
+    if (!(await present).has(path)) {
+      isListingStale = true
+      return void damaged.delete(path)
+    }
+    const isReplaced = await replaceFile(client, repository, path, signal).catch((error: Error) => {
       if (signal.aborted || isPassing(error)) throw error
-      if (!damaged.has(path)) unreadable ??= error
     })
+    const left = isReplaced ? await repository.damageOf(path) : damage
+    if (isReplaced && left?.fault === 'unreadable') unreadable ??= left
+    else if (left !== null) damaged.add(path)
+    else damaged.delete(path)
   })
   return {
     after: share.at(-1) ?? '',

@@ -1,12 +1,11 @@
 /** Gives a cluster the chunks of which it has no reachable copy, from a backup. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CommandError } from '../base/command-error.ts'
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { FILE_PIECE_BYTES } from '../protocol/objects.ts'
 import { persistently, SLOW } from './cluster-calls.ts'
-import { PATHS, type Repository } from './repository.ts'
+import type { Repository } from './repository.ts'
 
 const LISTING_MS = { max: 15_000, step: 100 }
 
@@ -28,7 +27,7 @@ export async function refillChunks(
     const sent = new Set<string>()
     const { chunks, next } = await callAdmin(client, 'chunks.lost', { after })
     for (const chunk of chunks) {
-      const bytes = await chunkOrNull(repository, chunk)
+      const bytes = await repository.chunkOrNull(chunk)
       if (bytes !== null) await persistently(() => send(chunk, bytes)).then(() => sent.add(chunk))
       counts[bytes === null ? 'lost' : 'refilled']++
       advance(bytes?.length ?? 0)
@@ -52,11 +51,4 @@ async function untilListed(
     const { chunks } = await callAdmin(client, 'chunks.lost', { after })
     if (!chunks.some((one) => sent.has(one))) return
   }
-}
-
-export function chunkOrNull(repository: Repository, name: string): Promise<Buffer | null> {
-  return repository.read(PATHS.chunk(name)).catch((error: CommandError) => {
-    if (error.code === 'bad-file') return null
-    throw error
-  })
 }

@@ -34,9 +34,10 @@ import {
 import { ByteReader, ByteWriter, orNull } from '../protocol/bytes.ts'
 import type { Cutting } from '../protocol/points.ts'
 import type { NodeStatus } from '../protocol/status.ts'
+import { DamagedFileError, damageIn, FAULTS, nullIfDamaged, readFrom } from './damage.ts'
 import { SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
+import { CONFIG_FILE, CONFIG_FILES, nullIfRefused, type Target } from './target.ts'
 import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-config.ts'
 import { type TargetAddress, targetAt } from './targets/kinds.ts'
 
@@ -216,17 +217,6 @@ export class DamagedStateError extends CommandError {
   }
 }
 
-/** For `catch`: a file that is missing or damaged gives null. One that cannot be read does not. */
-export function nullIfDamaged(error: CommandError): null {
-  if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return null
-  throw error
-}
-
-/** Like `nullIfDamaged`, but also for a file that the target refuses to read or to write. */
-export function nullIfUnusable(error: CommandError): null {
-  return error.code === 'io' ? null : nullIfDamaged(error)
-}
-
 /** Where the backups are, and the operator's key; null if they are not encrypted. */
 export interface RepositoryAccess extends TargetAddress {
   readonly key: string | null
@@ -238,6 +228,7 @@ export class Repository {
   readonly #master: Buffer | null
   readonly #masterOf: ReturnType<typeof masterKeys>
   #config: Config
+  #isForPrune = false
 
   private constructor(
     location: string,
@@ -313,7 +304,7 @@ export class Repository {
    * let its configuration be replaced.
    */
   async allowSegments(): Promise<boolean> {
-    if (!this.allowsSegments) await this.#setFormat(FORMAT.segmented).catch(nullIfUnusable)
+    if (!this.allowsSegments) await this.#setFormat(FORMAT.segmented).catch(nullIfRefused)
     return this.allowsSegments
   }
 
@@ -348,29 +339,46 @@ export class Repository {
     return this.target.write(path, seal(this.#master, path, content))
   }
 
-  /** Like `readOne`, but it throws only if the file's twin cannot be read either. */
-  read(path: string): Promise<Buffer> {
-    return this.readOne(path).catch(async (error: CommandError) => {
-      nullIfUnusable(error)
-      const twin = twinOf(path)
-      if (twin === null) throw error
-      // A twin that cannot be read may be whole, so that failure must not pass for damage.
-      const content = await this.readOne(twin).catch(nullIfDamaged)
-      if (content === null) throw error
-      return content
-    })
+  /**
+   * Returns a view in which an unreadable file is an error of the target, and no damage. It may be
+   * intact, so nothing must be deleted because of it.
+   */
+  forPrune(): Repository {
+    const opened = { master: this.#master, config: this.#config }
+    const view = new Repository(this.location, this.target, this.#masterOf, opened)
+    view.#isForPrune = true
+    return view
   }
 
-  /** Throws CommandError `bad-file` if the file is missing or damaged. */
+  /** Like `readOne`, but it throws only if the file's twin is damaged too. */
+  async read(path: string): Promise<Buffer> {
+    let worst: DamagedFileError | undefined
+    for (const one of withTwin(path).reverse()) {
+      const found = await this.readOne(one).catch(damageIn)
+      if (!(found instanceof DamagedFileError)) return found as Buffer
+      if (!worst || FAULTS.indexOf(found.fault) > FAULTS.indexOf(worst.fault)) worst = found
+    }
+    if (this.#isForPrune && worst?.fault === 'unreadable')
+      throw new CommandError('io', worst.message)
+    throw worst
+  }
+
+  /** Throws DamagedFileError if the file is at fault, and the target's error otherwise. */
   async readOne(path: string): Promise<Buffer> {
-    const file = await this.target.read(path)
+    const file = await readFrom(this.target, path)
     const content = file && unseal(this.#master, path, file)
-    if (content !== null) return content
-    throw new CommandError(
-      'bad-file',
-      `${path} is ${file === null ? 'missing' : 'damaged'}`,
-      `\`backup verify\` on this target names all that is damaged${path.startsWith('chunks/') ? '' : '. To read another backup, add --at with its number'}`,
-    )
+    if (content === null) throw new DamagedFileError(path, file === null ? 'missing' : 'damaged')
+    return content
+  }
+
+  /** Reads one file, and returns what is wrong with it, or null. */
+  damageOf(path: string): Promise<DamagedFileError | null> {
+    return this.readOne(path).then(() => null, damageIn) as Promise<DamagedFileError | null>
+  }
+
+  /** Returns null if the chunk is damaged. */
+  chunkOrNull(name: string): Promise<Buffer | null> {
+    return this.read(PATHS.chunk(name)).catch(nullIfDamaged)
   }
 
   /**

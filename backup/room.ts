@@ -4,15 +4,10 @@
  */
 import type { CommandError } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
+import { nullIfDamaged } from './damage.ts'
 import { mendListed, type Write } from './mending.ts'
-import {
-  isSpareTwin,
-  nullIfUnusable,
-  PATHS,
-  type Repository,
-  twinOf,
-  withTwin,
-} from './repository.ts'
+import { isSpareTwin, PATHS, type Repository, twinOf, withTwin } from './repository.ts'
+import { nullIfRefused } from './target.ts'
 
 export function isTargetFull(error: unknown): boolean {
   return (error as CommandError | undefined)?.code === 'disk-full'
@@ -105,8 +100,8 @@ export class Room {
       if (path === undefined) return
       examined.add(path)
       // The twin of a damaged file is the only copy.
-      if ((await repository.readOne(`${twinOf(path)}`).catch(nullIfUnusable)) === null) continue
-      const isFreed = await repository.target.remove(path, signal).catch(nullIfUnusable)
+      if ((await repository.readOne(`${twinOf(path)}`).catch(nullIfDamaged)) === null) continue
+      const isFreed = await repository.target.remove(path, signal).catch(nullIfRefused)
       if (isFreed !== null) this.omitted.add(path)
       // A target that refuses deletes, or keeps old versions, gains no room from further ones.
       this.#mayRemove = isFreed === true

@@ -34,7 +34,6 @@ import {
   type Listing,
   type Manifest,
   MISSING_LISTED_MAX,
-  nullIfUnusable,
   PATHS,
   paddedSize,
   type Repository,
@@ -338,8 +337,8 @@ export class BackupRun {
   async #sharesWithOldCommand(): Promise<boolean> {
     const repository = this.#repository
     if (this.#options.tickMs === undefined || repository.allowsSegments) return false
-    const all = await repository.backups(await repository.names()).catch(nullIfUnusable)
-    const last = all?.findLast(({ tickMs }) => tickMs === undefined)
+    const all = await repository.backups(await repository.names())
+    const last = all.findLast(({ tickMs }) => tickMs === undefined)
     // Only the manifests of 0.4.0 lack this count.
     return !!last && last.missingCount === undefined && Date.now() - last.atMs < OLD_COMMAND_MS
   }

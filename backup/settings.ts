@@ -6,17 +6,16 @@ import { CommandError } from '../base/command-error.ts'
 import { decodeJson, encodeJson } from '../base/json.ts'
 import { parseRetention, RETENTION_RULE, type Tier } from '../base/retention.ts'
 import { noteValue } from '../protocol/notes.ts'
-import { nullIfDamaged, PATHS, type Repository, withTwin } from './repository.ts'
+import { DamagedFileError, damageIn } from './damage.ts'
+import { PATHS, type Repository, withTwin } from './repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings, type Settings } from './schedule.ts'
 
 /** Returns null for a target that has none. Throws `bad-file` if they are damaged. */
 export async function settingsOn(repository: Repository): Promise<Settings | null> {
-  const settings = await repository.read(PATHS.settings).then(decodeJson, nullIfDamaged)
-  if (isSettings(settings)) return isSettings.pick(settings)
-  const files = await Promise.all(
-    withTwin(PATHS.settings).map((one) => repository.target.read(one)),
-  )
-  if (files.every((one) => one === null)) return settingsInBackup(repository)
+  const found = await repository.read(PATHS.settings).then(decodeJson, damageIn)
+  if (found instanceof DamagedFileError && found.fault === 'missing')
+    return settingsInBackup(repository)
+  if (isSettings(found)) return isSettings.pick(found)
   throw new CommandError(
     'bad-file',
     `the retention that is stored in ${repository.location} is damaged, so --keep is required`,

@@ -19,9 +19,9 @@ import {
 import { ID_DIGITS } from '../protocol/object-names.ts'
 import type { Cutting } from '../protocol/points.ts'
 import { SLOW } from './cluster-calls.ts'
+import { nullIfDamaged } from './damage.ts'
 import {
   encodeBackupIndex,
-  nullIfUnusable,
   PATHS,
   paddedSize,
   type Repository,
@@ -29,6 +29,7 @@ import {
   withTwin,
 } from './repository.ts'
 import { StateReader } from './state-reader.ts'
+import { nullIfRefused } from './target.ts'
 
 const SNAPSHOT_MS_MAX = 600_000
 /** Unless it reads all, a run reads this much of the shared segments, or else a thirtieth. */
@@ -118,7 +119,7 @@ export async function copyChanged(
   newest: StoredBackup | undefined,
 ): Promise<CopiedState> {
   const { client, repository, name, signal, stage, send } = copying
-  const base = newest?.isSegmented ? await repository.indexOf(newest).catch(nullIfUnusable) : null
+  const base = newest?.isSegmented ? await repository.indexOf(newest).catch(nullIfDamaged) : null
   const known = sharedOf(copying, base ? [...base.state, ...base.blobs] : [])
   // Each request in flight listens to the signal.
   setMaxListeners(0, signal)
@@ -196,7 +197,7 @@ async function storeSegments<Offered extends Segment>(
     let content: Uint8Array | null = null
     for (const path of old !== undefined && isRead ? withTwin(PATHS.segment(old)) : []) {
       await pace(segment.size)
-      const found = await repository.readOne(path).catch(nullIfUnusable)
+      const found = await repository.readOne(path).catch(nullIfDamaged)
       if (found === null) bad.push(path)
       content ??= found
     }
@@ -204,7 +205,7 @@ async function storeSegments<Offered extends Segment>(
     // A target may refuse to replace a file.
     let isShared = true
     for (const path of bad)
-      isShared &&= (await sendOne(path, content).catch(nullIfUnusable)) !== null
+      isShared &&= (await sendOne(path, content).catch(nullIfRefused)) !== null
     if (old !== undefined && isShared) return [old, content]
     await send(PATHS.segment(segment.id), content)
     return [segment.id, content]

@@ -4,6 +4,7 @@
 import { CommandError } from '../base/command-error.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, flag, hex, integer, isObject, objectOf, text } from '../base/pure/shapes.ts'
+import { damageIn, readFrom } from './damage.ts'
 import { masterKeyOf, unseal } from './sealing.ts'
 import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
 
@@ -43,6 +44,12 @@ export function masterKeys(key: string | null): ((salt: string) => Promise<Buffe
   }
 }
 
+/** Whether the target was prepared for backups. */
+export async function hasConfig(target: Target): Promise<boolean> {
+  for (const path of CONFIG_FILES) if (await readFrom(target, path).catch(damageIn)) return true
+  return false
+}
+
 /** Uses the first of the two files that the key opens. Returns null if the target has neither. */
 export async function openConfig(
   location: string,
@@ -52,12 +59,8 @@ export async function openConfig(
   const failures: CommandError[] = []
   const files: (Buffer | null)[] = []
   for (const path of CONFIG_FILES) {
-    const bytes = await target.read(path).catch((error: CommandError) => {
-      if (error.code !== 'io') throw error
-      failures.push(error)
-      return null
-    })
-    files.push(bytes)
+    const bytes = await readFrom(target, path).catch((error) => void failures.push(damageIn(error)))
+    files.push(bytes ?? null)
   }
   const [first, second] = files.map((bytes) => bytes && decodeJson(bytes))
   // A version that raises the format writes the copy first, so a higher number in only the first

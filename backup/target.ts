@@ -2,8 +2,10 @@
 
 /** Paths are relative, with slashes. A failure is a CommandError. */
 export interface Target {
-  /** Returns null if there is no such file. */
-  read(path: string): Promise<Buffer | null>
+  /**
+   * Returns null if there is no such file. With `isOnce` it does not wait for a failure to pass.
+   */
+  read(path: string, options?: { readonly isOnce?: boolean }): Promise<Buffer | null>
   /** Resolves when the file is durable. It is whole or absent at any time. */
   write(path: string, parts: readonly Uint8Array[]): Promise<void>
   /**
@@ -15,12 +17,15 @@ export interface Target {
   list(folder: string): Promise<Map<string, number>>
 }
 
+/** A listing has this for a file whose size cannot be read. */
+export const UNKNOWN_SIZE = -1
 export const CONFIG_FILE = 'raft-p2p-backup.json'
 export const CONFIG_FILES = [CONFIG_FILE, `${CONFIG_FILE}.copy`] as const
 
-/** Whether the target was prepared for backups. */
-export async function hasConfig(target: Target): Promise<boolean> {
-  return ((await target.read(CONFIG_FILES[0])) ?? (await target.read(CONFIG_FILES[1]))) !== null
+/** For `catch`: a write or a delete that the target refuses gives null. */
+export function nullIfRefused(error: Error & { readonly code?: string }): null {
+  if (error.code === 'io') return null
+  throw error
 }
 
 export function isSameLocation(one: string, other: string | undefined): boolean {

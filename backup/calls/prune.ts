@@ -28,7 +28,8 @@ export async function plannedPrune(
   const repository = await openTarget(client, named)
   const status = await currentStatus(client, named)
   const { schedule, damaged } = await storedOf(client)
-  const stored = (await settingsOf(repository, schedule, { ...status, ...given })) ?? DEFAULTS
+  const stored =
+    (await settingsOf(repository.forPrune(), schedule, { ...status, ...given })) ?? DEFAULTS
   const keep = given.keep ?? stored.keep
   // The plan is made with the lock, so that it counts a running backup. A question holds none.
   const { removed } = await exclusively(client, repository, signal, (turn) =>

@@ -7,7 +7,8 @@ import {
   RETENTION_RULE,
 } from '../../base/retention.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { nullIfDamaged, type Repository } from '../repository.ts'
+import { nullIfDamaged } from '../damage.ts'
+import type { Repository } from '../repository.ts'
 import { isSameTarget, type Schedule, type Settings } from '../schedule.ts'
 import { settingsInBackup, settingsOn } from '../settings.ts'
 import { isSameLocation } from '../target.ts'

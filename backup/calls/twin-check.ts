@@ -2,36 +2,34 @@
  * The part of `backup verify` that reads both files of each pair, and with `--repair` mends them.
  */
 
-import type { CommandError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
 import { mend } from '../mending.ts'
 import { PATHS, type Repository, type StoredBackup, twinOf } from '../repository.ts'
 import { isTargetFull } from '../room.ts'
+import { nullIfRefused } from '../target.ts'
 
 /** A pair of which neither file is whole is left to the check of its backup. */
 export class TwinCheck {
   /** What is wrong with each file whose twin is whole. */
   readonly damaged: string[] = []
   repaired = 0
+  /** Why the first file could not be repaired. */
+  failure: string | undefined
   /** Counts the files that have no twin, because of an earlier version or a lack of room. */
   single = 0
   readonly #repository: Repository
   readonly #repairs: boolean
-  readonly #problemOf: (error: CommandError) => string | null
+  readonly #damageOf: Repository['damageOf']
   readonly #seen = new Set<string>()
   /** The number of the last backup whose run lacked room. It may have removed earlier twins. */
   #lastCramped = 0
 
-  constructor(
-    repository: Repository,
-    repairs: boolean,
-    problemOf: (error: CommandError) => string | null,
-  ) {
+  constructor(repository: Repository, repairs: boolean, damageOf: Repository['damageOf']) {
     this.#repository = repository
     this.#repairs = repairs
-    this.#problemOf = problemOf
+    this.#damageOf = damageOf
   }
 
   async checkTarget(names: readonly string[]): Promise<void> {
@@ -66,21 +64,24 @@ export class TwinCheck {
     if (this.#seen.has(path)) return
     this.#seen.add(path)
     const [repository, twin] = [this.#repository, `${twinOf(path)}`]
-    const problemIn = (one: string): Promise<string | null> =>
-      repository.readOne(one).then(() => null, this.#problemOf)
-    const [first, second] = [await problemIn(path), await problemIn(twin)]
+    const damagesOf = () => Promise.all([this.#damageOf(path), this.#damageOf(twin)])
+    let [first, second] = await damagesOf()
     if ((first === null) === (second === null)) return
-    const write = (one: string, content: Uint8Array): Promise<void> =>
-      repository.write(one, content).then(() => void this.repaired++)
-    try {
-      if (this.#repairs) return void (await mend(repository, path, write))
-    } catch (error) {
-      // A twin that does not fit must not end the check of the backups.
-      if (first !== null || !isTargetFull(error)) throw error
+    const isSingle = (): boolean => !hasTwin && second?.fault === 'missing'
+    if (this.#repairs) {
+      const write = (one: string, content: Uint8Array): Promise<void> =>
+        repository.write(one, content).then(() => void this.repaired++)
+      // A write that fails must not end the check of the backups.
+      const isMended = await mend(repository, path, write).catch((error: Error) => {
+        if (!isTargetFull(error)) nullIfRefused(error)
+        if (!isSingle()) this.failure ??= error.message
+      })
+      ;[first, second] = await damagesOf()
+      // The manifest of a backup that a prune was removing stays missing.
+      if (isMended && first?.fault === 'missing') return
     }
-    if (first === null && !hasTwin && (await repository.target.read(twin)) === null) this.single++
-    // A run may have added the twin since it was looked for.
-    else if (first !== null || (await problemIn(twin)) !== null)
-      this.damaged.push(`${first ?? second}`)
+    const damage = first ?? second
+    if (isSingle()) this.single++
+    else if (damage !== null) this.damaged.push(damage.message)
   }
 }

@@ -149,13 +149,13 @@ export interface VerifiedBackups {
   readonly damaged: readonly BackupDamage[]
   /** The problems of files that have a whole second copy. */
   readonly damagedCopies: readonly string[]
-  /** The errors of files that could not be read, and may be whole. */
+  /** The errors of those damaged files and copies that could not be read at all. */
   readonly unreadable: readonly string[]
   /** The backups that only a later version can read. */
   readonly newer: readonly number[]
   /** How many files `repair` has written. */
   readonly repaired: number
-  /** Why `repair` could not replace damaged chunks from the cluster, such as that it is down. */
+  /** Why `repair` could not replace damaged files, such as that the cluster is down. */
   readonly repairFailure?: string
   /** How many files have no second copy, because of an earlier version or a lack of room. */
   readonly singleCopies: number

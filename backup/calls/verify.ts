@@ -5,6 +5,7 @@ import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { PARALLEL_CHUNKS, statusAtStart } from '../cluster-calls.ts'
+import { damageIn } from '../damage.ts'
 import { replaceFile } from '../read-back.ts'
 import { PATHS, type Repository } from '../repository.ts'
 import type { Stage } from '../state-copy.ts'
@@ -25,6 +26,8 @@ interface Checks {
   /** The problem, or null, of each chunk that was read for an earlier backup. */
   readonly seen: Map<string, string | null>
   readonly twins: TwinCheck
+  /** Like that of the repository, but it notes which files are unreadable. */
+  readonly damageOf: Repository['damageOf']
   readonly chunks: { replaced: number; failure?: string }
 }
 
@@ -37,37 +40,31 @@ export async function verifyBackups(
     throw new CommandError('not-found', `${repository.location} has no backup`)
   const seen = new Map<string, string | null>()
   const damaged: BackupDamage[] = []
-  const unreadable: string[] = []
   const newer: number[] = []
-  /** A file that cannot be read may be whole. An unreachable target ends the command. */
-  const problemOf = (error: CommandError): string | null => {
-    if (error.code === 'bad-file' || error.code === 'corrupt-snapshot') return error.message
-    if (error.code !== 'io') throw error
-    unreadable.push(error.message)
-    return null
+  const unread = new Map<string, string>()
+  const damageOf: Checks['damageOf'] = async (path) => {
+    const damage = await repository.damageOf(path)
+    if (damage?.fault === 'unreadable') unread.set(path, damage.message)
+    else unread.delete(path)
+    return damage
   }
-  const twins = new TwinCheck(repository, options.repairs, problemOf)
+  const twins = new TwinCheck(repository, options.repairs, damageOf)
   const chunks: Checks['chunks'] = { replaced: 0 }
   await twins.checkTarget(names)
   for (const name of names) {
-    const found = await damageOf(
-      options,
-      repository,
-      name,
-      { seen, twins, chunks },
-      problemOf,
-    ).catch((error) => {
-      if (error.code === 'version') {
-        newer.push(Number.parseInt(name, 10))
-        return []
-      }
-      const problem = problemOf(error)
-      return problem === null ? [] : [{ problem, file: null, isFatal: true as const }]
+    const checks = { seen, twins, chunks, damageOf }
+    const found = await checkBackup(options, repository, name, checks).catch((error) => {
+      if (error.fault === 'unreadable') unread.set(error.path, error.message)
+      if (error.code !== 'version')
+        return [{ problem: damageIn(error).message, file: null, isFatal: true as const }]
+      newer.push(Number.parseInt(name, 10))
+      return []
     })
     // A prune may have removed the backup meanwhile.
     if (found.length === 0 || !(await repository.names()).includes(name)) continue
     for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
   }
+  const [unreadable, repairFailure] = [[...unread.values()], chunks.failure ?? twins.failure]
   return {
     isWhole: damaged.length + twins.damaged.length + unreadable.length + newer.length === 0,
     backups: names.length,
@@ -77,7 +74,7 @@ export async function verifyBackups(
     unreadable,
     newer,
     repaired: twins.repaired + chunks.replaced,
-    ...(chunks.failure !== undefined && { repairFailure: chunks.failure }),
+    ...(repairFailure !== undefined && { repairFailure }),
     singleCopies: twins.single,
   }
 }
@@ -89,11 +86,11 @@ export async function verifyBackups(
 export async function noteDamage(
   withCluster: NonNullable<Verifying['withCluster']>,
   { location, id }: Repository,
-  { damaged, unreadable, newer }: VerifiedBackups,
+  { damaged, newer }: VerifiedBackups,
 ): Promise<void> {
   const damagedFiles = new Set(damaged.map(({ problem }) => problem)).size
-  // What could not be read may be the damage that an earlier check has found.
-  if (damagedFiles === 0 && unreadable.length + newer.length > 0) return
+  // A backup of a later version may have the damage that an earlier check has found.
+  if (damagedFiles === 0 && newer.length > 0) return
   const found = { location, repository: id, damagedFiles }
   await withCluster(async (client) => {
     await callAdmin(client, 'backup.verified', found)
@@ -107,7 +104,7 @@ async function replaceChunks(
   { withCluster, signal }: Verifying,
   repository: Repository,
   damaged: readonly string[],
-  { seen, chunks }: Checks,
+  { seen, chunks, damageOf }: Checks,
 ): Promise<void> {
   if (damaged.length === 0 || chunks.failure !== undefined) return
   const replaceAll = async (client: Client): Promise<void> => {
@@ -116,7 +113,7 @@ async function replaceChunks(
     await inParallel(damaged, PARALLEL_CHUNKS, async (name) => {
       if (!(await replaceFile(client, repository, PATHS.chunk(name), stop).catch(falseIfGone)))
         return
-      seen.set(name, null)
+      seen.set(name, (await damageOf(PATHS.chunk(name)))?.message ?? null)
       chunks.replaced++
     })
   }
@@ -131,14 +128,13 @@ function falseIfGone(error: CommandError): false {
   throw error
 }
 
-async function damageOf(
+async function checkBackup(
   options: Verifying,
   repository: Repository,
   name: string,
   checks: Checks,
-  problemOf: (error: CommandError) => string | null,
 ): Promise<Omit<BackupDamage, 'backup'>[]> {
-  const [{ stage, signal }, { seen, twins }] = [options, checks]
+  const [{ stage, signal }, { seen, twins, damageOf }] = [options, checks]
   signal?.throwIfAborted()
   const backup = await repository.backup(name)
   await twins.checkBackup(backup)
@@ -148,10 +144,7 @@ async function damageOf(
     inParallel(chunks, PARALLEL_CHUNKS, async (chunk) => {
       signal?.throwIfAborted()
       if (!seen.has(chunk.name))
-        seen.set(
-          chunk.name,
-          await repository.read(PATHS.chunk(chunk.name)).then(() => null, problemOf),
-        )
+        seen.set(chunk.name, (await damageOf(PATHS.chunk(chunk.name)))?.message ?? null)
       advance(chunk.size)
     }),
   )
@@ -159,8 +152,7 @@ async function damageOf(
   if (options.repairs) await replaceChunks(options, repository, damaged, checks)
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
   // A restore can do without the list of blobs.
-  const problem = await repository.blobsOf(backup).then(() => null, problemOf)
-  if (problem !== null) unexplained.add(problem)
+  await repository.blobsOf(backup).catch((error) => unexplained.add(damageIn(error).message))
   const found: Omit<BackupDamage, 'backup'>[] = []
   for await (const [file, { extents }] of unexplained.size > 0
     ? objectsIn(repository.stateOf(backup))

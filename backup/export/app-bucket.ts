@@ -17,7 +17,7 @@ import {
   OWNER_FILE,
 } from '../../objects/catalog/database-files.ts'
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
-import { nullIfUnusable } from '../repository.ts'
+import { nullIfDamaged } from '../damage.ts'
 import type { Apps } from './apps.ts'
 import type { Output, Part } from './part.ts'
 import type { StoredFiles } from './stored-files.ts'
@@ -38,7 +38,7 @@ export async function appBucketParts(
     [...apps.keys()].find((name) => bucketOf(name) === bucket) ??
     bucket.slice(APP_BUCKET_PREFIX.length)
   const bindings = apps.get(app)?.bindings.workerd
-  const bytes = await files.find(bucket, 'classes.json').catch(nullIfUnusable)
+  const bytes = await files.find(bucket, 'classes.json').catch(nullIfDamaged)
   const kept = bytes && decodeJson(bytes)
   const classes = [...(bindings?.classes ?? []), ...(hasClasses(kept) ? kept.classes : [])]
   const namespaces = [

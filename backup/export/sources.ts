@@ -38,7 +38,7 @@ export interface Source {
   release(id: string): Promise<void>
   /** Returns the admin tokens that may have signed the apps. */
   tokens(id: string): Promise<EarlierTokens>
-  /** Throws CommandError `bad-file` or `io` if only this chunk may be at fault. */
+  /** Throws CommandError `bad-file` if only this chunk is at fault. */
   readChunk(name: string): Promise<Uint8Array>
 }
 

@@ -13,6 +13,7 @@ import { decodeJson } from '../../base/json.ts'
 import { flag, hex, integer, listOf, objectOf } from '../../base/pure/shapes.ts'
 import { applyMetadata } from '../../client/files/local-metadata.ts'
 import type { ExportProblem } from '../calls/types.ts'
+import { isTargetFailure } from '../damage.ts'
 import { type Content, type ExportFolder, UNFINISHED } from './folder.ts'
 import { flawOf, Names, type Place } from './names.ts'
 import type { Part } from './part.ts'
@@ -144,7 +145,7 @@ export class PartWriter {
     } catch (error) {
       const { code, message } = error as CommandError
       // EFBIG is for a file above the limit of its file system, such as 4 GiB on FAT.
-      if (!['bad-file', 'io', 'EFBIG'].includes(code)) throw error
+      if (!['bad-file', 'io', 'EFBIG'].includes(code) || isTargetFailure(error)) throw error
       this.problems.push({ name: part.name, problem: message })
       isWhole = false
     }

@@ -41,13 +41,8 @@ import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { framed } from '../../objects/segments/segment-index.ts'
 import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
 import { isSharedLease, itemFrom } from '../../protocol/protocol.ts'
-import {
-  nullIfDamaged,
-  PATHS,
-  type Repository,
-  SALVAGED,
-  type StoredBackup,
-} from '../repository.ts'
+import { nullIfDamaged } from '../damage.ts'
+import { PATHS, type Repository, SALVAGED, type StoredBackup } from '../repository.ts'
 import { isKnown, itemsIn, LOST, type Patchy, piecesIn, recordsIn } from './intact-records.ts'
 import { rebuildCatalog } from './rebuilt-catalog.ts'
 
@@ -101,11 +96,11 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
   restorer.write(Buffer.concat([Uint8Array.of(0), encodeAsciiJson(meta)]))
   for (const piece of cutIntoPieces(MACHINE, records)) restorer.write(piece)
   const state = restorer.finish()
-  const readChunk = (name: string): Promise<Buffer | null> =>
-    repository.read(PATHS.chunk(name)).catch(nullIfDamaged)
   const hasLostRows = gaps.some(({ table }) => table === 'catalog')
   const reset = hasLostRows
-    ? await rebuildCatalog(state.changes?.catalog as Catalog, readChunk)
+    ? await rebuildCatalog(state.changes?.catalog as Catalog, (name) =>
+        repository.chunkOrNull(name),
+      )
     : []
   const lines = [
     ...losses,

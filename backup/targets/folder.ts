@@ -1,7 +1,7 @@
 /** Backups in a folder, which may be the mount point of a disk that comes and goes. */
 import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
-import { lchown, mkdir, readdir, rm } from 'node:fs/promises'
+import { lchown, mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { CommandError } from '../../base/command-error.ts'
@@ -10,7 +10,7 @@ import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { writeAll } from '../../objects/chunks/file-parts.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target } from '../target.ts'
+import { CONFIG_FILE, CONFIG_FILES, type Target, UNKNOWN_SIZE } from '../target.ts'
 
 // A target may have many small files, for which `node:fs/promises` takes more CPU time than these.
 const open = promisify(fs.open)
@@ -31,7 +31,7 @@ export class FolderTarget implements Target {
   }
 
   read(path: string): Promise<Buffer | null> {
-    return this.#call(async () => {
+    return this.#call(path, async () => {
       const bytes = await readFile(join(this.#root, path)).catch(nullIfAbsent)
       if (bytes === null) await this.#requireMounted()
       else this.#wasMounted ||= path.startsWith(CONFIG_FILE)
@@ -40,7 +40,7 @@ export class FolderTarget implements Target {
   }
 
   write(path: string, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#call(async () => {
+    return this.#call(path, async () => {
       const owner = await this.#requireMounted()
       const target = join(this.#root, path)
       const temporary = `${target}.${randomUUID()}.tmp`
@@ -57,7 +57,12 @@ export class FolderTarget implements Target {
             await lchown(one, owner.uid, owner.gid).catch(() => {})
         await writeAll(file, parts, 0)
         await fsync(file).catch(unlessUnsupported)
-        await rename(temporary, target)
+        await rename(temporary, target).catch(async (error) => {
+          if (error.code !== 'EISDIR') throw error
+          // A repaired file system may have a folder in the place of a file.
+          await rmdir(target).catch(() => rename(target, `${temporary}.folder`))
+          await rename(temporary, target)
+        })
       } catch (error) {
         await rm(temporary, { force: true })
         throw error
@@ -72,7 +77,7 @@ export class FolderTarget implements Target {
 
   /** A manifest's removal is synced, so that no power cut brings it back without its chunks. */
   remove(path: string, signal?: AbortSignal): Promise<boolean> {
-    return this.#call(async () => {
+    return this.#call(path, async () => {
       await this.#requireMounted()
       signal?.throwIfAborted()
       await rm(join(this.#root, path), { force: true })
@@ -85,27 +90,32 @@ export class FolderTarget implements Target {
   list(folder: string): Promise<Map<string, number>> {
     const sizes = new Map<string, number>()
     const walk = async (inner: string): Promise<Map<string, number>> => {
-      for (const name of (await readdir(join(this.#root, inner)).catch(nullIfAbsent)) ?? []) {
-        const found = await stat(join(this.#root, inner, name)).catch(nullIfAbsent)
-        if (found?.isDirectory()) await walk(`${inner}${name}/`)
-        else if (found) sizes.set(inner + name, found.size)
+      const entries = readdir(join(this.#root, inner), { withFileTypes: true })
+      for (const entry of (await entries.catch(nullIfAbsent)) ?? []) {
+        const path = inner + entry.name
+        // One file that cannot be examined must not hide the others.
+        const found = await stat(join(this.#root, path))
+          .catch(nullIfAbsent)
+          .catch(() => ({ isDirectory: () => entry.isDirectory(), size: UNKNOWN_SIZE }))
+        if (found?.isDirectory()) await walk(`${path}/`)
+        else if (found) sizes.set(path, found.size)
       }
       return sizes
     }
-    return this.#call(() => walk(folder).finally(() => this.#requireMounted()))
+    return this.#call(folder, () => walk(folder).finally(() => this.#requireMounted()))
   }
 
   /** An empty mount point must neither be written to, nor pass for a target that has lost files. */
   async #requireMounted(): Promise<Owner | null> {
     for (const name of CONFIG_FILES) {
-      const config = await stat(join(this.#root, name)).catch(nullIfAbsent)
+      const config = await stat(join(this.#root, name)).catch(() => null)
       if (config !== null) return config
     }
     if (!this.#wasMounted) return null
-    throw new Error(`${CONFIG_FILE} is gone, so the disk is no longer mounted`)
+    throw new Error(`${CONFIG_FILE} is gone, so the disk has failed or is no longer mounted`)
   }
 
-  #call<T>(work: () => Promise<T>): Promise<T> {
+  #call<T>(path: string, work: () => Promise<T>): Promise<T> {
     return this.#calls.run(work).catch((error: Error) => {
       throw isDiskFull(error)
         ? new CommandError(
@@ -113,7 +123,7 @@ export class FolderTarget implements Target {
             `the disk of ${this.#root} is full`,
             'Earlier backups are unharmed. Make room on that disk, or prune with a shorter --keep',
           )
-        : new CommandError('io', `${this.#root} cannot be used: ${error.message}`)
+        : new CommandError('io', `${join(this.#root, path)} cannot be used: ${error.message}`)
     })
   }
 }

@@ -19,11 +19,13 @@ export interface Answer {
   readonly bytes: Buffer
 }
 
-interface Request<T> {
+export interface Request<T> {
   /** It is called for each attempt, because a signature expires. */
   readonly head: () => Pick<RequestOptions, 'method' | 'path' | 'headers'>
   readonly body?: Buffer | undefined
   readonly signal?: AbortSignal | undefined
+  /** Says whether to stop repeating it early, given the time since the first failure. */
+  readonly givesUp?: ((error: Error, failingMs: number) => boolean) | undefined
   /** Returns the result, or throws a `refusal`. A transient one repeats the request. */
   readonly read: (answer: Answer) => T
 }
@@ -55,7 +57,7 @@ export class HttpRequests {
   }
 
   /** The request must be safe to repeat. */
-  send<T>({ head, body, signal = this.#stop, read }: Request<T>): Promise<T> {
+  send<T>({ head, body, signal = this.#stop, givesUp, read }: Request<T>): Promise<T> {
     const attempt = async (): Promise<T> => {
       const answer = await this.#exchange({ ...head(), signal }, body).catch((error: Error) => {
         throw new CommandError(
@@ -69,7 +71,8 @@ export class HttpRequests {
     }
     return persistently(attempt, {
       signal,
-      givesUp: (_, failingMs) => !this.#hasAnswered && failingMs > FIRST_CONTACT_MS,
+      givesUp: (error, failingMs) =>
+        givesUp?.(error, failingMs) || (!this.#hasAnswered && failingMs > FIRST_CONTACT_MS),
     })
   }
 

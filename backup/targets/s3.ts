@@ -5,11 +5,14 @@ import type { RequestOptions } from 'node:http'
 import aws4 from 'aws4'
 import { CommandError } from '../../base/command-error.ts'
 import { Element } from '../../objects/s3/xml.ts'
+import { isServing } from '../damage.ts'
 import { bucketAndPrefixOf, type Target } from '../target.ts'
-import { type Answer, HttpRequests, refusal } from './http.ts'
+import { type Answer, HttpRequests, type Request, refusal } from './http.ts'
 
 /** These come with a status below 500, but say that the line has failed, not the request. */
 const PASSING = ['RequestTimeout', 'IncompleteBody', 'BadDigest', 'OperationAborted', 'SlowDown']
+/** After this time, a 500 for one object lies in that object, if the bucket serves others. */
+const BROKEN_MS = 10_000
 
 interface S3Access {
   readonly accessKeyId: string
@@ -18,10 +21,7 @@ interface S3Access {
   readonly region: string
 }
 
-interface Sent {
-  readonly body?: Buffer
-  readonly signal?: AbortSignal | undefined
-}
+type Sent = Omit<Request<unknown>, 'head' | 'read'>
 
 export class S3Target implements Target {
   readonly #url: URL
@@ -29,6 +29,8 @@ export class S3Target implements Target {
   readonly #bucket: string
   readonly #prefix: string
   readonly #requests: HttpRequests
+  /** The files whose last read has failed. A command reads some many times, and waits only once. */
+  readonly #failed = new Set<string>()
 
   constructor(location: string, access: S3Access, stop?: AbortSignal) {
     this.#url = new URL(location)
@@ -37,8 +39,19 @@ export class S3Target implements Target {
     ;[this.#bucket, this.#prefix] = bucketAndPrefixOf(location)
   }
 
-  async read(path: string): Promise<Buffer | null> {
-    return (await this.#send('GET', this.#pathOf(path)))?.bytes ?? null
+  async read(path: string, { isOnce = this.#failed.has(path) } = {}): Promise<Buffer | null> {
+    let isBroken = false
+    const givesUp = ({ message }: Error, failingMs: number): boolean => {
+      isBroken = failingMs > BROKEN_MS && message.includes(' has answered 500 ')
+      return isOnce || isBroken
+    }
+    const answer = await this.#send('GET', this.#pathOf(path), { givesUp }).catch(async (error) => {
+      if (isBroken && !(await isServing(this))) return this.#send('GET', this.#pathOf(path))
+      if (!isOnce) this.#failed.add(path)
+      throw error
+    })
+    this.#failed.delete(path)
+    return answer?.bytes ?? null
   }
 
   async write(path: string, parts: readonly Uint8Array[]): Promise<void> {
@@ -78,8 +91,8 @@ export class S3Target implements Target {
   }
 
   /** Returns null for an absent object. */
-  #send(method: string, path: string, { body, signal }: Sent = {}): Promise<Answer | null> {
-    const head = () => this.#signed(method, path, body)
+  #send(method: string, path: string, sent: Sent = {}): Promise<Answer | null> {
+    const head = () => this.#signed(method, path, sent.body)
     const read = (answer: Answer): Answer | null => {
       // A prune must not decide on an old listing (rule 71).
       if (answer.headers['raft-stale'] !== undefined)
@@ -91,7 +104,7 @@ export class S3Target implements Target {
       if (code === 'NoSuchKey' && method !== 'PUT') return null
       throw this.#failureOf(method, answer.status, { code, message: field('Message') })
     }
-    return this.#requests.send({ head, body, signal, read })
+    return this.#requests.send({ ...sent, head, read })
   }
 
   #failureOf(

@@ -1,11 +1,7 @@
 /** `backup downgrade`: the way back to 0.4.0. It changes no backup. */
 
-import {
-  nullIfDamaged,
-  PATHS,
-  type Repository,
-  type StoredBackup,
-} from '../../backup/repository.ts'
+import { nullIfDamaged } from '../../backup/damage.ts'
+import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
 import { advice, locally } from '../../base/pure/advice.ts'
 import { snapshotVersion } from '../../node/storage/snapshots/snapshot-format.ts'
 import { POINTS_LEVEL } from '../../protocol/points.ts'

@@ -1,6 +1,6 @@
 /** `backup get`: extracts one object to a file, or all at a prefix to a folder. */
 import { lstatSync, mkdirSync, statSync } from 'node:fs'
-import { isPassing } from '../../backup/cluster-calls.ts'
+import { isTargetFailure } from '../../backup/damage.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'
 import type { StateReader } from '../../backup/state-reader.ts'
 import { objectsIn } from '../../backup/state-reader.ts'
@@ -140,7 +140,7 @@ async function extractAll(
     async (advance) => {
       for await (const [path, object] of objectsIn(state, prefix)) {
         await extractOne(path.slice(start), object).catch((error: Error) => {
-          if (isPassing(error)) throw error
+          if (isTargetFailure(error)) throw error
           failed.push({ path, problem: error.message })
         })
         advance(object.size)

@@ -1,6 +1,7 @@
 /** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
 
-import { nullIfDamaged, type Repository, type StoredBackup } from '../../backup/repository.ts'
+import { nullIfDamaged } from '../../backup/damage.ts'
+import type { Repository, StoredBackup } from '../../backup/repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings } from '../../backup/schedule.ts'
 import { settingsOn } from '../../backup/settings.ts'
 import { isSameLocation } from '../../backup/target.ts'

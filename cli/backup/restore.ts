@@ -1,13 +1,9 @@
 /** `backup restore` and `backup refill`. */
 
 import { join } from 'node:path'
-import { chunkOrNull, refillChunks } from '../../backup/refill.ts'
-import {
-  nullIfDamaged,
-  type Repository,
-  SALVAGED,
-  type StoredBackup,
-} from '../../backup/repository.ts'
+import { nullIfDamaged } from '../../backup/damage.ts'
+import { refillChunks } from '../../backup/refill.ts'
+import { type Repository, SALVAGED, type StoredBackup } from '../../backup/repository.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { runWhole } from '../../base/pure/slices.ts'
@@ -90,7 +86,7 @@ export const restore: Run = async (given) => {
         const featureLevel = featureLevelOf(old.record)
         const source = {
           chunks: catalog.chunks('', '', ALL),
-          read: ({ name }: Chunk) => chunkOrNull(repository, name),
+          read: ({ name }: Chunk) => repository.chunkOrNull(name),
         }
         const chunks = await withProgress(
           invocation,

@@ -35,18 +35,15 @@ export const verify: Run = async (invocation) => {
       `All else can be restored.${repairs ? '' : ' To replace each damaged chunk that the cluster still has, repeat this command with --repair.'}`,
     )
   if (repairFailure !== undefined)
-    lines.push(escapeControls(`Chunks could not be replaced from the cluster: ${repairFailure}`))
+    lines.push(escapeControls(`Files could not be replaced: ${repairFailure}`))
   if (damagedCopies.length > 0)
     lines.push(
-      ...damagedCopies,
+      ...damagedCopies.map((one) => escapeControls(one)),
       'Each of these has a whole copy, which is read in its place. To replace them, repeat this command with --repair.',
     )
   if (unreadable.length > 0)
     lines.push(
-      escapeControls(
-        `${counted(unreadable.length, 'file')} could not be read, and may be whole: ${unreadable[0]}`,
-      ),
-      'Fix the access to the target, and verify again.',
+      `${counted(unreadable.length, 'file')} could not be read at all. If the access to the target is at fault, fix it, and verify again.`,
     )
   if (newer.length > 0)
     lines.push(

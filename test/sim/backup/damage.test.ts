@@ -1,19 +1,11 @@
 // timeout: 300 s
 // long
 /**
- * Rule 67: each file of a target in turn gets a flipped bit, is cut off and is deleted. With more
- * damage than that, a salvage restores what is intact, and names the rest.
+ * Rule 67: each file of a target in turn gets a flipped bit, is cut off, is deleted and gives read
+ * errors. With more damage than that, a salvage restores what is intact, and names the rest.
  */
 import { randomBytes } from 'node:crypto'
-import {
-  cpSync,
-  existsSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
@@ -26,13 +18,9 @@ import { StateReader } from '../../../backup/state-reader.ts'
 import { CONFIG_FILES } from '../../../backup/target.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { BackupLab, command, filesIn, flipBit, nodeIn, outputOf } from '../../support/backup-lab.ts'
+import { DAMAGES, damageFor, HIDDEN_DAMAGES } from '../../support/damages.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
-const DAMAGES: Record<string, (path: string) => void> = {
-  flipped: flipBit,
-  cut: (path) => truncateSync(path, statSync(path).size >> 1),
-  deleted: rmSync,
-}
 const numbered = (prefix: string, count: number, bytes: (at: number) => number) =>
   new Map(
     Array.from({ length: count }, (_, at) => [
@@ -78,7 +66,13 @@ async function contentsOf(location: string, key: string | null = null) {
       await repository.blobsOf(backup),
     ])
   }
-  const { removed } = await planPrune(repository, [{ everyMs: 1, count: 9 }], { isAlone: true })
+  const { removed } = await planPrune(repository, [{ everyMs: 1, count: 9 }], {
+    isAlone: true,
+  }).catch((error) => {
+    // A prune stops at a file of which it cannot even tell the size.
+    assert.match(error.message, /^the size of \S+ cannot be read/)
+    return { removed: [] }
+  })
   return JSON.stringify([repository.owner, await settingsOn(repository), states, removed])
 }
 
@@ -87,11 +81,10 @@ async function withEachDamage(
   check: (path: string, what: string) => Promise<void>,
 ) {
   for (const path of filesIn(folder)) {
-    const bytes = readFileSync(join(folder, path))
     for (const [name, damage] of Object.entries(DAMAGES)) {
-      damage(join(folder, path))
+      const putBack = damageFor(join(folder, path), damage)
       await check(path, `${path} ${name}`)
-      writeFileSync(join(folder, path), bytes)
+      putBack()
     }
   }
 }
@@ -103,7 +96,7 @@ test('no damaged file costs a backup its keys or metadata, and verify names and 
   await withEachDamage(folder, async (path, what) => {
     assert.ok((await contentsOf(folder)) === whole, what)
     // A verification reads the whole target, so it follows only some of the damages.
-    if (/ cut$|^(segments|settings.copy).* deleted$/.test(what)) return
+    if (/ cut$|^(segments|settings.copy).* deleted$|^segments.* E(ISDIR|LOOP)$/.test(what)) return
     const found = await outputOf(`backup verify ${target}`, 1)
     assert.match(found, path.replace(/^(raft-p2p-backup.json).*/, '$1'))
     if (path.startsWith('chunks/')) return assert.is(new Set(found.match(/photos\/\d+/g)).size, 1)
@@ -130,22 +123,23 @@ test('no flipped bit in the configuration keeps a target from being opened', asy
   }
 })
 
-test('the machine is lost, and a shared segment is damaged: each backup is restored', async () => {
-  const folder = copyOfTarget()
-  for (const path of filesIn(folder))
-    if (/^(segments|backups)\/[^.]*$|json$/.test(path)) flipBit(join(folder, path))
-  for (const round of [1, 3]) {
-    const data = temporaryDirectory()
-    await outputOf(`backup restore ${folder} --no-encryption --at ${round} --data ${data}`)
-    const node = await nodeIn(data)
-    const db = await node.client()
-    assert.equal(
-      [await db.get('round'), await db.get('key/170')],
-      [`${round}`, KEYS.get('key/170')],
-    )
-    await node.stop()
-  }
-})
+for (const [name, damage] of Object.entries(HIDDEN_DAMAGES))
+  test(`the machine is lost, and a shared segment is damaged: each backup is restored: ${name}`, async () => {
+    const folder = copyOfTarget()
+    for (const path of filesIn(folder))
+      if (/^(segments|backups)\/[^.]*$|json$/.test(path)) damage(join(folder, path))
+    for (const round of [1, 3]) {
+      const data = temporaryDirectory()
+      await outputOf(`backup restore ${folder} --no-encryption --at ${round} --data ${data}`)
+      const node = await nodeIn(data)
+      const db = await node.client()
+      assert.equal(
+        [await db.get('round'), await db.get('key/170')],
+        [`${round}`, KEYS.get('key/170')],
+      )
+      await node.stop()
+    }
+  })
 
 for (const format of [1, 2])
   test(`one run gives the backups of format ${format} in an existing target their second copies`, async () => {
@@ -181,9 +175,10 @@ async function lastBackup(location: string): Promise<[Repository, StoredBackup, 
   return [repository, backup, state.map(({ id }) => PATHS.segment(id))]
 }
 
-const lose = (folder: string, path = ''): void => {
-  for (const one of withTwin(path)) rmSync(join(folder, one))
+const lose = (folder: string, path = '', damage: (path: string) => void = rmSync): void => {
+  for (const one of withTwin(path)) damage(join(folder, one))
 }
+const LOSSES = Object.entries({ deleted: rmSync, EIO: DAMAGES.EIO })
 
 async function itemsOf(
   state: StateReader,
@@ -195,43 +190,45 @@ async function itemsOf(
   return items
 }
 
-test('without both files of a segment, a salvage keeps all that is in the others, and names each loss', async () => {
-  const [whole, backup, paths] = await lastBackup(lab.folder)
-  const { state: segments } = await whole.indexOf(backup)
-  assert.ok(paths.length > 3)
-  for (const [at, path] of paths.entries()) {
-    const folder = copyOfTarget()
-    lose(folder, path)
-    const { snapshot, gaps } = await salvage(
-      await Repository.open({ location: folder, key: null }),
-      backup,
-    )
-    const rest = new StateReader(Infinity, async function* () {
-      yield* snapshot()
-    })
-    let lostBytes = 0
-    for (const table of ['keys', 'catalog'] as const) {
-      const [before, after] = [
-        await itemsOf(whole.stateOf(backup), table),
-        await itemsOf(rest, table),
-      ]
-      for (const [key, value] of after) assert.ok(before.get(key) === value, `${key} is as it was`)
-      const lost = [...before].filter(([key]) => !after.has(key))
-      // The first and the last item may lie in the segment only in part.
-      for (const [, value] of lost.slice(1, -1)) lostBytes += value.length
-      for (const [key] of lost) {
-        const isNamed = gaps.some(
-          (gap) =>
-            gap.table === table &&
-            `${Buffer.from(gap.after ?? [])}` < key &&
-            (!gap.before || key < `${Buffer.from(gap.before)}`),
-        )
-        assert.ok(isNamed, `segment ${at}: ${key} is in no gap`)
+for (const [name, damage] of LOSSES)
+  test(`without both files of a segment, a salvage keeps all that is in the others, and names each loss: ${name}`, async () => {
+    const [whole, backup, paths] = await lastBackup(lab.folder)
+    const { state: segments } = await whole.indexOf(backup)
+    assert.ok(paths.length > 3)
+    for (const [at, path] of paths.entries()) {
+      const folder = copyOfTarget()
+      lose(folder, path, damage)
+      const { snapshot, gaps } = await salvage(
+        await Repository.open({ location: folder, key: null }),
+        backup,
+      )
+      const rest = new StateReader(Infinity, async function* () {
+        yield* snapshot()
+      })
+      let lostBytes = 0
+      for (const table of ['keys', 'catalog'] as const) {
+        const [before, after] = [
+          await itemsOf(whole.stateOf(backup), table),
+          await itemsOf(rest, table),
+        ]
+        for (const [key, value] of after)
+          assert.ok(before.get(key) === value, `${key} is as it was`)
+        const lost = [...before].filter(([key]) => !after.has(key))
+        // The first and the last item may lie in the segment only in part.
+        for (const [, value] of lost.slice(1, -1)) lostBytes += value.length
+        for (const [key] of lost) {
+          const isNamed = gaps.some(
+            (gap) =>
+              gap.table === table &&
+              `${Buffer.from(gap.after ?? [])}` < key &&
+              (!gap.before || key < `${Buffer.from(gap.before)}`),
+          )
+          assert.ok(isNamed, `segment ${at}: ${key} is in no gap`)
+        }
       }
+      assert.ok(lostBytes <= Number(segments[at]?.size), `segment ${at} costs ${lostBytes} bytes`)
     }
-    assert.ok(lostBytes <= Number(segments[at]?.size), `segment ${at} costs ${lostBytes} bytes`)
-  }
-})
+  })
 
 test('a look-up finds each key that a scan reaches before the damage', async () => {
   const folder = copyOfTarget()
@@ -246,73 +243,75 @@ test('a look-up finds each key that a scan reaches before the damage', async () 
   assert.ok(await state.value('keys', keys.at(-1) as string), `${keys.length} keys`)
 })
 
-test('the commands give the intact files, and `restore --salvage` a cluster that works', async () => {
-  const [, , paths] = await lastBackup(lab.folder)
-  const holding = (text: string) =>
-    paths.find((path) => readFileSync(join(lab.folder, path)).includes(text))
-  // The first segment has the configuration, and the last one the store and the counters.
-  for (const lost of [
-    [paths[0], holding('bphotos')],
-    [holding('key/200'), paths.at(-1)],
-  ]) {
-    const [folder, data, out] = [copyOfTarget(), temporaryDirectory(), temporaryDirectory()]
-    const target = `${folder} --no-encryption`
-    for (const path of new Set(lost)) lose(folder, path)
-    const { output } = await command(`backup get ${target} photos/ ${out}`)
-    const intact = filesIn(out).map((name) => `photos/${name}`)
-    if (intact.length < FILES.size) assert.match(output, 'Lost: any files')
-    assert.match(await outputOf(`backup restore ${target} --data ${data}`, 1), '--salvage')
-    assert.match(
-      await outputOf(`backup restore ${target} --salvage --data ${data}`, 1),
-      'Lost: any keys',
-    )
-    const node = await nodeIn(data)
-    try {
-      const [copies, raft] = [
-        temporaryDirectory(),
-        (line: string) => outputOf(`${line} --data ${data}`),
-      ]
-      if (intact.length > 0) await raft(`files get photos/ ${copies}`)
-      assert.equal(filesIn(copies), filesIn(out))
-      for (const path of intact) {
-        assert.ok(`${readFileSync(join(copies, path.slice(7)))}` === FILES.get(path), path)
-        await raft(`files rm ${path}`)
+for (const [name, damage] of LOSSES)
+  test(`the commands give the intact files, and a salvage a cluster that works: ${name}`, async () => {
+    const [, , paths] = await lastBackup(lab.folder)
+    const holding = (text: string) =>
+      paths.find((path) => readFileSync(join(lab.folder, path)).includes(text))
+    // The first segment has the configuration, and the last one the store and the counters.
+    for (const lost of [
+      [paths[0], holding('bphotos')],
+      [holding('key/200'), paths.at(-1)],
+    ]) {
+      const [folder, data, out] = [copyOfTarget(), temporaryDirectory(), temporaryDirectory()]
+      const target = `${folder} --no-encryption`
+      for (const path of new Set(lost)) lose(folder, path, damage)
+      const { output } = await command(`backup get ${target} photos/ ${out}`)
+      const intact = filesIn(out).map((name) => `photos/${name}`)
+      if (intact.length < FILES.size) assert.match(output, 'Lost: any files')
+      assert.match(await outputOf(`backup restore ${target} --data ${data}`, 1), '--salvage')
+      assert.match(
+        await outputOf(`backup restore ${target} --salvage --data ${data}`, 1),
+        'Lost: any keys',
+      )
+      const node = await nodeIn(data)
+      try {
+        const [copies, raft] = [
+          temporaryDirectory(),
+          (line: string) => outputOf(`${line} --data ${data}`),
+        ]
+        if (intact.length > 0) await raft(`files get photos/ ${copies}`)
+        assert.equal(filesIn(copies), filesIn(out))
+        for (const path of intact) {
+          assert.ok(`${readFileSync(join(copies, path.slice(7)))}` === FILES.get(path), path)
+          await raft(`files rm ${path}`)
+        }
+        assert.not.match(await raft('bucket list --json'), /"objects": ?[1-9]/)
+        await raft(`backup init ${out}/new --no-encryption`)
+        await raft(`backup run ${out}/new --no-encryption`)
+      } finally {
+        await node.stop()
       }
-      assert.not.match(await raft('bucket list --json'), /"objects": ?[1-9]/)
-      await raft(`backup init ${out}/new --no-encryption`)
-      await raft(`backup run ${out}/new --no-encryption`)
-    } finally {
-      await node.stop()
     }
-  }
-})
+  })
 
-test('a whole file of format 1 is salvaged around a lost piece, also without another backup', async () => {
-  const other = await BackupLab.start()
-  try {
-    const [db, keys] = [await other.node.client(), numbered('key/', 120, () => 40_000)]
-    await Promise.all(Array.from(keys, ([key, value]) => db.put(key, value)))
-    await other.raft('backup init T')
-    const { allowSegments } = Repository.prototype
-    Repository.prototype.allowSegments = async () => false
-    await other
-      .raft('backup run T')
-      .finally(() => Object.assign(Repository.prototype, { allowSegments }))
-    const pieces = filesIn(other.folder).filter((path) => /\.\d+$/.test(path))
-    for (const piece of [pieces[0], pieces.at(-2)]) lose(other.folder, piece)
-    const data = temporaryDirectory()
-    const said = await outputOf(`backup restore ${other.target} --salvage --data ${data}`, 1)
-    assert.match(said, /so set them again.*Access is strict now/s)
-    assert.not.match(said, 'NEW topic')
-    const node = await nodeIn(data)
-    const found = []
-    for await (const { key, value } of (await node.client()).list('key/'))
-      found.push(keys.get(key) === value)
-    await node.stop()
-    assert.ok(found.length > 10 && found.length < keys.size && found.every(Boolean), `${found}`)
-  } finally {
-    await other.node.stop()
-  }
-})
+for (const [name, damage] of LOSSES)
+  test(`a whole file of format 1 is salvaged around a lost piece, also without another backup: ${name}`, async () => {
+    const other = await BackupLab.start()
+    try {
+      const [db, keys] = [await other.node.client(), numbered('key/', 120, () => 40_000)]
+      await Promise.all(Array.from(keys, ([key, value]) => db.put(key, value)))
+      await other.raft('backup init T')
+      const { allowSegments } = Repository.prototype
+      Repository.prototype.allowSegments = async () => false
+      await other
+        .raft('backup run T')
+        .finally(() => Object.assign(Repository.prototype, { allowSegments }))
+      const pieces = filesIn(other.folder).filter((path) => /\.\d+$/.test(path))
+      for (const piece of [pieces[0], pieces.at(-2)]) lose(other.folder, piece, damage)
+      const data = temporaryDirectory()
+      const said = await outputOf(`backup restore ${other.target} --salvage --data ${data}`, 1)
+      assert.match(said, /so set them again.*Access is strict now/s)
+      assert.not.match(said, 'NEW topic')
+      const node = await nodeIn(data)
+      const found = []
+      for await (const { key, value } of (await node.client()).list('key/'))
+        found.push(keys.get(key) === value)
+      await node.stop()
+      assert.ok(found.length > 10 && found.length < keys.size && found.every(Boolean), `${found}`)
+    } finally {
+      await other.node.stop()
+    }
+  })
 
 test.run()

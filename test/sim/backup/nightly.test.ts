@@ -15,7 +15,8 @@ import type { Outcome, Schedule } from '../../../backup/schedule.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { administer, type Client } from '../../../client/client.ts'
 import { runScheduled } from '../../../node/backup/scheduled-run.ts'
-import { BackupLab, flipBit } from '../../support/backup-lab.ts'
+import { BackupLab } from '../../support/backup-lab.ts'
+import { HIDDEN_DAMAGES } from '../../support/damages.ts'
 
 const MIB = 2 ** 20
 const STATE_MIB = 40
@@ -82,19 +83,20 @@ test('a night with nothing new lists the chunks once, and reads a share back', a
 })
 
 test('a run writes a segment again that has lost one file, and whose other is damaged', async () => {
-  for (const _ of [1, 2]) {
+  for (const damage of Object.values(HIDDEN_DAMAGES)) {
     const [twin = '', first = ''] = await middleSegment()
     rmSync(twin)
-    flipBit(first)
+    damage(first)
     assert.ok(await isWholeAfterRun())
   }
 })
 
-test('three runs read each segment, and repair one whose files are both damaged', async () => {
-  for (const path of await middleSegment()) flipBit(path)
-  for (const _ of [1, 2]) await isWholeAfterRun()
-  assert.ok(await isWholeAfterRun())
-})
+for (const [name, damage] of Object.entries(HIDDEN_DAMAGES))
+  test(`three runs read each segment, and repair one whose files are both damaged: ${name}`, async () => {
+    for (const path of await middleSegment()) damage(path)
+    for (const _ of [1, 2]) await isWholeAfterRun()
+    assert.ok(await isWholeAfterRun())
+  })
 
 test('a listing stands in only while it is recent, and no backup has come or gone', async () => {
   const names = await repository.names()

@@ -56,8 +56,8 @@ export const HELD_BUGS: readonly PlantedBug[] = [
   {
     name: 'backups: the second copy of a damaged file is not read',
     file: 'backup/repository.ts',
-    find: '      if (twin === null) throw error\n',
-    replace: '      if (twin !== path) throw error\n',
+    find: '    for (const one of withTwin(path).reverse()) {\n',
+    replace: '    for (const one of [path]) {\n',
     breaks: 'rule 67',
     heldBy: ['test/sim/backup/damage.test.ts'],
   },

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Backups, type UndoOptions, undoKeys } from '../../../node/admin.ts'
-import { BackupLab, command, filesIn, flipBit, outputOf } from '../../support/backup-lab.ts'
+import { BackupLab, command, filesIn, outputOf } from '../../support/backup-lab.ts'
+import { HIDDEN_DAMAGES } from '../../support/damages.ts'
 import { MockS3 } from '../../support/mock-s3.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 import { eventually } from '../../support/wait.ts'
@@ -74,33 +75,35 @@ test('a schedule keeps omitted settings, and the other calls use its target', as
   assert.match((await failureOf(backups.list())).message, 'a target is required')
 })
 
-test('a run by hand and `verify --repair` replace a damaged chunk that the cluster has', async () => {
-  const folder = `${lab.folder}-chunks`
-  const target = `${folder} --no-encryption`
-  await lab.put('vault/second', randomBytes(50_000))
-  await lab.raft(`backup init ${target}`)
-  await lab.raft(`backup run ${target}`)
-  const chunks = filesIn(folder).filter((path) => path.startsWith('chunks/'))
-  const damage = () => {
-    for (const path of chunks) flipBit(join(folder, path))
-  }
-  for (const remedy of [`run ${target}`, `verify ${target} --repair`]) {
+for (const [name, damageOne] of Object.entries(HIDDEN_DAMAGES))
+  test(`a run by hand and a repair replace a damaged chunk that the cluster has: ${name}`, async () => {
+    const folder = `${lab.folder}-${name}`
+    const target = `${folder} --no-encryption`
+    await lab.put('vault/second', randomBytes(50_000))
+    await lab.raft(`backup init ${target}`)
+    await lab.raft(`backup run ${target}`)
+    const chunks = filesIn(folder).filter((path) => path.startsWith('chunks/'))
+    const damage = () => {
+      for (const path of chunks) damageOne(join(folder, path))
+    }
+    for (const remedy of [`run ${target}`, `verify ${target} --repair`]) {
+      damage()
+      assert.match(await lab.raft(`backup verify ${target}`, 1), 'vault/second')
+      await lab.raft(`backup ${remedy}`)
+      await lab.raft(`backup verify ${target}`)
+    }
     damage()
-    assert.match(await lab.raft(`backup verify ${target}`, 1), 'vault/second')
-    await lab.raft(`backup ${remedy}`)
-    await lab.raft(`backup verify ${target}`)
-  }
-  damage()
-  const withoutCluster = `backup verify ${target} --repair --data ${temporaryDirectory()}`
-  assert.match(await outputOf(withoutCluster, 1), /vault\/second.*could not be replaced/s)
-  // A chunk that nothing can replace stays, and is named.
-  const lost = `chunks/ab/${'ab'.repeat(12)}-0000`
-  mkdirSync(join(folder, 'chunks/ab'), { recursive: true })
-  writeFileSync(join(folder, lost), 'damaged')
-  assert.match(await lab.raft(`backup run ${target}`), 'could not be replaced')
-  assert.ok(filesIn(folder).includes(lost))
-  await lab.raft('files rm vault/second')
-})
+    const withoutCluster = `backup verify ${target} --repair --data ${temporaryDirectory()}`
+    assert.match(await outputOf(withoutCluster, 1), /vault\/second.*could not be replaced/s)
+    // A chunk that nothing can replace stays, and is named.
+    const lost = `chunks/ab/${'ab'.repeat(12)}-0000`
+    mkdirSync(join(folder, 'chunks/ab'), { recursive: true })
+    writeFileSync(join(folder, lost), 'damaged')
+    damageOne(join(folder, lost))
+    assert.match(await lab.raft(`backup run ${target}`), 'could not be replaced')
+    assert.ok(filesIn(folder).includes(lost))
+    await lab.raft('files rm vault/second')
+  })
 
 test('a dry run only reads, also where the cluster has a bucket of the same name', async () => {
   const mock = await MockS3.start()

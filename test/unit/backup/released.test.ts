@@ -19,7 +19,8 @@ import { unpackFixture } from '../../fixtures/packed.ts'
 import * as v4 from '../../fixtures/v4/contents.ts'
 import * as v5 from '../../fixtures/v5/contents.ts'
 import * as v6 from '../../fixtures/v6/contents.ts'
-import { filesIn, flipBit, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
+import { filesIn, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
+import { HIDDEN_DAMAGES } from '../../support/damages.ts'
 import { withMalformedField } from '../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
@@ -147,15 +148,16 @@ for (const kind of ['encrypted', 'plain'] as const) {
     const paths = filesIn(repository.location).filter((one) => !/^(chunks|raft-p2p)/.test(one))
     assert.equal(paths.map(twinOf).sort(), paths)
     const verified = (repairs: boolean) => verifyBackups(repository, { repairs, stage })
-    for (const path of paths) {
-      const [file, content] = [join(repository.location, path), await repository.read(path)]
-      flipBit(file)
-      assert.equal(await repository.read(path), content, path)
-      const { damaged, damagedCopies } = await verified(false)
-      assert.equal([damaged, damagedCopies.length], [[], 1], path)
-      assert.is((await verified(true)).repaired, 1, path)
-      assert.equal(await repository.readOne(path), content, path)
-    }
+    for (const damage of Object.values(HIDDEN_DAMAGES))
+      for (const path of paths) {
+        const [file, content] = [join(repository.location, path), await repository.read(path)]
+        damage(file)
+        assert.equal(await repository.read(path), content, path)
+        const { damaged, damagedCopies } = await verified(false)
+        assert.equal([damaged, damagedCopies.length], [[], 1], path)
+        assert.is((await verified(true)).repaired, 1, path)
+        assert.equal(await repository.readOne(path), content, path)
+      }
     // Without `hasTwins`, a missing twin would pass as that of an earlier release.
     rmSync(join(repository.location, `${twinOf(PATHS.manifest(backup.name))}`))
     const { damagedCopies, singleCopies } = await verified(false)

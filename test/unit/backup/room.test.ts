@@ -9,7 +9,8 @@ import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { CommandError } from '../../../base/command-error.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
 import { backupFindings } from '../../../diagnosis/backups.ts'
-import { BackupLab, filesIn, flipBit } from '../../support/backup-lab.ts'
+import { BackupLab, filesIn } from '../../support/backup-lab.ts'
+import { HIDDEN_DAMAGES } from '../../support/damages.ts'
 import { eventually } from '../../support/wait.ts'
 
 const NO_ROOM = 'no room for the second copies'
@@ -72,21 +73,22 @@ test('a backup that fits without twins is made, and a later run adds them', asyn
   assert.not.match(await lab.raft('backup verify T'), 'only once')
 })
 
-test('twins of earlier backups give up their room, except that of a damaged file', async () => {
-  await lab.put('photos/a', randomBytes(200_000))
-  // The new backup shares none of these segments, so it does not repair them.
-  await putKeys('old/', 100)
-  const before = twins()
-  // The largest twins go first, so these two would certainly be removed.
-  const sizeOf = (path: string) => statSync(join(lab.folder, path)).size
-  const needed = before.toSorted((one, other) => sizeOf(other) - sizeOf(one)).slice(0, 2)
-  for (const path of needed) flipBit(join(lab.folder, path.replace('.copy', '')))
-  capacity = usedBytes() + 620_000
-  assert.match(await lab.raft('backup run T'), NO_ROOM)
-  assert.ok(before.some((path) => !existsSync(join(lab.folder, path))))
-  assert.ok(needed.every((path) => existsSync(join(lab.folder, path))))
-  assert.equal(JSON.parse(await lab.raft('backup verify T --json', 1)).damaged, [])
-})
+for (const [name, damage] of Object.entries(HIDDEN_DAMAGES))
+  test(`twins of earlier backups give up their room, except that of a damaged file: ${name}`, async () => {
+    await lab.put('photos/a', randomBytes(200_000))
+    // The new backup shares none of these segments, so it does not repair them.
+    await putKeys('old/', 100)
+    const before = twins()
+    // The largest twins go first, so these two would certainly be removed.
+    const sizeOf = (path: string) => statSync(join(lab.folder, path)).size
+    const needed = before.toSorted((one, other) => sizeOf(other) - sizeOf(one)).slice(0, 2)
+    for (const path of needed) damage(join(lab.folder, path.replace('.copy', '')))
+    capacity = usedBytes() + 620_000
+    assert.match(await lab.raft('backup run T'), NO_ROOM)
+    assert.ok(before.some((path) => !existsSync(join(lab.folder, path))))
+    assert.ok(needed.every((path) => existsSync(join(lab.folder, path))))
+    assert.equal(JSON.parse(await lab.raft('backup verify T --json', 1)).damaged, [])
+  })
 
 test('no twin goes for files that would not fit anyway', async () => {
   await lab.put('photos/a', randomBytes(16 * 2 ** 20))

@@ -133,7 +133,11 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
           onCluster('snapshot save <file>'),
         ),
         step('On a member of the cluster to keep', onMachine('a member', 'invite')),
-        step('On each machine of the other one', rejoinCommand('--data <its directory>')),
+        step(
+          'On each machine of the other one, stop the node',
+          locally('stop --data <its directory>'),
+        ),
+        step('Then archive its data', rejoinCommand('--data <its directory>')),
         step(
           'Then paste there the line that `invite` has printed, and add the flags of that node, such as --data or --name',
         ),

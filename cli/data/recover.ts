@@ -5,7 +5,7 @@
  * deleted.
  */
 
-import { advice, locally, messageIn, type Text } from '../../base/pure/advice.ts'
+import { advice, locally, messageIn, onMachine, type Text } from '../../base/pure/advice.ts'
 import {
   LOG_FOLDER,
   OBJECTS_FOLDER,
@@ -14,7 +14,7 @@ import {
 } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
-import { successorId } from '../../node/founding/succession.ts'
+import { copyId, successorId } from '../../node/founding/succession.ts'
 import { storedSize } from '../../node/local/node-memory.ts'
 import { isPreviewDirectory } from '../../node/preview/directory.ts'
 import { importDirectory } from '../../node/preview/import.ts'
@@ -52,6 +52,10 @@ const WARNING = [
   'Otherwise this node becomes a new cluster with all that its log holds. What only the others had is lost. None of them may',
   advice`continue with its old data: run \`${locally('rejoin')}\` there.`,
 ]
+const REPLACES =
+  'If the old cluster has only one voter, that stops for good when it meets this node.'
+const FORMER_MEMBER = advice`This node is no member of the old cluster any more, so the new one is a copy, and does not replace it. To add machines to the copy, use: ${onMachine('this machine', 'invite')}`
+const OTHERS_REJOIN = advice`Stop the nodes of all other machines first. Then run \`${locally('rejoin')}\` on each, which says how to start it.`
 const IMPORT_WARNING = [
   'This is data of the preview. It is imported into a new cluster, with all that the log of this node holds.',
   'Stop all old nodes, and import on one only: the one that shows the highest term here, then the highest index.',
@@ -85,7 +89,9 @@ export const recover: Run = (invocation) =>
     checkMemory(invocation, 'its snapshot and log', storedSize(path).bytes)
     const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
-    const what = [summary(clusterId, old), ...loss]
+    const isFormer = identity.removed && identity.successor === undefined
+    const what = [summary(clusterId, old), ...loss, isFormer ? FORMER_MEMBER : REPLACES]
+    const next = successorId(clusterId, randomId())
     if (reportsDryRun(invocation, { what, value: { data: path, clusterId, ...old.last } }))
       return EXIT.ok
     await confirm(invocation, { word: clusterId.slice(0, DIGITS), what })
@@ -95,7 +101,7 @@ export const recover: Run = (invocation) =>
         disk: nodeDisk,
         directory: path,
         identity,
-        clusterId: successorId(clusterId, randomId()),
+        clusterId: isFormer ? copyId(next) : next,
         urls: identity.members.find((one) => one.nodeKey === identity.publicKey)?.urls ?? [],
         reason: `${isPreview ? 'imported' : 'recovered'} from cluster ${clusterId}`,
         floor: floor(),
@@ -111,6 +117,7 @@ export const recover: Run = (invocation) =>
         clusterId: made.record.clusterId,
         index: made.start.index,
         isHeld: hasObjects(old),
+        isFormer,
       },
       [...layout, ...fallbackLines(old)],
     )
@@ -182,14 +189,17 @@ function summary(clusterId: string, old: OldState): string {
   return `Cluster ${clusterId}, log up to index ${old.last.index} of term ${old.last.term}; its voters were ${names.join(', ')}.`
 }
 
+interface Recovered {
+  readonly clusterId: string
+  readonly index: number | null
+  readonly isHeld: boolean
+  readonly isFormer?: boolean
+}
+
 function reportNew(
   invocation: Invocation,
   path: string,
-  {
-    clusterId,
-    index,
-    isHeld,
-  }: { readonly clusterId: string; readonly index: number | null; readonly isHeld: boolean },
+  { clusterId, index, isHeld, isFormer }: Recovered,
   layout: readonly Text[] = [],
 ): number {
   const service = serviceCommand(invocation.io.env, path)
@@ -199,8 +209,7 @@ function reportNew(
     service === null
       ? 'Start its node with the same command as before.'
       : advice`Start it with: ${service} restart`,
-    advice`Stop the nodes of all other machines first. Then run \`${locally('rejoin')}\` on each, which says how to start it.`,
-    AFTER_ROTATION,
+    ...(isFormer ? [FORMER_MEMBER] : [OTHERS_REJOIN, AFTER_ROTATION]),
     ...layout,
     ...held.lines,
   ])

@@ -21,6 +21,7 @@ import { readTopic } from '../../directory/stored-topic.ts'
 import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
+import { majority } from '../../node/raft/quorum.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { dutyLosses } from '../../protocol/admin/plans.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
@@ -162,24 +163,39 @@ async function stateOf(
 async function tryLeaving(
   invocation: Invocation,
   node: NodeDirectory,
-  { memberId, members }: NodeStatus,
+  status: NodeStatus,
   oneVoter: boolean,
 ): Promise<void> {
   const client = await openNode(node, timeoutOf(invocation))
   // A drain moves the last copies away first, so they are no obstacle.
-  const removal = { id: memberId ?? 0, loseData: switchFlag(invocation, 'drain') }
+  const removal = { id: status.memberId ?? 0, loseData: switchFlag(invocation, 'drain') }
   const attempt = async (): Promise<void> => {
     const { voters } = await dryRun(client, 'members.remove', removal)
     // Only a real change waits for the answers of the voters that stay (rule 34).
-    const off = members.filter((one) => voters.includes(one.memberId) && one.link === 'down')
-    const needed = oneVoter ? 1 : Math.floor(voters.length / 2) + 1
-    if (voters.length - off.length >= needed) return
-    throw new CommandError(
-      'unsafe',
-      `a majority of the voters that stay must answer, but this node does not reach ${off.map(({ name }) => name).join(', ')}`,
-    )
+    requireVotes(status, voters, oneVoter ? 1 : majority(voters.length))
   }
   await withHint(attempt(), 'leader').finally(() => client.close())
+}
+
+/** Throws `unsafe` unless `needed` of these voters answer without this node. */
+function requireVotes(
+  { memberId, members }: NodeStatus,
+  voters: readonly number[],
+  needed: number,
+  hint?: Text,
+): void {
+  const others = members.filter((one) => voters.includes(one.memberId) && one.memberId !== memberId)
+  const off = others.filter(({ link }) => link === 'down').map(({ name }) => name)
+  if (others.length - off.length >= needed) return
+  const found =
+    off.length > 0
+      ? `this node does not reach ${off.join(', ')}`
+      : `this node is ${others.length === 0 ? 'the only voter' : 'one of two'}`
+  throw new CommandError(
+    'unsafe',
+    `a majority of the voters must stay and answer, but ${found}`,
+    hint,
+  )
 }
 
 async function askToLeave(
@@ -238,6 +254,7 @@ export const rejoin: Run = async (invocation) => {
       (await mayRejoin(invocation, path, [])) ? archiveForRejoin(invocation, path) : EXIT.ok,
     )
   const { path } = running
+  await keepMajority(running)
   if (!(await mayRejoin(invocation, path, ['The node is running, and is stopped first.'])))
     return EXIT.ok
   await stopNode(running)
@@ -261,6 +278,27 @@ async function nodeToStop(invocation: Invocation): Promise<NodeDirectory | null>
     ({ path }) => holdsNode(nodeDisk, path) && (name === undefined || nameOf(path) === name),
   )
   return only?.live && others.length === 0 ? only : null
+}
+
+/**
+ * After `rejoin` the old member keeps its vote, and never uses it again. So the other voters must
+ * be a majority, unless the cluster has none anyway, or has no other member.
+ */
+async function keepMajority(node: NodeDirectory): Promise<void> {
+  const client = await openNode(node, ASK_MS_MAX)
+  const status = await client.status().finally(() => client.close())
+  const voters = status.members.filter(({ role }) => role === 'voter')
+  const needed = majority(voters.length)
+  const hasMajority = voters.filter(({ link }) => link !== 'down').length >= needed
+  if (!hasMajority || status.members.length === 1) return
+  const flag = dataFlag(node.path)
+  const hint = advice`To take this node out of a cluster that goes on, see: ${locally(`leave --dry-run ${flag}`)}\nTo give up the whole cluster, first stop the node: ${locally(`stop ${flag}`)}`
+  requireVotes(
+    status,
+    voters.map(({ memberId }) => memberId),
+    needed,
+    hint,
+  )
 }
 
 function hasLastCopy(path: string): boolean {

@@ -89,8 +89,9 @@ export interface Refusal {
   readonly url: string | null
   readonly nodeKey: string | null
   readonly detail: string
-  /** Set for `wrong-cluster`: the name of the other side. */
+  /** Set for `wrong-cluster`: the name and the storageId of the other side. */
   readonly name?: string
+  readonly storageId?: string
   /** Set for `wrong-cluster`: the cluster that the other side belongs to. */
   readonly clusterId: string | null
   /** The other side has refused this node, and not the other way round. */

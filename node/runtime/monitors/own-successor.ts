@@ -20,6 +20,12 @@ const LOOKING_MS = 2000
 const SIGHTING_MS = 15_000
 const SIGHTINGS_MAX = 128
 
+interface Sighting {
+  readonly clusterId: string
+  readonly storageId: string
+  judgedMs?: number
+}
+
 export interface OwnSuccessorParts {
   readonly node: Pick<RuntimeParts, 'identity' | 'fatal' | 'log' | 'nowMs'>
   readonly peers: Pick<PeerBook, 'linkTo'>
@@ -37,7 +43,7 @@ export function replacedText(successor: string): Text {
 export class OwnSuccessor {
   readonly #parts: OwnSuccessorParts
   /** The successors that nodes have shown, by node key, and when each was first judged. */
-  readonly #sightings = new Map<string, { readonly clusterId: string; judgedMs?: number }>()
+  readonly #sightings = new Map<string, Sighting>()
   #lookingSinceMs: number | null = null
   #hasLooked = false
   #isReplaced = false
@@ -46,11 +52,11 @@ export class OwnSuccessor {
     this.#parts = parts
   }
 
-  refused({ reason, nodeKey, clusterId }: Refusal): void {
+  refused({ reason, nodeKey, clusterId, storageId = '' }: Refusal): void {
     const own = this.#parts.node.identity.record.clusterId
     if (reason !== 'wrong-cluster' || nodeKey === null || clusterId === null || own === null) return
     if (this.#sightings.size < SIGHTINGS_MAX && succeeds(clusterId, own))
-      this.#sightings.set(nodeKey, { clusterId })
+      this.#sightings.set(nodeKey, { clusterId, storageId })
   }
 
   /** Reports that discovery has searched, and how many found addresses are still being dialled. */
@@ -71,7 +77,10 @@ export class OwnSuccessor {
     }
     for (const [nodeKey, sighting] of this.#sightings) {
       sighting.judgedMs ??= nowMs
-      if (this.#believes(replica, nodeKey)) return this.#stop(sighting.clusterId)
+      // A former member has no say any more, even if it has never heard of its removal.
+      if (replica.raft.log.configuration?.record.removed?.includes(sighting.storageId))
+        this.#sightings.delete(nodeKey)
+      else if (this.#believes(replica, nodeKey)) return this.#stop(sighting.clusterId)
       if (nowMs > sighting.judgedMs + SIGHTING_MS) this.#sightings.delete(nodeKey)
     }
     this.#hasLooked ||=

@@ -282,7 +282,8 @@ export class LinkTable implements LinkEvents {
     if (!this.#reasons.has(link)) this.#reasons.set(link, 'protocol-error')
     const isStray = reason === 'wrong-key' && this.#options.isStrayDial(link)
     if (!isStray && this.#isNewRefusal(link, reason)) {
-      const named = clusterId === null ? {} : { name: link.hello.name }
+      const named =
+        clusterId === null ? {} : { name: link.hello.name, storageId: link.hello.storageId }
       const refusal = { reason, url, nodeKey, detail, clusterId, isByPeer, ...named }
       this.#emit((events) => events.refused(refusal))
     }

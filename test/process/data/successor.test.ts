@@ -128,4 +128,47 @@ test('a recovered copy of a linked stand-by and a plain restore stop nothing, bu
   await assertReplaced(attic)
 })
 
+test('neither rejoin nor the data of a former member takes the only vote away', async () => {
+  const home = new Home()
+  const { attic, cellar, recover } = await home.begin()
+  const refusal = await home.run('raft-p2p rejoin --yes --data attic', 1)
+  assert.match(refusal, 'this node is the only voter')
+  assert.match(await home.run('raft-p2p leave --dry-run --data attic', 1), 'members promote')
+  // The copy in shed never hears that its member has left.
+  await cellar.stop()
+  await home.run('cp -r cellar shed')
+  await home.start('cellar')
+  await home.until('attic', ({ members }) => members.every(({ link }) => link !== 'down'))
+  await home.run('raft-p2p leave --yes --data cellar && mv cellar/archive-1 left && rm -r cellar')
+  await home.run('mv left cellar')
+  for (const name of ['cellar', 'shed']) {
+    assert.is((await recover(name)).includes('does not replace it'), name === 'cellar')
+    const refusals = () => attic.events.filter(({ reason }) => reason === 'wrong-cluster').length
+    const before = refusals()
+    const other = await home.lead(name)
+    await home.until('attic', () => refusals() > before)
+    await home.run('raft-p2p put key more --data attic')
+    await other.stop()
+  }
+  await home.run('raft-p2p put key last --data attic')
+})
+
+test('rejoin stops a voter only if the others are a majority', async () => {
+  const home = new Home()
+  await home.run('raft-p2p topic > topic')
+  const [, , shed] = await Promise.all(['attic', 'cellar', 'shed'].map((name) => home.start(name)))
+  await home.healthy('attic', 3)
+  await home.run('raft-p2p rejoin --dry-run --data attic')
+  await shed?.kill()
+  await home.until('attic', ({ members }) => members.some(({ link }) => link === 'down'))
+  assert.match(await home.run('raft-p2p rejoin --yes --data attic', 1), 'does not reach shed')
+  await home.run('raft-p2p put key value --data attic')
+  await home.run('raft-p2p stop --data attic && raft-p2p rejoin --data attic')
+  await home.until(
+    'cellar',
+    ({ members }) => members.filter(({ link }) => link === 'down').length === 2,
+  )
+  await home.run('raft-p2p rejoin --yes --data cellar')
+})
+
 test.run()

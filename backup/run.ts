@@ -213,7 +213,11 @@ export class BackupRun {
     }
     await this.#requireStored(copied, missing, listed.files)
     const names = await this.#requireNewest(copied)
-    await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal)
+    this.#room.own(PATHS.manifest(name))
+    await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal).catch((error) =>
+      this.#giveUp(error, signal),
+    )
+    this.#room.keepOwn()
     if (manifest.hasTwins && this.#room.omitted.size > 0) {
       // The manifest itself has cost twins, which `backup verify` must not take for damage.
       manifest = { ...manifest, hasTwins: false }
@@ -252,8 +256,7 @@ export class BackupRun {
   async #giveUp(error: unknown, signal: AbortSignal): Promise<never> {
     const write = (path: string, bytes: Uint8Array): Promise<void> =>
       this.#write(path, bytes, signal)
-    if (isTargetFull(error)) await this.#room.giveBack(write, signal).catch(() => {})
-    throw error
+    throw isTargetFull(error) ? await this.#room.giveBack(error as Error, write, signal) : error
   }
 
   async #list(): Promise<Omit<Listing, 'names'>> {

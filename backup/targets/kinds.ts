@@ -24,6 +24,11 @@ interface TargetKind<Credentials> {
   readonly isShared: boolean
   /** The advice for a target that had backups, and has none now. */
   readonly whenEmpty: string
+  /**
+   * The size of a file that the target takes if deletes can make room there. A disk without a free
+   * block takes an empty file, but so do some buckets that are far above their quota.
+   */
+  readonly probeBytes: number
   /** A schedule stores the credentials in a field that has the name of the row. */
   readonly isCredentials: Shape<Credentials>
   /** Returns the form that is stored and shown, which must hold no secret. Throws UsageError. */
@@ -44,6 +49,7 @@ export const TARGET_KINDS = {
     level: 4,
     isShared: false,
     whenEmpty: 'Mount its disk',
+    probeBytes: 0,
     isCredentials: (value) => value === undefined,
     locationOf: (given) => resolve(expandHome(given)),
     credentialsOf: () => undefined,
@@ -56,6 +62,7 @@ export const TARGET_KINDS = {
     level: 4,
     isShared: true,
     whenEmpty: 'Find out what has emptied the bucket',
+    probeBytes: 1,
     isCredentials: objectOf({
       accessKeyId: text(256),
       secretAccessKey: text(256),

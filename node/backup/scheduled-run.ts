@@ -6,6 +6,7 @@ import { exclusively, type Turn } from '../../backup/exclusive.ts'
 import { planPrune, prune } from '../../backup/prune.ts'
 import { readBack } from '../../backup/read-back.ts'
 import { ownerOf, Repository, type StoredBackup, withTwin } from '../../backup/repository.ts'
+import { deleteFreesRoom } from '../../backup/room.ts'
 import { BackupRun, requireWhole } from '../../backup/run.ts'
 import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from '../../backup/schedule.ts'
 import { storeSettings, tiersOf } from '../../backup/settings.ts'
@@ -71,7 +72,9 @@ export async function runScheduled(
     const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
       if (isAppendOnly) return
       const { damaged = [] } = result.readBack ?? {}
-      const planning = { ...turn, client, damaged, isFull, listing: running.listing }
+      // Recent backups go early only for room, which a versioned bucket does not give.
+      const isGainful = isFull && (await deleteFreesRoom(repository, turn.signal)) !== false
+      const planning = { ...turn, client, damaged, isFull: isGainful, listing: running.listing }
       const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
       // The next run would only send the chunks of this one again.
       if (isFull && plan.removed.length === 0) return

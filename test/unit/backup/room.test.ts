@@ -1,18 +1,21 @@
 /** On a target that is nearly full, twins give way to the new backup. */
 import { randomBytes } from 'node:crypto'
-import { existsSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { PROBE_FILE } from '../../../backup/own-bucket.ts'
 import { encodeManifest, PATHS, Repository } from '../../../backup/repository.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { CommandError } from '../../../base/command-error.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
 import { backupFindings } from '../../../diagnosis/backups.ts'
-import { BackupLab, filesIn } from '../../support/backup-lab.ts'
+import { BackupLab, command, filesIn } from '../../support/backup-lab.ts'
 import { HIDDEN_DAMAGES } from '../../support/damages.ts'
+import { MockS3 } from '../../support/mock-s3.ts'
 import { eventually } from '../../support/wait.ts'
 
+const ENV = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy' }
 const NO_ROOM = 'no room for the second copies'
 const { write } = FolderTarget.prototype
 let lab: BackupLab
@@ -118,6 +121,66 @@ test('twins that went for the manifest alone are no damage', async () => {
     FolderTarget.prototype.write = limited
   })
   assert.match(await lab.raft('backup verify T'), /are whole.*stored only once/s)
+})
+
+test('twins come back if only the manifest does not fit', async () => {
+  const { write: limited } = FolderTarget.prototype
+  FolderTarget.prototype.write = function (path, parts) {
+    if (!path.startsWith('backups/')) return limited.call(this, path, parts)
+    return Promise.reject(new CommandError('disk-full', 'the disk is full'))
+  }
+  const before = filesIn(lab.folder)
+  await lab.raft('backup run T', 1).finally(() => {
+    FolderTarget.prototype.write = limited
+  })
+  assert.equal(filesIn(lab.folder), before)
+})
+
+/** Copies the target to a bucket, and backs up to that with `isRefused` as its quota. */
+async function runToBucket(isRefused: (key: string) => boolean, traits: Partial<MockS3> = {}) {
+  const mock = Object.assign(await MockS3.start(), traits)
+  for (const path of filesIn(lab.folder))
+    mock.objects.set(path, readFileSync(join(lab.folder, path)))
+  mock.fault = (method, key) => method === 'PUT' && isRefused(key) && '403 QuotaExceeded'
+  const { code, output } = await command(
+    `backup run ${mock.url} --no-encryption --data ${lab.data}`,
+    ENV,
+  )
+  assert.is(code, 1, output)
+  return { output, lost: twins().filter((path) => !mock.objects.has(path)) }
+}
+
+test('no twin goes from a bucket that is above its quota, or keeps old versions', async () => {
+  for (const { output, lost } of [
+    await runToBucket(() => true),
+    await runToBucket((key) => key !== PROBE_FILE, { isVersioned: true }),
+  ]) {
+    assert.equal(lost, [])
+    assert.match(output, 'Earlier backups are unharmed')
+  }
+})
+
+test('where deletes give no room after all, few twins go, and the error says so', async () => {
+  await putKeys('more/', 1000)
+  await lab.raft('backup run T')
+  const { output, lost } = await runToBucket((key) => key !== PROBE_FILE)
+  assert.ok(lost.length > 0 && lost.length < twins().length / 4, `${lost.length}`)
+  assert.match(output, 'does not take them back')
+  assert.not.match(output, 'unharmed')
+})
+
+test('a full bucket that keeps old versions costs no recent backup', async () => {
+  const mock = Object.assign(await MockS3.start(), { isVersioned: true })
+  const raft = async (action: string) =>
+    assert.is(
+      (await command(`backup ${action} ${mock.url} --no-encryption --data ${lab.data}`, ENV)).code,
+      0,
+    )
+  for (const action of ['init', 'run', 'run', 'run']) await raft(action)
+  mock.fault = (method) => method === 'PUT' && '403 QuotaExceeded'
+  await raft('schedule')
+  await eventually('a failure', () => lab.node.status().backup?.failure)
+  assert.is(mock.keys('backups/').length, 3)
 })
 
 test('status tells of the missing twins of a scheduled run, until one has room', async () => {

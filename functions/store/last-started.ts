@@ -2,10 +2,9 @@
  * Remembers the last version of a function that any host has started. A host that restarts falls
  * back to it while the newest version does not start, just as a host that has kept running.
  */
-import { decodeJsonObject } from '../../base/json.ts'
 import type { Access } from '../host/access.ts'
 import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion, withSettingsOf } from './record.ts'
-import { storedAt } from './versions.ts'
+import { startedOf, storedAt } from './versions.ts'
 
 /** A host also starts while its node is cut off. */
 const STALE = { consistency: 'stale' } as const
@@ -30,9 +29,9 @@ export async function lastStarted(
   newest: FunctionRecord,
 ): Promise<FunctionRecord | null> {
   const { name } = newest
-  const text = (await access.client.get(keyOfStarted(name), STALE)) ?? ''
-  const { version, codeOf } = decodeJsonObject(Buffer.from(text)) ?? {}
-  if (typeof version !== 'number' || typeof codeOf !== 'number') return null
+  const started = await startedOf(access, name, STALE)
+  if (started === null) return null
+  const { version, codeOf } = started
   if (version >= newest.version || codeOf === newest.codeOf) return null
   const kept = (await storedAt(access, name, keyOfVersion(name, codeOf), STALE))?.record ?? null
   return kept && { ...withSettingsOf(newest, kept), version }

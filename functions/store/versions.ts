@@ -5,6 +5,7 @@
  */
 
 import { CommandError } from '../../base/command-error.ts'
+import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { ReadOptions } from '../../client/client.ts'
 import type { Held } from '../../client/coordination/locks.ts'
@@ -231,7 +232,8 @@ export function previousCode(
 
 /**
  * Returns the versions that make room for new code. Those that were rolled back go first, so that a
- * series of failed deploys does not push out the last good one.
+ * series of failed deploys does not push out the last good one. The code that has last started
+ * stays in any case, because the hosts run it until a later one starts.
  */
 async function surplus(
   access: Access,
@@ -240,10 +242,22 @@ async function surplus(
 ): Promise<number[]> {
   if (versions.length < VERSIONS_KEPT) return []
   const kept = await keptRecords(access, present.name)
-  const wanted = new Set<number>()
+  const started = await startedOf(access, present.name)
+  const wanted = new Set(versions.filter((one) => one === started?.codeOf))
   for (let one: FunctionRecord | undefined = present; one; one = previousCode(kept, one))
     if (versions.includes(one.codeOf)) wanted.add(one.codeOf)
   return [...new Set([...wanted, ...versions])].slice(VERSIONS_KEPT - 1)
+}
+
+/** Returns the last version that any host has started, or null (last-started.ts). */
+export async function startedOf(
+  { client }: Access,
+  name: string,
+  reading: ReadOptions = {},
+): Promise<Pick<FunctionRecord, 'version' | 'codeOf'> | null> {
+  const text = (await client.get(keyOfStarted(name), reading)) ?? ''
+  const { version, codeOf } = decodeJsonObject(Buffer.from(text)) ?? {}
+  return typeof version === 'number' && typeof codeOf === 'number' ? { version, codeOf } : null
 }
 
 /** Returns null when the key is missing, or no administrator has signed its record. */

@@ -7,8 +7,9 @@ import type { Client } from '../../../client/client.ts'
 import { accessOf } from '../../../functions/host/access.ts'
 import { deleteFilesExcept } from '../../../functions/store/blob-files.ts'
 import { idOfBlob, loadBlob } from '../../../functions/store/blobs.ts'
-import { NO_BINDINGS } from '../../../functions/store/record.ts'
-import { addVersion } from '../../../functions/store/versions.ts'
+import { lastStarted, noteStarted } from '../../../functions/store/last-started.ts'
+import { keyOf, NO_BINDINGS } from '../../../functions/store/record.ts'
+import { addVersion, keptRecords, presentOf } from '../../../functions/store/versions.ts'
 import { decodeMessage } from '../../../protocol/objects.ts'
 import { BackupLab } from '../../support/backup-lab.ts'
 
@@ -83,6 +84,17 @@ test('a delayed delete spares a file that an undo has found stored', async () =>
   await lab.raft(`undo app site --at ${id} --to copy --yes`)
   for (const name of ['site', 'copy'])
     assert.ok(PHOTO.equals(await loadBlob(db, name, idOfBlob(PHOTO))), name)
+})
+
+test('deploys that never start do not push out the version that the hosts still run', async () => {
+  const [access, photo] = [await accessOf(db), randomBytes(20_000)]
+  await deploy(photo)
+  const running = await presentOf(access, 'site')
+  await noteStarted(access, running, Number((await db.getItem(keyOf('site')))?.revision))
+  for (let count = 0; count < 6; count++) await deploy(randomBytes(20_000))
+  assert.is((await lastStarted(access, await presentOf(access, 'site')))?.codeOf, running.codeOf)
+  assert.ok(photo.equals(await loadBlob(db, 'site', idOfBlob(photo))))
+  assert.is((await keptRecords(access, 'site')).length, 5)
 })
 
 test.run()

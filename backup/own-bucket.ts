@@ -5,17 +5,28 @@ import { CommandError } from '../base/command-error.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { currentStatus, persistently } from './cluster-calls.ts'
-import { bucketAndPrefixOf, type Target } from './target.ts'
+import { foldersOf, type Target } from './target.ts'
 import { kindOf } from './targets/kinds.ts'
 
 export const PROBE_FILE = 'raft-p2p-backup.probe'
 
-/** Whether the target is a bucket, and the cluster has one of that name. It writes nothing. */
-export async function hasSameBucket(client: Client, location: string): Promise<boolean> {
-  if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return false
-  const [bucket] = bucketAndPrefixOf(location)
+/**
+ * Returns the cluster's buckets that the target's URL names in its path or its host, each with the
+ * prefix that the target would have there. It writes nothing.
+ */
+export async function sameBuckets(
+  client: Client,
+  location: string,
+): Promise<{ bucket: string; prefix: string }[]> {
+  if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return []
+  const [{ hostname }, folders] = [new URL(location), foldersOf(location)]
   const buckets = await persistently(() => askFiles(client, 'buckets', {}))
-  return buckets.head.some(({ name }) => name === bucket)
+  return buckets.head.flatMap(({ name: bucket }) => [
+    ...(folders.startsWith(`${bucket}/`)
+      ? [{ bucket, prefix: folders.slice(bucket.length + 1) }]
+      : []),
+    ...(hostname.startsWith(`${bucket}.`) ? [{ bucket, prefix: folders }] : []),
+  ])
 }
 
 /** If the cluster has a bucket of that name, it looks there for a file written to the target. */
@@ -23,18 +34,22 @@ export async function refuseOwnBucket(
   client: Client,
   { location, target }: { readonly location: string; readonly target: Target },
 ): Promise<void> {
-  if (!(await hasSameBucket(client, location))) return
-  const [bucket, prefix] = bucketAndPrefixOf(location)
+  const places = await sameBuckets(client, location)
+  if (places.length === 0) return
   const content = randomBytes(16)
   await target.write(PROBE_FILE, [content])
-  const query = { bucket, prefix: prefix + PROBE_FILE, delimiter: '', after: '' }
-  const { files } = (await persistently(() => askFiles(client, 'list', query))).head
+  let own: string | undefined
+  for (const { bucket, prefix } of places) {
+    const query = { bucket, prefix: prefix + PROBE_FILE, delimiter: '', after: '' }
+    const { files } = (await persistently(() => askFiles(client, 'list', query))).head
+    if (files[0]?.etag.includes(createHash('md5').update(content).digest('hex'))) own = bucket
+  }
   // A key that may not delete leaves this one file.
   await target.remove(PROBE_FILE).catch(() => {})
-  if (!files[0]?.etag.includes(createHash('md5').update(content).digest('hex'))) return
+  if (own === undefined) return
   throw new CommandError(
     'unsafe',
-    `a target must be outside the cluster, but ${location} is its own bucket ${bucket}`,
+    `a target must be outside the cluster, but ${location} is its own bucket ${own}`,
     'Backups there would be lost with the cluster, and each would contain the last. Choose a folder or another S3 server',
   )
 }

@@ -112,6 +112,8 @@ export const isOutcome = objectOf({
   readFailure: optional(text(FAILURE_CHARS_MAX)),
   /** Whether the target had no room for all twins. */
   lacksRoom: optional(flag),
+  /** Whether the files that a prune has last deleted have kept their room. */
+  isVersioned: optional(flag),
   readBack: optional(isReadBack),
   /** Whether a file was added to `readBack.damaged` since the schedule was set. */
   hasNewDamage: optional(flag),

@@ -1,4 +1,5 @@
 /** The place of a cluster's backups. targets/kinds.ts lists the implementations. */
+import querystring from 'node:querystring'
 
 /** Paths are relative, with slashes. A failure is a CommandError. */
 export interface Target {
@@ -32,8 +33,12 @@ export function isSameLocation(one: string, other: string | undefined): boolean 
   return one.replace(/\/+$/, '') === other?.replace(/\/+$/, '')
 }
 
-/** Splits the URL of an S3 target. The prefix is empty, or ends with a slash. */
-export function bucketAndPrefixOf(location: string): [bucket: string, prefix: string] {
-  const [bucket = '', ...folders] = new URL(location).pathname.split('/').filter(Boolean)
-  return [bucket, folders.map((one) => `${decodeURIComponent(one)}/`).join('')]
+/**
+ * Returns the path of an S3 target's URL, decoded. It is empty, or ends with a slash. It begins
+ * with the bucket, unless the host name has that.
+ */
+export function foldersOf(location: string): string {
+  const folders = new URL(location).pathname.split('/').filter(Boolean)
+  // Unlike `decodeURIComponent`, this leaves a percent sign that begins no escape.
+  return folders.map((one) => `${querystring.unescape(one)}/`).join('')
 }

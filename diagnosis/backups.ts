@@ -38,7 +38,7 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
 }
 
 export function backupText(
-  { ageMs, cron, target, others = [] }: BackupStatus,
+  { ageMs, cron, target, isVersioned, others = [] }: BackupStatus,
   inWords?: InWords,
 ): string {
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
@@ -50,8 +50,11 @@ export function backupText(
     const where = isReplaced ? `another target that was at ${one.target}` : one.target
     return `${durationText(one.ageMs)} old in ${where}${one.isOfRemovedMember ? ', on a removed machine' : ''}`
   })
+  const room = isVersioned ? ['the bucket keeps old versions, so pruning frees no room'] : []
   if (cron !== undefined)
-    return [last, `${inWords?.(cron) ?? `at ${cron}`} to ${target}`, ...ofOthers].join('; ')
+    return [last, `${inWords?.(cron) ?? `at ${cron}`} to ${target}`, ...room, ...ofOthers].join(
+      '; ',
+    )
   // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
   const isRepeated = others.some((one) => one.ageMs === ageMs)
   return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')

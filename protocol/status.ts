@@ -268,6 +268,8 @@ export interface BackupStatus extends FolderRisks {
   readonly readFailure?: string
   /** Whether the last run had no room for all second copies of keys and metadata. */
   readonly lacksRoom?: boolean
+  /** Whether the schedule's prunes free no room, because the bucket keeps old versions. */
+  readonly isVersioned?: boolean
   /** How many files on the target were found damaged and cannot be replaced, counted up to 100. */
   readonly damagedFiles?: number
 }

@@ -6,7 +6,7 @@ import { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { currentStatus } from '../cluster-calls.ts'
-import { hasSameBucket, refuseOwnBucket } from '../own-bucket.ts'
+import { refuseOwnBucket, sameBuckets } from '../own-bucket.ts'
 import { Repository, type RepositoryAccess, requireUnused } from '../repository.ts'
 import type { Schedule, UsedTarget } from '../schedule.ts'
 import { CONFIG_FILE, isSameLocation } from '../target.ts'
@@ -53,7 +53,7 @@ export async function findTarget(
   const repository = (await hasConfig(target)) ? await Repository.open(access(), { stop }) : null
   const losses: Loss[] = []
   if (!given.isDryRun) await refuseOwnBucket(client, { location, target })
-  else if (await hasSameBucket(client, location))
+  else if ((await sameBuckets(client, location)).length > 0)
     losses.push({
       kind: 'target',
       text: `The cluster has a bucket of the same name, and refuses ${location} if it is that one. A dry run cannot tell, because it writes nothing.`,

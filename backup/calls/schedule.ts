@@ -10,6 +10,7 @@ import type { Loss } from '../../protocol/status.ts'
 import { currentStatus, persistently, SLOW } from '../cluster-calls.ts'
 import { planPrune } from '../prune.ts'
 import { Repository, type RepositoryAccess } from '../repository.ts'
+import { deleteFreesRoom } from '../room.ts'
 import { isSettings, levelProblem, type Settings } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
 import { isSameLocation } from '../target.ts'
@@ -71,16 +72,25 @@ export async function plannedSchedule(
 
   const apply = async (): Promise<string[]> => {
     const schedule = { ...(await found.prepare()), ...settings, member }
+    const opened = repository ?? (await Repository.open(schedule))
+    // This comes before the first run, which writes the same probe.
+    const isVersioned =
+      isShared(found) && !settings.isAppendOnly && (await deleteFreesRoom(opened)) === false
     await persistently(() => callAdmin(client, 'backup.schedule', { schedule }, SLOW), named).catch(
       (error: CommandError) => {
         throw error.code === 'bad-request' ? refusal(error, schedule, earlier) : error
       },
     )
+    const warnings: string[] = []
     // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
-    return storeSettings(repository ?? (await Repository.open(schedule)), settings).then(
-      () => [],
-      ({ message }: Error) => [`the settings are not stored on the target yet: ${message}`],
+    await storeSettings(opened, settings).catch(({ message }: Error) =>
+      warnings.push(`the settings are not stored on the target yet: ${message}`),
     )
+    if (isVersioned)
+      warnings.push(
+        `${location} keeps deleted files as old versions, so the retention frees no room there. Give the bucket a lifecycle rule that expires noncurrent versions`,
+      )
+    return warnings
   }
   const runner = isShared(found) ? null : (memberOf(status, member ?? null) ?? status).name
   return { location, settings, runner, isFirst: before === null, losses, apply }

@@ -39,7 +39,8 @@ interface TargetKind<Credentials> {
   open(location: string, credentials: NoInfer<Credentials>, stop?: AbortSignal): Promise<Target>
 }
 
-const S3_FORM = 'an S3 target must be https://HOST/BUCKET or https://HOST/BUCKET/PREFIX'
+const S3_FORM =
+  'an S3 target must be https://HOST/BUCKET or https://BUCKET.HOST, perhaps with /PREFIX'
 
 export const TARGET_KINDS = {
   folder: kind({
@@ -57,7 +58,7 @@ export const TARGET_KINDS = {
   }),
 
   s3: kind({
-    help: 'https://HOST/BUCKET/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment',
+    help: 'https://HOST/BUCKET/PREFIX or https://BUCKET.HOST/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment',
     pattern: /^(https?|s3):/i,
     level: 4,
     isShared: true,
@@ -80,8 +81,10 @@ export const TARGET_KINDS = {
         .replace(/^s3:\/\//i, () => `${endpoint?.replace(/\/+$/, '')}/`)
         .replace(/^s3:/i, '')
       const url = /^https?:\/\//i.test(whole) && URL.canParse(whole) ? new URL(whole) : null
-      if (url && /^\/[^/]/.test(url.pathname) && url.href === url.origin + url.pathname)
-        return url.href
+      // Without a path, the host name must have the bucket, which an address or one word cannot.
+      const hasBucket =
+        url?.pathname === '/' ? /\.[a-z]/.test(url.hostname) : !url?.pathname.startsWith('//')
+      if (url && hasBucket && url.href === url.origin + url.pathname) return url.href
       throw malformed()
     },
     credentialsOf(env, stored) {

@@ -1,12 +1,17 @@
-/** Backups in an S3 bucket, by path-style requests. It never looks for credentials by itself. */
+/**
+ * Backups in an S3 bucket. It never looks for credentials by itself. An object's URL is the
+ * target's with the file's path, in path style as in host style. Only a listing must know the
+ * bucket.
+ */
 
 import { createHash } from 'node:crypto'
 import type { RequestOptions } from 'node:http'
 import aws4 from 'aws4'
 import { CommandError } from '../../base/command-error.ts'
+import { encodePath, percentEncode } from '../../objects/s3/values.ts'
 import { Element } from '../../objects/s3/xml.ts'
 import { isServing } from '../damage.ts'
-import { bucketAndPrefixOf, type Target } from '../target.ts'
+import { foldersOf, nullIfRefused, type Target } from '../target.ts'
 import { type Answer, HttpRequests, type Request, refusal } from './http.ts'
 
 /** These come with a status below 500, but say that the line has failed, not the request. */
@@ -26,8 +31,9 @@ type Sent = Omit<Request<unknown>, 'head' | 'read'>
 export class S3Target implements Target {
   readonly #url: URL
   readonly #access: S3Access
-  readonly #bucket: string
-  readonly #prefix: string
+  readonly #folders: string
+  /** The bucket's folder in the URL, or nothing if the host name has it. A listing finds out. */
+  #bucket: string | undefined
   readonly #requests: HttpRequests
   /** The files whose last read has failed. A command reads some many times, and waits only once. */
   readonly #failed = new Set<string>()
@@ -36,7 +42,7 @@ export class S3Target implements Target {
     this.#url = new URL(location)
     this.#access = access
     this.#requests = new HttpRequests(this.#url, stop)
-    ;[this.#bucket, this.#prefix] = bucketAndPrefixOf(location)
+    this.#folders = foldersOf(location)
   }
 
   async read(path: string, { isOnce = this.#failed.has(path) } = {}): Promise<Buffer | null> {
@@ -63,9 +69,27 @@ export class S3Target implements Target {
     return answer?.headers['x-amz-delete-marker'] !== 'true'
   }
 
+  /**
+   * A host name does not tell whether it begins with a bucket, so the server is asked both ways.
+   */
   async list(folder: string): Promise<Map<string, number>> {
-    const sizes = new Map<string, number>()
-    const query = `/${this.#bucket}?list-type=2&prefix=${encodeURIComponent(this.#prefix + folder)}`
+    const first = this.#folders.slice(0, this.#folders.indexOf('/') + 1)
+    let failure: unknown
+    for (const bucket of new Set(this.#bucket === undefined ? [first, ''] : [this.#bucket])) {
+      const sizes = await this.#listIn(bucket, folder).catch((error) => {
+        failure ??= error
+        return nullIfRefused(error)
+      })
+      if (sizes === null) continue
+      this.#bucket = bucket
+      return sizes
+    }
+    throw failure
+  }
+
+  async #listIn(bucket: string, folder: string): Promise<Map<string, number>> {
+    const [sizes, prefix] = [new Map<string, number>(), this.#folders.slice(bucket.length)]
+    const query = `/${encodePath(bucket.slice(0, -1))}?list-type=2&prefix=${percentEncode(prefix + folder)}`
     for (let more = ''; ; ) {
       const xml = (await this.#send('GET', query + more))?.bytes ?? Buffer.alloc(0)
       const root = await Element.parseInTurns(xml, 'ListBucketResult').catch(
@@ -74,7 +98,7 @@ export class S3Target implements Target {
         },
       )
       for (const one of root.all('Contents'))
-        sizes.set(one.required('Key').slice(this.#prefix.length), Number(one.text('Size')))
+        sizes.set(one.required('Key').slice(prefix.length), Number(one.text('Size')))
       if (root.text('IsTruncated') !== 'true') return sizes
       const token = root.text('NextContinuationToken')
       if (!token)
@@ -82,12 +106,12 @@ export class S3Target implements Target {
           'io',
           `${this.#url} must support ListObjectsV2, but sent no continuation token`,
         )
-      more = `&continuation-token=${encodeURIComponent(token)}`
+      more = `&continuation-token=${percentEncode(token)}`
     }
   }
 
   #pathOf(path: string): string {
-    return `/${this.#bucket}/${(this.#prefix + path).split('/').map(encodeURIComponent).join('/')}`
+    return `/${encodePath(this.#folders + path)}`
   }
 
   /** Returns null for an absent object. */

@@ -102,7 +102,7 @@ export class NodeBackups implements Feature {
     const ageMs = goodMs === undefined ? null : Math.abs(nowMs - goodMs)
     const ages = { ageMs, ...(others.length > 0 && { others }) }
     if (schedule === null) return ageMs === null && others.length === 0 ? {} : { backup: ages }
-    const { nextMs, endedMs, pruneFailure, readFailure, lacksRoom } = outcome
+    const { nextMs, endedMs, pruneFailure, readFailure, lacksRoom, isVersioned } = outcome
     const { clusterId, replica } = this.#parts.runtime
     const owner = replica?.committed?.configuration.members.find(
       (one) => one.memberId === schedule.member,
@@ -131,6 +131,7 @@ export class NodeBackups implements Feature {
               ...(pruneFailure && { pruneFailure }),
               ...(readFailure && { readFailure }),
               ...(lacksRoom && { lacksRoom }),
+              ...(isVersioned && { isVersioned }),
               ...(damagedFiles && { damagedFiles }),
             }),
       },

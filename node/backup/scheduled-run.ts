@@ -78,7 +78,8 @@ export async function runScheduled(
       const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
       // The next run would only send the chunks of this one again.
       if (isFull && plan.removed.length === 0) return
-      await prune(repository, plan, turn)
+      const { freedBytes, versionedBytes } = await prune(repository, plan, turn)
+      if (freedBytes + versionedBytes > 0) result.isVersioned = versionedBytes > 0 || undefined
       const left = damaged.filter((path) => !plan.unused.some(([gone]) => gone === path))
       result.readBack &&= { ...result.readBack, damaged: left }
     }

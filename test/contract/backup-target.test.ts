@@ -40,7 +40,7 @@ async function bucket(traits: Partial<MockS3> = {}) {
   const mock = Object.assign(await MockS3.start(), traits)
   const keys = { AWS_ACCESS_KEY_ID: 'dummy', AWS_SECRET_ACCESS_KEY: 'dummy', AWS_REGION: 'here' }
   return {
-    target: await scheduled(`${mock.url}/my%20home+1/`, keys),
+    target: await scheduled(`${mock.url}/my%20home+1/Bob's (é*!) 100%/`, keys),
     isVersioned: mock.isVersioned,
     withdraw: () => Object.assign(mock, { fault: () => '403 AccessDenied' }),
   }
@@ -52,6 +52,8 @@ for (const [name, lab] of Object.entries(LABS)) targetContract(name, lab).run()
 targetContract('a bucket with Object Lock', () =>
   bucket({ requiresMd5: true, isVersioned: true }),
 ).run()
+
+targetContract('a bucket in the host name', () => bucket({ isHosted: true })).run()
 
 const FAULTS = ['400 RequestTimeout', '503 SlowDown', 'reset', '500 InternalError', '408 ', '429 ']
 let requests = 0

@@ -11,6 +11,8 @@ export class MockS3 {
   readonly objects = new Map<string, Buffer>()
   url = ''
   isVersioned = false
+  /** Whether the bucket is in the host name, so that the whole path is the key. */
+  isHosted = false
   /** As with Object Lock. */
   requiresMd5 = false
   /** Returns a status and a code, such as `403 AccessDenied`, or `reset`, or nothing to go on. */
@@ -21,7 +23,12 @@ export class MockS3 {
     const server = createServer(async (request, answer) => {
       const url = new URL(`${request.url}`, mock.url)
       const [{ method = '', headers }, { objects }] = [request, mock]
-      const key = decodeURIComponent(url.pathname.split('/').slice(2).join('/'))
+      const key = decodeURIComponent(
+        url.pathname
+          .split('/')
+          .slice(mock.isHosted ? 1 : 2)
+          .join('/'),
+      )
       const body = await buffer(request).catch(() => null)
       const fault = await mock.fault(method, key)
       const fail = (text: string) =>
@@ -30,6 +37,8 @@ export class MockS3 {
           .end(`<Error><Code>${text.slice(4)}</Code></Error>`)
       if (body === null || fault === 'reset') return request.socket.destroy()
       if (typeof fault === 'string') return fail(fault)
+      // Garage checks the signature against the path as it was sent, and the signer escapes these.
+      if (/[!'()*+]/.test(url.pathname)) return fail('403 AccessDenied')
       if (key === '') return answer.end(mock.#listing(url.searchParams))
       if (method === 'GET')
         return objects.has(key) ? answer.end(objects.get(key)) : fail('404 NoSuchKey')

@@ -36,7 +36,7 @@ for (const bucket of isInstalled ? ['plain', 'vault'] : []) {
     minio ??= await withLockedBucket()
     const keys = { ...minio.credentials, region: 'us-east-1' }
     return {
-      target: new S3Target(`${minio.endpoint}/${bucket}/my%20home+${count++}`, keys),
+      target: new S3Target(`${minio.endpoint}/${bucket}/my%20home+${count++}/Bob's (é*!)`, keys),
       isVersioned: bucket === 'vault',
       withdraw: () => Object.assign(keys, { secretAccessKey: 'revoked' }),
     }

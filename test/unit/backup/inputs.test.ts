@@ -35,14 +35,16 @@ test('a target that looks remote never becomes a folder', () => {
       read('/mnt/a:b/'),
       read('s3:https://h/b/p'),
       read('s3://b/p', { ...keys, AWS_ENDPOINT_URL: 'http://h:1/' }),
+      read('https://b.s3.example.org'),
     ],
-    ['/mnt/a:b', 'https://h/b/p', 'http://h:1/b/p'],
+    ['/mnt/a:b', 'https://h/b/p', 'http://h:1/b/p', 'https://b.s3.example.org/'],
   )
   for (const given of [
     'me@nas:b',
     'sftp://h/b',
     's3://b',
     'https://h',
+    'http://127.0.0.1:9000',
     'https://a:b@h/b',
     'https://h/b?x',
   ])

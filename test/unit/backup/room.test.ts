@@ -4,8 +4,9 @@ import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PROBE_FILE } from '../../../backup/own-bucket.ts'
+import { PROBE_FILE, refuseOwnBucket } from '../../../backup/own-bucket.ts'
 import { encodeManifest, PATHS, Repository } from '../../../backup/repository.ts'
+import type { Target } from '../../../backup/target.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { CommandError } from '../../../base/command-error.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
@@ -181,6 +182,33 @@ test('a full bucket that keeps old versions costs no recent backup', async () =>
   await raft('schedule')
   await eventually('a failure', () => lab.node.status().backup?.failure)
   assert.is(mock.keys('backups/').length, 3)
+})
+
+test('a schedule says when its bucket keeps what a prune deletes', async () => {
+  for (const isVersioned of [true, false]) {
+    const mock = Object.assign(await MockS3.start(), { isVersioned })
+    const raft = (line: string) =>
+      command(`backup ${line} ${mock.url} --no-encryption --data ${lab.data}`, ENV)
+    for (const action of ['init', 'run']) await raft(action)
+    const { output } = await raft('schedule --keep 1d:1d --yes')
+    assert.is(output.includes('the retention frees no room'), isVersioned, output)
+    await eventually('a prune', () => mock.keys('backups/')[0]?.startsWith('backups/00000002'))
+    await eventually(
+      'the status',
+      async () => (await lab.raft('status')).includes('pruning frees no room') === isVersioned,
+    )
+  }
+})
+
+test('a bucket of the cluster is recognised in a host name too', async () => {
+  const db = await lab.node.client()
+  const target = {
+    write: (path, [bytes]) =>
+      db.files.put('photos', `home/${path}`, bytes as Buffer).then(() => {}),
+    remove: async () => true,
+  } as Pick<Target, 'write' | 'remove'> as Target
+  const refusal = refuseOwnBucket(db, { location: 'https://photos.s3.example.org/home', target })
+  assert.match(await refusal.then(String, String), 'is its own bucket photos')
 })
 
 test('status tells of the missing twins of a scheduled run, until one has room', async () => {

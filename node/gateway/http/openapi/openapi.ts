@@ -327,6 +327,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
           pruneFailure: TEXT,
           readFailure: TEXT,
           lacksRoom: FLAG,
+          isVersioned: FLAG,
           damagedFiles: COUNT,
         },
       ),

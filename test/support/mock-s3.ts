@@ -7,7 +7,11 @@ import { buffer } from 'node:stream/consumers'
 
 const PAGE_KEYS = 20
 
+/** The methods that damage one object. */
+export const S3_DAMAGES = ['damage', 'makeUnreadable'] as const
+
 export class MockS3 {
+  readonly #unreadable = new WeakSet<Buffer>()
   readonly objects = new Map<string, Buffer>()
   url = ''
   isVersioned = false
@@ -40,6 +44,8 @@ export class MockS3 {
       // Garage checks the signature against the path as it was sent, and the signer escapes these.
       if (/[!'()*+]/.test(url.pathname)) return fail('403 AccessDenied')
       if (key === '') return answer.end(mock.#listing(url.searchParams))
+      if (method === 'GET' && mock.#unreadable.has(objects.get(key) as Buffer))
+        return fail('403 InvalidObjectState')
       if (method === 'GET')
         return objects.has(key) ? answer.end(objects.get(key)) : fail('404 NoSuchKey')
       if (method === 'DELETE') {
@@ -70,6 +76,11 @@ export class MockS3 {
   damage(key = ''): void {
     const bytes = this.objects.get(key) as Buffer
     bytes.writeUInt8(bytes.readUInt8(20) ^ 1, 20)
+  }
+
+  /** Each read of the object fails, until it is written anew. */
+  makeUnreadable(key = ''): void {
+    this.#unreadable.add(this.objects.get(key) as Buffer)
   }
 
   #listing(query: URLSearchParams): string {

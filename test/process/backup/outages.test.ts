@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { S3_DAMAGES } from '../../support/mock-s3.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
 import { eventually, TOPIC } from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
@@ -119,15 +120,16 @@ test('Ctrl-C releases the hold of a run', async () => {
   await eventually('no chunks', () => chunkFilesOf(site.cluster.n(1)).length === 0)
 })
 
-test('a scheduled run heals changed bytes', async () => {
-  const site = await prepared()
-  await site.schedule(`backup schedule T ${SETTINGS}`)
-  for (const key of [...site.s3.keys('chunks/').slice(3, 6), site.s3.keys('states/').at(-1)])
-    site.s3.damage(key)
-  await site.run('backup verify T', 1)
-  await site.schedule(`backup schedule T ${SETTINGS}`)
-  assert.match(await site.run('backup verify T'), 'OK 2 backups and 12 chunks')
-})
+for (const how of S3_DAMAGES)
+  test(`a scheduled run heals files: ${how}`, async () => {
+    const site = await prepared()
+    await site.schedule(`backup schedule T ${SETTINGS}`)
+    for (const key of [...site.s3.keys('chunks/').slice(3, 6), site.s3.keys('states/').at(-1)])
+      site.s3[how](key)
+    await site.run('backup verify T', 1)
+    await site.schedule(`backup schedule T ${SETTINGS}`)
+    assert.match(await site.run('backup verify T'), 'OK 2 backups and 12 chunks')
+  })
 
 test('no prune takes the whole backup before one that was found damaged', async () => {
   const site = await prepared()

@@ -23,7 +23,7 @@ import { createNode } from '../../../node/node.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
 import { Counter } from '../../support/counter.ts'
-import { MockS3 } from '../../support/mock-s3.ts'
+import { MockS3, S3_DAMAGES } from '../../support/mock-s3.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 import { eventually } from '../../support/wait.ts'
 
@@ -155,25 +155,26 @@ test('a hand-written machine is cloned only for snapshots, so its backups are wh
   await site.verify()
 })
 
-test('a run repairs lost and damaged segments, also for the backup before', async () => {
-  const site = await start()
-  await site.fill(200)
-  const segments = await site.repository.segmentsOf(await site.backUp())
-  const [lost, damaged] = segments
-    .slice(segments.length >> 1)
-    .map(({ id }) => site.s3.keys('segments/').find((path) => path.endsWith(id)))
-  for (const path of withTwin(`${lost}`)) site.s3.objects.delete(path)
-  for (const path of withTwin(`${damaged}`)) site.s3.damage(path)
-  assert.match(await site.verify().then(String, String), 'is missing')
-  await site.backUp()
-  await site.verify()
+for (const how of S3_DAMAGES)
+  test(`a run repairs lost and damaged segments, also for the backup before: ${how}`, async () => {
+    const site = await start()
+    await site.fill(200)
+    const segments = await site.repository.segmentsOf(await site.backUp())
+    const [lost, damaged] = segments
+      .slice(segments.length >> 1)
+      .map(({ id }) => site.s3.keys('segments/').find((path) => path.endsWith(id)))
+    for (const path of withTwin(`${lost}`)) site.s3.objects.delete(path)
+    for (const path of withTwin(`${damaged}`)) site.s3[how](path)
+    assert.match(await site.verify().then(String, String), 'is missing')
+    await site.backUp()
+    await site.verify()
 
-  site.s3.damage(damaged)
-  site.s3.fault = (method, path) => method === 'PUT' && path === damaged && '403 AccessDenied'
-  await site.repository.stateOf(await site.backUp()).blobs()
-  for (const path of site.s3.keys('states/')) site.s3.damage(path)
-  await site.repository.stateOf(await site.backUp()).blobs()
-})
+    site.s3[how](damaged)
+    site.s3.fault = (method, path) => method === 'PUT' && path === damaged && '403 AccessDenied'
+    await site.repository.stateOf(await site.backUp()).blobs()
+    for (const path of site.s3.keys('states/')) site.s3[how](path)
+    await site.repository.stateOf(await site.backUp()).blobs()
+  })
 
 for (const folder of ['segments/', 'states/', 'backups/'])
   test(`without locks, a run is whole after a prune or a rival before its ${folder}`, async () => {

@@ -1,7 +1,9 @@
 /** The writes with which a node gives the functions new keys (node/functions/rekeying.ts). */
+
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'
-import { decodeRecordText, FUNCTIONS_PREFIX, openWithAny, sealRecord } from './store/record.ts'
+import { FUNCTIONS_PREFIX } from '../protocol/app-storage.ts'
+import { decodeRecordText, openWithAny, sealRecord } from './store/record.ts'
 import { functionKeys } from './store/versions.ts'
 import { isFunctionUser, usersOf } from './workerd/account.ts'
 

@@ -2,6 +2,8 @@
  * Sums up the objects, disks and zones for `status`. It reads counters only, so its cost does not
  * grow with the data.
  */
+
+import { APP_BUCKETS_START } from '../protocol/app-storage.ts'
 import type {
   DiskStatus,
   NodeStatus,
@@ -10,6 +12,7 @@ import type {
   ZoneStatus,
 } from '../protocol/status.ts'
 import { catalogBytesMax, crampedOf, isQuorumCramped } from './admission.ts'
+import { bucketsOf } from './app-buckets.ts'
 import type { Catalog, HolderSet } from './catalog/catalog.ts'
 import { KEYS } from './catalog/records.ts'
 import { type Layout, layoutOf, reachableIds, takesChunks } from './chunks/placement.ts'
@@ -39,8 +42,16 @@ export function healthOf(
   if (catalog.store === null) return zones.length > 0 ? { zones } : {}
   const disks = disksOf(layout, catalog, sight)
   const blocked = bucketsWithoutZone(layout, catalog)
+  const apps = bucketsOf(catalog, APP_BUCKETS_START).filter(({ appPart }) => appPart)
   const objects = {
     ...copiesOf(layout, catalog),
+    ...(apps.length > 0 && {
+      ofApps: {
+        buckets: apps.length,
+        objects: sumOf(apps, (one) => one.objects ?? 0),
+        bytes: sumOf(apps, (one) => one.bytes ?? 0),
+      },
+    }),
     ...(repair && { repair }),
     ...(isListing &&
       (catalog.store.isHeld || catalog.store.keepsFound) && { isListingChunks: true }),

@@ -140,6 +140,8 @@ export interface HostSettings {
   /** The setting `restore-points`, or null if the cluster has none. */
   readonly restorePoints: string | null
   readonly pointsPercent: number
+  /** Whether the setting `access` is `strict`. */
+  readonly isStrict?: boolean
 }
 
 /** A snapshot file that is made while it is read. */
@@ -210,6 +212,8 @@ export interface Caller {
   readonly name?: string
   /** Returns the caller's rights in this node's applied state. */
   rights(): ObjectRights
+  /** Whether it is an administrator in this node's applied state. */
+  readonly isAdmin?: () => boolean
   /**
    * Puts an operation into a named user's envelope. Any other caller's rights are checked before
    * the write.

@@ -7,6 +7,7 @@ import { invariant } from '../base/pure/assert.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
 import { admitChange, admitData, refuseHopeless, requireBlobSize } from './admission.ts'
+import { bucketsOf, guardAppStorage } from './app-buckets.ts'
 import type { Catalog, StoredObject } from './catalog/catalog.ts'
 import {
   type BlobFields,
@@ -134,8 +135,8 @@ export class ObjectStore {
   async buckets(caller: Caller): Promise<BucketInfo[]> {
     await this.catchUp()
     const { read } = caller.rights()
-    const visible = (await this.host.read((catalog) => catalog.buckets())).filter(({ name }) =>
-      touches(read, name),
+    const visible = await this.host.read((catalog) =>
+      bucketsOf(catalog).filter(({ name }) => touches(read, name)),
     )
     // The counts and prefixes would tell of objects outside a grant on a prefix.
     return visible.map((one) => {
@@ -270,6 +271,7 @@ export class ObjectStore {
     }
     if ('bucket' in change && !isBucketName(change.bucket)) throw errorOfOutcome('NoSuchBucket')
     if (!isChange(change)) throw errorOfOutcome('malformed')
+    await guardAppStorage(this.host, caller, change)
     const admitted = await this.#admit(change)
     if (admitted === null) return ['share-full']
     const needsZones = 'zones' in admitted

@@ -122,6 +122,9 @@ export function staleHeadersOf(stale: Staleness | null | undefined): Record<stri
 /** The objects that a caller may read and write, as prefixes of `bucket/key` in packed UTF-8. */
 export type ObjectRights = Readonly<Record<'read' | 'write', readonly string[]>>
 
+/** The state of one app, such as its databases, or the large assets of all apps. */
+export type AppPart = 'state' | 'assets'
+
 export interface BucketInfo extends BucketLimits {
   readonly name: string
   readonly createdMs: number
@@ -129,6 +132,8 @@ export interface BucketInfo extends BucketLimits {
   readonly isPublic: boolean
   /** The prefixes under which anybody may read. It is absent if there are none. */
   readonly publicPrefixes?: readonly string[]
+  /** What apps keep in it. It is absent for an ordinary bucket, and on nodes before 0.7.0. */
+  readonly appPart?: AppPart
   /** These two are null for a caller that may read only a part of the bucket. */
   readonly objects: number | null
   readonly bytes: number | null

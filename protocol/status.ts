@@ -159,6 +159,8 @@ export interface ObjectsStatus {
   readonly objects: number
   /** The size of all objects. */
   readonly bytes: number
+  /** How much of these three is in the buckets of apps. It is absent if there are none. */
+  readonly ofApps?: { readonly buckets: number; readonly objects: number; readonly bytes: number }
   /** The size of the small objects that are stored in the replicated state, and need no chunks. */
   readonly inlineBytes: number
   /**

@@ -1,20 +1,21 @@
 /** The parts of an export that an app has among the keys: settings, code, assets and KV. */
+
 import { isUtf8 } from 'node:buffer'
 import { CommandError } from '../../base/command-error.ts'
 import { decodeJsonObject } from '../../base/json.ts'
 import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
 import type { LoadBlob } from '../../functions/bindings/blob-cache.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
-import { ASSETS_BUCKET, findBlob, missingText } from '../../functions/store/blobs.ts'
+import { findBlob, missingText } from '../../functions/store/blobs.ts'
 import {
   decodeRecordText,
   engineOf,
-  FUNCTIONS_PREFIX,
   type FunctionRecord,
   nameIn,
   openWithAny,
 } from '../../functions/store/record.ts'
 import { type Source, unpackSource } from '../../functions/store/source.ts'
+import { ASSETS_BUCKET, FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { keyText } from '../user-keys.ts'
 import { failedPart, filePart, type Part } from './part.ts'
 import type { Spool } from './spool.ts'

@@ -14,8 +14,8 @@ import { setImmediate } from 'node:timers/promises'
 import { CommandError } from '../../base/command-error.ts'
 import { isSystemError } from '../../base/files/system-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
-import { ASSETS_BUCKET, holdsBlob } from '../../functions/store/blobs.ts'
 import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
+import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
 import type { Exported } from '../calls/types.ts'
 import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
@@ -132,7 +132,7 @@ async function planOf(
       if (bucket !== ASSETS_BUCKET) yield filePart(`buckets/${bucket}/`, () => [])
       // The assets of an app's present version are in its folder, under their own names.
       for (const [key, object] of files.list(bucket))
-        if (!holdsBlob(bucket, key) || !apps.get(key.split('/', 1)[0] as string))
+        if (appPartAt(bucket, key) !== 'assets' || !apps.get(key.split('/', 1)[0] as string))
           yield files.partOf(`buckets/${bucket}/${key}`, object)
     }
   }

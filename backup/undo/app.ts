@@ -22,7 +22,6 @@ import {
 import { StillRunningError, untilStopped } from '../../functions/deploy/stopping.ts'
 import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
 import {
-  ASSETS_BUCKET,
   blobsPrefix,
   fileKey,
   filesPrefix,
@@ -50,6 +49,7 @@ import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { isDatabaseFile } from '../../objects/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import type { ObjectPath } from '../../options/object-paths.ts'
+import { ASSETS_BUCKET } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import { persistently } from '../cluster-calls.ts'
 import { NoPointError } from '../safety-point.ts'

@@ -1,8 +1,8 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
 
 import type { Step } from '../../client/client.ts'
-import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { itemBytes } from '../../node/state/kv/key-operations.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'

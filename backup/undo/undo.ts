@@ -10,6 +10,7 @@ import { stoppedText } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { pathOf } from '../../options/object-paths.ts'
+import { appPartAt } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { BEFORE_UNDO, type UndoResult } from '../../protocol/undo.ts'
@@ -58,7 +59,7 @@ export async function runUndo(
 async function refuseAppState(access: Access, path: string): Promise<void> {
   const { bucket, key } = pathOf(path)
   const name = (await functionNames(access)).find((one) => bucketOf(one) === bucket)
-  if (name === undefined || key.startsWith(R2_PREFIX)) return
+  if (name === undefined || appPartAt(bucket, key) === null) return
   throw new CommandError(
     'unsafe',
     `${bucket} holds the state of the function ${name}, which must be restored whole`,
@@ -154,7 +155,14 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
     throw new CommandError(
       'not-found',
       `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
-      joined(['Check the spelling.', ...remedy, ...(noun === 'point' ? [IN_BACKUPS] : [])], '\n'),
+      joined(
+        [
+          `Check the spelling. What was written after that time is not in this ${noun}.`,
+          ...remedy,
+          ...(noun === 'point' ? [IN_BACKUPS] : []),
+        ],
+        '\n',
+      ),
     )
   const plan = [
     `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,

@@ -1,10 +1,11 @@
 /** What an undo is to restore, and the command that would do the same. */
+
 import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { checkName } from '../../functions/build/names.ts'
-import { FUNCTIONS_PREFIX } from '../../functions/store/record.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { pathOf } from '../../options/object-paths.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 
 /** With this value, `--from` means the target of the schedule. */
 export const SCHEDULED = 'backup'
@@ -42,7 +43,11 @@ export function checkWanted({ kind, from, to, isExact }: Wanted): void {
 }
 
 /** Returns the command for the same undo from the point or backup of this number, or the newest. */
-export function commandAt(wanted: Wanted, id: number | null, moreFlags: Flags = {}): Text {
+export function commandAt(
+  wanted: Pick<Wanted, 'kind' | 'from' | 'to'> & Partial<Wanted>,
+  id: number | null,
+  moreFlags: Flags = {},
+): Text {
   const { kind, from, to } = wanted
   const all: Flags = {
     to: to !== from && to,

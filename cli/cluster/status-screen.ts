@@ -150,7 +150,7 @@ function facts(status: NodeStatus, look: Look): string[] {
       log: `${firstIndex}..${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}${hash}`,
     }),
     ...(objects !== null && {
-      objects: `${counted(objects.objects, 'object')} in ${counted(objects.buckets, 'bucket')}, ${sizeText(objects.bytes)}: ${survivalText(objects)}`,
+      objects: `${counted(objects.objects, 'object')} in ${counted(objects.buckets, 'bucket')}, ${sizeText(objects.bytes)}${objects.ofApps ? ` (${sizeText(objects.ofApps.bytes)} of apps)` : ''}: ${survivalText(objects)}`,
       ...(status.s3Url !== undefined && { s3: status.s3Url }),
       ...(room !== null && { room }),
     }),

@@ -7,6 +7,7 @@
  * An asset's key ends with its SHA-256, so it needs no name here. Every release that knows the
  * trailer passes over what precedes it, and restores the state alone.
  */
+
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { Text } from '../../base/pure/advice.ts'
@@ -14,12 +15,13 @@ import { counted } from '../../base/pure/amounts.ts'
 import type { Client } from '../../client/client.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { ASSETS_BUCKET, holdsBlob, idOfBlob } from '../../functions/store/blobs.ts'
+import { idOfBlob } from '../../functions/store/blobs.ts'
 import { readFileOrFail } from '../../functions/store/readable-file.ts'
 import { featureLevelOf } from '../../node/members/feature-level.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { type Catalog, decodeObject } from '../../objects/catalog/catalog.ts'
 import { type Chunk, chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { TRAILER_BYTES } from '../../protocol/etcd/snapshot-trailer.ts'
 import { restoreChunks } from '../backup/restore-chunks.ts'
@@ -90,7 +92,8 @@ async function listAssets(client: Client): Promise<Asset[]> {
   const assets: Asset[] = []
   try {
     for await (const one of client.files.list(ASSETS_BUCKET))
-      if (holdsBlob(ASSETS_BUCKET, one.key) && one.size <= ASSET_BYTES_MAX) assets.push(one)
+      if (appPartAt(ASSETS_BUCKET, one.key) === 'assets' && one.size <= ASSET_BYTES_MAX)
+        assets.push(one)
   } catch (error) {
     if ((error as RaftError).code !== 'not-found') throw error
   }
@@ -165,7 +168,7 @@ function assetsIn(
   return Array.from(catalog.table.scan(prefix), (row) => {
     const { size, extents } = decodeObject(row.value)
     return { key: row.key.slice(prefix.length), size, chunks: extents.flatMap(chunksOfExtent) }
-  }).filter(({ key, chunks }) => holdsBlob(ASSETS_BUCKET, key) && chunks.length > 0)
+  }).filter(({ key, chunks }) => appPartAt(ASSETS_BUCKET, key) === 'assets' && chunks.length > 0)
 }
 
 /** Returns where each asset begins in the file, by its SHA-256. The trailer begins with zeros. */

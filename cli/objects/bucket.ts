@@ -7,7 +7,8 @@ import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
-import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
+import { appPartAt } from '../../protocol/app-storage.ts'
+import { R2_PREFIX } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,
@@ -45,8 +46,9 @@ export const list: Run = suggestingStale((invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets.list', {})
     const isLimited = buckets.some((one) => limitsText(one) !== 'none')
-    const rows = buckets.map(
-      ({ name, objects, bytes, isPublic, publicPrefixes, createdMs, ...limits }) => [
+    const ordered = buckets.toSorted((a, b) => Number('appPart' in a) - Number('appPart' in b))
+    const rows = ordered.map(
+      ({ name, objects, bytes, isPublic, publicPrefixes, createdMs, appPart, ...limits }) => [
         name,
         `${objects ?? '-'}`,
         bytes === null ? '-' : sizeText(bytes),
@@ -57,20 +59,13 @@ export const list: Run = suggestingStale((invocation) =>
             : 'private',
         timeText(createdMs),
         ...(isLimited ? [limitsText(limits)] : []),
+        ...(appPart ? [appPart === 'state' ? "an app's data" : "apps' assets"] : []),
       ],
     )
-    return report(
-      invocation,
-      { buckets },
-      rows.length === 0
-        ? [
-            advice`There are no buckets that you may read. Create one with: ${onCluster('bucket create NAME')}`,
-          ]
-        : alignedLines(
-            ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])],
-            rows,
-          ),
-    )
+    const heads = ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])]
+    if (buckets.some(({ appPart }) => appPart)) heads.push('USED FOR')
+    const none = advice`There are no buckets that you may read. Create one with: ${onCluster('bucket create NAME')}`
+    return report(invocation, { buckets }, rows.length === 0 ? [none] : alignedLines(heads, rows))
   }),
 )
 
@@ -96,7 +91,7 @@ export function setPublic(isPublic: boolean): Run {
       markDone(invocation, `${pathText(path)} is private, except for objects with a public ACL`)
       return closeObjects(client, path)
     })
-    const isLimited = bucket.startsWith(APP_BUCKET_PREFIX) && !prefix.startsWith(R2_PREFIX)
+    const isLimited = appPartAt(bucket, prefix) === 'state'
     const value = { bucket, ...(prefix && { prefix }), isPublic, ...(endsAcls && { closed }) }
     const acls = endsAcls
       ? `Objects that have lost the ACL public-read: ${closed}.`

@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, ReadOptions, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import type { HostPorts } from '../../protocol/host-answers.ts'
 import {
   type Entrance,
@@ -23,7 +24,6 @@ import { pageUrls } from '../store/page-urls.ts'
 import {
   decodeRecordText,
   engineOf,
-  FUNCTIONS_PREFIX,
   type FunctionRecord,
   keyOf,
   nameIn,

@@ -1,7 +1,8 @@
 /** What the host does while its node reaches no majority. */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
-import { FUNCTIONS_PREFIX } from '../store/record.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { type Access, confirmAccess, grantLease } from './access.ts'
 
 const RETRY_MS = 250

@@ -3,8 +3,8 @@
  * key attached to its lease.
  */
 
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
-import { FUNCTIONS_PREFIX } from '../store/record.ts'
 import type { Access } from './access.ts'
 
 export interface Presence {

@@ -2,17 +2,13 @@
  * Runs a function's cron schedules and its watch of keys. The host (`raft-p2p serve`) runs them, so
  * they can wake a stopped function.
  */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Clock, SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
 import type { Client } from '../../client/node.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import type { FunctionEvent } from '../messages.ts'
-import {
-  decodeRecordText,
-  FUNCTIONS_PREFIX,
-  type FunctionRecord,
-  keyOf,
-  scheduleNameOf,
-} from '../store/record.ts'
+import { decodeRecordText, type FunctionRecord, keyOf, scheduleNameOf } from '../store/record.ts'
 
 export interface TriggerParts {
   readonly client: Client

@@ -6,15 +6,17 @@
  * the unused file F, and its request is delayed. The next deploy, on n2, needs F again and finds it
  * stored. It gives F a new version, and n1's delete, which names the old one, is refused.
  */
+
 import { hash } from 'node:crypto'
 import { inParallel } from '../../base/in-parallel.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { askRepeatedly, listPages, versionOf } from '../../client/files/requests.ts'
+import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Access } from '../host/access.ts'
 import { hostsOf } from '../host/presence.ts'
-import { ASSETS_BUCKET, type BlobId, fileKey, filesPrefix, holdsBlob } from './blobs.ts'
+import { type BlobId, fileKey, filesPrefix } from './blobs.ts'
 
 export interface Upload extends BlobId {
   /** It reads the bytes anew at each call. */
@@ -91,7 +93,9 @@ export async function deleteFilesExcept(
   const query = { bucket, prefix: filesPrefix(name), listsVersions: true }
   try {
     for await (const { files } of listPages((page) => askRepeatedly(client, 'list', page), query)) {
-      const unused = files.filter(({ key }) => holdsBlob(bucket, key) && !kept.has(key))
+      const unused = files.filter(
+        ({ key }) => appPartAt(bucket, key) === 'assets' && !kept.has(key),
+      )
       if (unused.length === 0) continue
       await requireLock()
       const keys = unused.map(({ key }) => key)

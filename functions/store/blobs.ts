@@ -4,8 +4,10 @@
  * file of the object store (blob-files.ts). The record names only the hash. So a blob can move
  * between the two, and a client with a write token can destroy it but cannot replace it.
  */
+
 import { createHash } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
+import { ASSETS_BUCKET, FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { readFileOrFail, UnreadableFile } from './readable-file.ts'
 
 export interface BlobId {
@@ -23,14 +25,11 @@ export interface BlobPlaces {
 
 /** Small enough not to hold up other writes in the log. */
 export const CHUNK_BYTES = 256 * 1024
-/** No app's own bucket has this name, because those begin with `fn-`. */
-export const ASSETS_BUCKET = 'fn.assets'
 /** The object store would keep a file of up to this size in the state too. */
 const INLINE_BYTES_MAX = 16 * 1024
-const FILE_KEY = /^[^/]+\/[\da-f]{64}$/
 
 export function blobsPrefix(name: string): string {
-  return `functions/${name}/blobs/`
+  return `${FUNCTIONS_PREFIX}${name}/blobs/`
 }
 
 export function idOfBlob(bytes: Uint8Array): BlobId {
@@ -52,11 +51,6 @@ export function filesPrefix(name: string): string {
 
 export function fileKey(name: string, { hash }: BlobId): string {
   return filesPrefix(name) + hash
-}
-
-/** A user may have had a bucket of that name before, whose other files must be left alone. */
-export function holdsBlob(bucket: string, key: string): boolean {
-  return bucket === ASSETS_BUCKET && FILE_KEY.test(key)
 }
 
 /** Rejects if the blob is gone, or cannot be read now. */

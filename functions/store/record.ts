@@ -9,6 +9,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { storedCommand } from '../../protocol/advice.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
@@ -139,7 +140,6 @@ export interface FunctionRecord {
 }
 
 /** The prefix of all keys that belong to functions. */
-export const FUNCTIONS_PREFIX = 'functions/'
 /**
  * The most code that a record holds inline. It leaves room for the other fields in a value of 1
  * MiB.

@@ -9,6 +9,7 @@ import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { ReadOptions } from '../../client/client.ts'
 import type { Held } from '../../client/coordination/locks.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
@@ -16,7 +17,6 @@ import type { Upload } from './blob-files.ts'
 import type { BlobId } from './blobs.ts'
 import {
   decodeRecordText,
-  FUNCTIONS_PREFIX,
   type FunctionRecord,
   keyOf,
   keyOfPending,
@@ -303,7 +303,7 @@ export async function storedAt(
 }
 
 export async function functionNames(
-  { client }: Access,
+  { client }: Pick<Access, 'client'>,
   reading: ReadOptions = {},
 ): Promise<string[]> {
   const names: (string | null)[] = []

@@ -24,6 +24,7 @@ export function callerOf(user: User): Caller {
   return {
     name: user.name,
     rights: () => user.objectRights ?? ANONYMOUS.rights(),
+    isAdmin: () => user.rank === 'root',
     enclose: (operation) => user.enclose(operation),
   }
 }

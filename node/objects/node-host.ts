@@ -19,6 +19,7 @@ import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Staleness } from '../../protocol/objects.ts'
 import { type Consistency, errorBody } from '../../protocol/protocol.ts'
 import { SessionWriter } from '../gateway/requests/session-writer.ts'
+import { accessSettingOf } from '../local/node-access.ts'
 import { featureLevelOf, POSTS_LEVEL } from '../members/feature-level.ts'
 import { type PeerIdentity, peerIdOf } from '../raft/types.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -113,6 +114,7 @@ export class NodeHost implements Host {
       scrubIntervalMs: options.scrubIntervalMs,
       restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,
       pointsPercent: Number(settings.restorePointsShare ?? options.restorePointsShare),
+      isStrict: accessSettingOf(runtime, options) === 'strict',
     }
   }
 

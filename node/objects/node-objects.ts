@@ -222,9 +222,11 @@ export class NodeObjects implements Feature {
       store: this.#store,
       caller:
         user === undefined
-          ? { rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }) }
+          ? {
+              rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }),
+              isAdmin: () => role() === 'admin',
+            }
           : callerOf(user),
-      isAdmin: () => (user === undefined ? role() === 'admin' : user.rank === 'root'),
       // A user that is known by its address or certificate has no credentials to exchange.
       ownName: () => (user?.rank && user.generation > BY_NAME_OR_WRITER ? user.name : null),
       memberIdOf: (text) => this.#memberIdOf(text),

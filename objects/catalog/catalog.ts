@@ -92,8 +92,8 @@ export class Catalog {
     return this.#shared(KEYS.member(id)) ?? NO_RECORD
   }
 
-  buckets(): BucketInfo[] {
-    return Array.from(this.table.scan(KEYS.bucket('')), ({ key, value }) => {
+  buckets(prefix = ''): BucketInfo[] {
+    return Array.from(this.table.scan(KEYS.bucket(prefix)), ({ key, value }) => {
       const bucket = headOf<Bucket>(value)
       const { createdMs, isPublic = false, publicPrefixes = [] } = bucket
       const { count, bytes } = this.counter(KEYS.usage(key.slice(1)))

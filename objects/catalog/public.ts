@@ -1,5 +1,6 @@
-/** Decides what a caller without credentials may read. Pure. */
-import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
+/** Decides what a caller without credentials may read, and which objects are an app's. Pure. */
+import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
+import { APP_BUCKET_PREFIX, type AppPart } from '../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
 import type { ObjectPath } from './objects.ts'
 import { type BucketSettings, KEYS } from './records.ts'
@@ -38,7 +39,7 @@ export function publicPrefixOf(settings: BucketSettings | null, key: string): st
  * because an ordinary one may be called `fn-docs` too.
  */
 export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): boolean {
-  if (!bucket.startsWith(APP_BUCKET_PREFIX) || key.startsWith(R2_PREFIX)) return false
+  if (appPartAt(bucket, key) !== 'state') return false
   return WORKERD_PREFIXES.some((prefix) => {
     const [first] = catalog.table.scan(KEYS.object(bucket, prefix))
     return first !== undefined
@@ -49,6 +50,13 @@ export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): bo
 export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   if (!path.bucket.startsWith(APP_BUCKET_PREFIX)) return false
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
+}
+
+/** The key '' stands for the bucket as a whole. */
+export function appPartOf(catalog: Catalog, path: ObjectPath): AppPart | null {
+  if (path.bucket === ASSETS_BUCKET && path.key === '') return 'assets'
+  const part = appPartAt(path.bucket, path.key)
+  return part !== 'state' || isAppState(catalog, path) ? part : null
 }
 
 export function isDatabaseFile(key: string): boolean {

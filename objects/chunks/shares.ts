@@ -2,7 +2,7 @@
  * Limits the transfers of a node, each of which holds a chunk in memory. Anonymous callers, users,
  * and the state of apps each have a pool, so that none can keep another out.
  */
-import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
+import { appPartAt } from '../../protocol/app-storage.ts'
 import type { ObjectPath } from '../catalog/objects.ts'
 import { ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
@@ -20,7 +20,7 @@ export const NODE_SHARE: Share = { pool: 'apps', owner: '' }
 
 /** An app's visitors can pause its R2 objects, so those count as a user's. */
 export function shareOf(caller: Caller, { bucket, key }: ObjectPath): Share {
-  const isState = bucket.startsWith(APP_BUCKET_PREFIX) && !key.startsWith(R2_PREFIX)
+  const isState = appPartAt(bucket, key) === 'state'
   return {
     pool: caller === ANONYMOUS ? 'anonymous callers' : isState ? 'apps' : 'users',
     owner: caller.name ?? '',

@@ -47,8 +47,6 @@ const QUEUED_MAX = 32
 export interface SessionParts {
   readonly store: ObjectStore
   readonly caller: Caller
-  /** Whether the client is an administrator in this node's applied state. */
-  readonly isAdmin: () => boolean
   /** Returns the user whose S3 keys the caller may read without being an administrator. */
   readonly ownName?: () => string | null
   /** Throws ObjectError unless the text names exactly one member. */
@@ -123,9 +121,10 @@ export class FileSession {
   }
 
   async #requireAdmin(request: FileRequest): Promise<void> {
-    const { store, isAdmin, ownName } = this.#parts
+    const { store, caller, ownName } = this.#parts
     await store.host.catchUp()
-    if (isAdmin() || (request.type === 'credentials' && request.user === ownName?.())) return
+    if (caller.isAdmin?.() || (request.type === 'credentials' && request.user === ownName?.()))
+      return
     throw new ObjectError(
       'AccessDenied',
       'this needs the admin role; connect with the topic or the admin token',

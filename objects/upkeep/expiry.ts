@@ -3,6 +3,7 @@ import type { Catalog } from '../catalog/catalog.ts'
 import type { Change } from '../catalog/changes.ts'
 import { listObjects, listUploads, type Page } from '../catalog/listing.ts'
 import type { ObjectPath } from '../catalog/objects.ts'
+import { appPartOf } from '../catalog/public.ts'
 import {
   type Content,
   KEYS,
@@ -59,6 +60,8 @@ export class Expiry {
               hasTags(catalog, { bucket, key: one.key }, rule.tags),
           ),
         )
+        // A rule without a prefix is meant for an app's R2 objects, and not for its databases.
+        .filter(({ key }) => appPartOf(catalog, { bucket, key }) === null)
         .map(({ key, version }) => ({ key, condition: { version } }))
       return { changes: objects.length === 0 ? [] : [{ type: 'delete', bucket, objects }], next }
     })

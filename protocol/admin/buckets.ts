@@ -26,6 +26,7 @@ import {
   WHOLE,
   whole,
   withDefault,
+  words,
 } from './fields.ts'
 import { BUCKET, KEY, KEY_PART, READING } from './object-fields.ts'
 import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
@@ -38,6 +39,7 @@ const LIMITS = {
   staleReads: optional(FLAG),
 }
 const BUCKET_INFO: Field<BucketInfo> = object<BucketInfo>({
+  appPart: optional(words(['state', 'assets'])),
   name: TEXT,
   createdMs: WHOLE,
   isPublic: FLAG,

@@ -8,6 +8,7 @@ import { plain } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { CHECK_FILES, diskState, objectsOf, survivalText } from '../../diagnosis/objects.ts'
+import type { BucketInfo } from '../../protocol/objects.ts'
 import type { NodeStatus, ObjectsStatus } from '../../protocol/status.ts'
 import { BucketFiles } from './bucket-files.tsx'
 import { Card, Command, Figures, numberText, Problem, Table, timeText } from './elements.tsx'
@@ -64,7 +65,7 @@ function BucketList({ store, cluster, status }: Props) {
       { signal },
     ),
   )
-  const rows = value?.map(({ name, objects, bytes, isPublic, publicPrefixes, createdMs }) => [
+  const rowOf = ({ name, objects, bytes, isPublic, publicPrefixes, createdMs }: BucketInfo) => [
     <button
       key="name"
       class="name"
@@ -82,15 +83,17 @@ function BucketList({ store, cluster, status }: Props) {
       'private'
     ),
     timeText(createdMs),
-  ])
+  ]
+  const heads = ['Name', 'Objects', 'Size', 'Reads', 'Created']
+  const ofApps = value?.filter(({ appPart }) => appPart) ?? []
   const info = value?.find(({ name }) => name === chosen)
   return (
     <>
       <Card title="Buckets" aside={status.s3Url && `S3 on ${status.name}: ${status.s3Url}`}>
         <Problem text={problem} />
         <Table
-          heads={['Name', 'Objects', 'Size', 'Reads', 'Created']}
-          rows={rows}
+          heads={heads}
+          rows={value?.filter(({ appPart }) => !appPart).map(rowOf)}
           empty={
             <>
               None. Create one with <Command text="raft-p2p bucket create photos" />
@@ -103,6 +106,11 @@ function BucketList({ store, cluster, status }: Props) {
           </div>
         )}
       </Card>
+      {ofApps.length > 0 && (
+        <Card title="Buckets of apps" aside="their databases, R2 objects and large assets">
+          <Table heads={heads} rows={ofApps.map(rowOf)} empty="" />
+        </Card>
+      )}
       {info && <BucketFiles key={chosen} {...{ store, cluster, info }} />}
     </>
   )

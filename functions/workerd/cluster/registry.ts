@@ -2,9 +2,10 @@
  * The list of the running instances of stateful functions. Each is a key under its host's lease,
  * and its address is unique in the cluster.
  */
+
 import type { Client } from '../../../client/client.ts'
+import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
 import { decrypt, encrypt } from '../../store/cipher.ts'
-import { FUNCTIONS_PREFIX } from '../../store/record.ts'
 
 /**
  * The stages of an instance, in their order. `drained` takes no new request, and `left` has handed

@@ -1,6 +1,7 @@
 /** With strict access, only administrators write the keys in which apps are stored. */
 
 import { advice, onMachine } from '../../../base/pure/advice.ts'
+import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
 import { compareBytes } from '../../../protocol/bytes.ts'
 import {
   decodeEtcdRequest,
@@ -19,7 +20,7 @@ import {
   rangeOf,
 } from '../../../protocol/protocol.ts'
 
-const APP_KEYS = rangeOf(Buffer.from('functions/'))
+const APP_KEYS = rangeOf(Buffer.from(FUNCTIONS_PREFIX))
 const REFUSAL = errorBody(
   'unauthorised',
   advice`with strict access, a change of keys under functions/ needs the admin token: ${onMachine('a member', 'token --role admin')}`,

@@ -1,7 +1,9 @@
 /** Decides which operations may use the reserve of a full state (../state-quota.ts). Pure. */
+
 import type { Catalog } from '../../../objects/catalog/catalog.ts'
 import { decodeChange } from '../../../objects/catalog/changes.ts'
 import { isAppState, isInstanceRecord } from '../../../objects/catalog/public.ts'
+import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
 import { startsWith } from '../../../protocol/bytes.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import type { Operation, TransactionStep } from '../../../protocol/protocol.ts'
@@ -14,7 +16,7 @@ import type { Keyspace } from './keyspace.ts'
 const { data, apps, upkeep, locks } = RESERVE_SHARES
 /** A claim or a change of an app's record that adds more than this counts as data. */
 const SMALL_BYTES_MAX = 2048
-const APP_KEYS = unpackBytes('functions/')
+const APP_KEYS = unpackBytes(FUNCTIONS_PREFIX)
 /** Hosts announce themselves and their instances here, and answer `functions logs` and `d1`. */
 const HOST_KEYS = unpackBytes('functions/.')
 

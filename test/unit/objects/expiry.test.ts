@@ -190,4 +190,28 @@ test('an upload that gets a part while its expiry is under way stays', async () 
   assert.equal(await lab.leftAt(200 * DAY_MS), ['active'])
 })
 
+test("a rule for all keys leaves an app's databases and assets alone", async () => {
+  const host = new FakeHost()
+  const lifecycle = { rules: [{ prefix: '', tags: [], dateMs: 0 }], xml: '' }
+  const buckets = {
+    'fn-shop': { kept: ['v1/do/a/1', 'v1/other'], expired: ['v1/services/r2/a'] },
+    'fn.assets': { kept: [`site/${'a'.repeat(64)}`], expired: ['notes'] },
+    'fn-docs': { kept: [], expired: ['notes'] },
+  }
+  for (const [bucket, { kept, expired }] of Object.entries(buckets)) {
+    const store = host.randomId()
+    host.change({ type: 'createBucket', bucket, store, createdMs: 0, settings: { lifecycle } })
+    const rest = { condition: {}, attributes: { headers: [], tags: [] }, shareBytes: 2 ** 20 }
+    const content = { size: 0, etag: '', modifiedMs: 0 }
+    for (const key of [...kept, ...expired])
+      host.change({ type: 'putInline', bucket, key, content, ...rest }, new Uint8Array(0))
+  }
+  await Promise.all([new Expiry(host).run(), host.run(1000)])
+  for (const [bucket, { kept }] of Object.entries(buckets))
+    assert.equal(
+      listObjects(host.catalog, { ...EVERYTHING, bucket }).entries.map(({ key }) => key),
+      kept,
+    )
+})
+
 test.run()

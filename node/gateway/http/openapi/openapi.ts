@@ -377,11 +377,16 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     } satisfies Record<
       Exclude<
         keyof NonNullable<NodeStatus['objects']>,
-        'bucketsWithoutZone' | 'keepsFoundChunks' | 'isListingChunks'
+        'bucketsWithoutZone' | 'keepsFoundChunks' | 'isListingChunks' | 'ofApps'
       >,
       Json
     >,
-    { bucketsWithoutZone: list(TEXT), keepsFoundChunks: FLAG, isListingChunks: FLAG },
+    {
+      bucketsWithoutZone: list(TEXT),
+      keepsFoundChunks: FLAG,
+      isListingChunks: FLAG,
+      ofApps: object({ buckets: WHOLE, objects: WHOLE, bytes: WHOLE }),
+    },
   ),
   Change: CHANGE.schema,
   Problem: object({

@@ -2,6 +2,7 @@
  * This build writes and reads the same rows, notes and files of assets as 0.6.0 did
  * (test/fixtures/v6). test/process/data/format-6.test.ts serves that directory from a real node.
  */
+
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
@@ -11,12 +12,7 @@ import { StateReader } from '../../../../backup/state-reader.ts'
 import { manifestIn } from '../../../../functions/bindings/asset-manifest.ts'
 import type { Access } from '../../../../functions/host/access.ts'
 import { ASSET_FILES_LEVEL } from '../../../../functions/store/blob-files.ts'
-import {
-  ASSETS_BUCKET,
-  blobsPrefix,
-  findBlob,
-  idOfBlob,
-} from '../../../../functions/store/blobs.ts'
+import { blobsPrefix, findBlob, idOfBlob } from '../../../../functions/store/blobs.ts'
 import { noteStarted } from '../../../../functions/store/last-started.ts'
 import type { FunctionRecord } from '../../../../functions/store/record.ts'
 import { ONE_VOTER_LEVEL } from '../../../../node/members/change-request.ts'
@@ -35,6 +31,7 @@ import {
   ACCESS_SETTINGS,
   callerPrefixOf,
 } from '../../../../protocol/access-setting.ts'
+import { ASSETS_BUCKET } from '../../../../protocol/app-storage.ts'
 import { REVOKED_LINKS_NOTE, revokedLinkOf } from '../../../../protocol/notes.ts'
 import { OBJECTS_CODE } from '../../../../protocol/objects.ts'
 import { isPurge } from '../../../../protocol/purge.ts'

@@ -1,0 +1,39 @@
+/** Sets the buckets of apps apart in listings, and guards them under strict access. */
+import { advice, onMachine } from '../base/pure/advice.ts'
+import { appPartAt } from '../protocol/app-storage.ts'
+import type { BucketInfo } from '../protocol/objects.ts'
+import type { Catalog } from './catalog/catalog.ts'
+import type { Change } from './catalog/changes.ts'
+import { covers } from './catalog/grants.ts'
+import { appPartOf } from './catalog/public.ts'
+import { ObjectError } from './errors.ts'
+import type { Caller, Host } from './host.ts'
+
+export function bucketsOf(catalog: Catalog, prefix = ''): BucketInfo[] {
+  return catalog.buckets(prefix).map((one) => {
+    const appPart = appPartOf(catalog, { bucket: one.name, key: '' })
+    return appPart === null ? one : { ...one, appPart }
+  })
+}
+
+/**
+ * With strict access, a write token or a wide grant changes nothing that an app is stored in. An
+ * app's own user passes, because its grant names the bucket.
+ */
+export async function guardAppStorage(host: Host, caller: Caller, change: Change): Promise<void> {
+  if (!host.settings().isStrict || !('bucket' in change) || caller.isAdmin?.()) return
+  const { bucket } = change
+  const named = caller.rights().write.filter((prefix) => prefix.startsWith(`${bucket}/`))
+  const paths = [
+    ...(change.type === 'delete' ? change.objects : []),
+    ...('key' in change ? [change] : []),
+    ...(('absorbs' in change && change.absorbs) || []),
+  ].filter(({ key }) => appPartAt(bucket, key) !== null && !covers(named, bucket, key))
+  if (paths.length === 0) return
+  await host.catchUp()
+  if (await host.read((catalog) => paths.some(({ key }) => appPartOf(catalog, { bucket, key }))))
+    throw new ObjectError(
+      'AccessDenied',
+      advice`with strict access, a change of what apps keep in ${bucket} needs the admin token: ${onMachine('a member', 'token --role admin')}`,
+    )
+}

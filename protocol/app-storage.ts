@@ -1,0 +1,38 @@
+/**
+ * Says which keys and files belong to apps. Guards, listings and warnings all ask here. Pure.
+ *
+ *   functions/…            keys: the records, code and small assets of all apps
+ *   fn-NAME/…              one app's databases, Durable Objects, queues and Workflows
+ *   fn-NAME/R2_PREFIX…     its R2 objects, which are ordinary files
+ *   fn.assets/NAME/HASH    its large assets
+ */
+import { APP_BUCKET_PREFIX, type AppPart, R2_PREFIX } from './objects.ts'
+
+export const FUNCTIONS_PREFIX = 'functions/'
+/** No app's own bucket has this name, because those begin with `fn-`. */
+export const ASSETS_BUCKET = 'fn.assets'
+/** The names of both kinds of bucket begin with this. */
+export const APP_BUCKETS_START = 'fn'
+/** A user may have had a bucket of that name before, whose other files are ordinary ones. */
+const ASSET_KEY = /^[^/]+\/[\da-f]{64}$/
+
+/**
+ * Judges by the name alone. An ordinary bucket may be called `fn-docs` too, so `state` holds only
+ * if an app has that bucket, which `appPartOf` in objects/catalog/public.ts finds out.
+ */
+export function appPartAt(bucket: string, key: string): AppPart | null {
+  if (bucket === ASSETS_BUCKET) return ASSET_KEY.test(key) ? 'assets' : null
+  return bucket.startsWith(APP_BUCKET_PREFIX) && !key.startsWith(R2_PREFIX) ? 'state' : null
+}
+
+/** Returns what a user must know before removing the keys with this prefix from such a bucket. */
+export function appWarningOf(
+  { name, appPart }: { readonly name: string; readonly appPart?: AppPart | undefined },
+  prefix: string,
+): string | null {
+  if (appPart === 'assets')
+    return `The bucket ${name} holds the assets of deployed apps, which cannot serve them until they are deployed again.`
+  return appPart && appPartAt(name, prefix)
+    ? `The bucket ${name} holds the databases and Durable Objects of the app ${name.slice(APP_BUCKET_PREFIX.length)}, which loses that data.`
+    : null
+}

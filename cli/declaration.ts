@@ -10,7 +10,7 @@ import type { OperationType, QueryType } from '../protocol/protocol.ts'
 import { CommandError, EXIT, type Invocation, type Run } from './command.ts'
 import { CLIENT, DESTRUCTIVE, type Flags } from './flags.ts'
 import type { Plan } from './output/confirm.ts'
-import type { Action, DotCommands, ShellClient, Work } from './output/types.ts'
+import type { Action, DotCommands, ShellClient, View, Work } from './output/types.ts'
 import type { LineReader } from './output/words.ts'
 
 /** A row of the command table. */
@@ -120,7 +120,7 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly shell: Omit<ShellSpec, 'load'> & { readonly read: (line: LineReader) => Given }
   readonly run: Action<Given>
   /** Says what `run` would destroy. It gives the command `--dry-run`, `--yes` and the question. */
-  readonly plan?: (client: ShellClient, given: Given) => Promise<ClientPlan>
+  readonly plan?: (client: ShellClient, given: Given, view: View) => Promise<ClientPlan>
 }
 
 export interface ClientPlan extends Omit<Plan, 'losses'> {
@@ -135,12 +135,12 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
     return async (client, view) => {
       if (plan && (given as { readonly isDryRun?: boolean }).isDryRun) {
         const { value, lines } = (await import('./output/confirm.ts')).dryRunOf(
-          await plan(client, given),
+          await plan(client, given, view),
         )
         await view.print(`${view.json ? JSON.stringify(value) : plain(joined(lines, '\n'))}\n`)
         return EXIT.ok
       }
-      const planned = view.confirm && (await plan?.(client, given))
+      const planned = view.confirm && (await plan?.(client, given, view))
       if (planned && !planned.isMinor && !(await view.confirm?.(planned.what)))
         throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')
       return planned?.run ? planned.run(client, view) : run(client, given, view)
@@ -155,7 +155,7 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
       const onCommandLine: Run = async (invocation) => {
         const given = await read(invocation)
         return withClient(invocation, role, async (client, view) => {
-          const planned = needsPlan(invocation) ? await plan?.(client, given) : undefined
+          const planned = needsPlan(invocation) ? await plan?.(client, given, view) : undefined
           if (planned && !(await mayProceed(invocation, planned))) return EXIT.ok
           return planned?.run ? planned.run(client, view) : run(client, given, view)
         })

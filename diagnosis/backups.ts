@@ -31,12 +31,6 @@ export function pointsText(
   return `${held}; ${inWords?.(schedule) ?? `schedule ${schedule}`}`
 }
 
-/** Returns the age of the newest backup on any target, or null if there is none. */
-export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number | null {
-  const ages = [ageMs ?? [], others.map((one) => one.ageMs)].flat()
-  return ages.length === 0 ? null : Math.min(...ages)
-}
-
 export function backupText(
   { ageMs, cron, target, isVersioned, others = [] }: BackupStatus,
   inWords?: InWords,

@@ -1,4 +1,5 @@
 /** What clients and nodes agree on about restore points and backups. Pure. */
+import type { BackupStatus } from './status.ts'
 
 export const POINTS_LEVEL = 4
 /** From this level on, points and backups share segments (docs/internals/segments.md). */
@@ -20,6 +21,34 @@ export interface PointInfo {
   readonly snapshotBytes?: number | undefined
   /** By this the schedule knows whether anything has changed since. */
   readonly fingerprint?: string | undefined
+}
+
+/** Whether a person has confirmed a bulk delete, or a script runs it. */
+export type DeleteKind = 'confirmed' | 'script'
+/** The reason of the point before such a delete is this, followed by what is deleted. */
+export const DELETE_REASONS: Readonly<Record<DeleteKind, string>> = {
+  confirmed: 'before the delete of ',
+  script: "before a script's delete of ",
+}
+export const WHAT_CHARS_MAX = 150
+
+export interface DeletePoint {
+  /** Why no point is taken, or null if one is. */
+  readonly obstacle: 'off' | 'full' | 'frequent' | null
+  /** The number of the new point. It is null in a dry run too. */
+  readonly point: number | null
+}
+
+export function kindOfPoint(reason: string): 'scheduled' | 'requested' | DeleteKind {
+  if (reason === '') return 'scheduled'
+  if (reason.startsWith(DELETE_REASONS.script)) return 'script'
+  return reason.startsWith(DELETE_REASONS.confirmed) ? 'confirmed' : 'requested'
+}
+
+/** Returns the age of the newest backup on any target, or null if there is none. */
+export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number | null {
+  const ages = [ageMs ?? [], others.map((one) => one.ageMs)].flat()
+  return ages.length === 0 ? null : Math.min(...ages)
 }
 
 /** Returns the name by which an operator knows a point that has no snapshot, and so no number. */

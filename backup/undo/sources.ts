@@ -7,7 +7,7 @@ import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts
 import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { reasonOf } from '../../protocol/point-text.ts'
-import type { PointInfo } from '../../protocol/points.ts'
+import { kindOfPoint, type PointInfo } from '../../protocol/points.ts'
 import { persistently, readChunk, SLOW } from '../cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
 import { type Seek, StateReader } from '../state-reader.ts'
@@ -54,7 +54,8 @@ export function pointSource(
     id: point.id,
     atMs: point.atMs,
     reason: reasonOf(point),
-    isRequested: (kind) => point.reason !== '' && (kind === 'app' || !OF_APP.test(point.reason)),
+    isRequested: (kind) =>
+      kindOfPoint(point.reason) === 'requested' && (kind === 'app' || !OF_APP.test(point.reason)),
     state: new StateReader(
       point.size,
       chunks,

@@ -108,7 +108,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions remove <name>',
         help: 'remove a function with all its versions',
-        flags: { ...DESTRUCTIVE, ...CLIENT },
+        flags: { 'without-point': 'take no restore point first', ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('./functions.ts')).remove,
       },
       {

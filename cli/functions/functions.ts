@@ -44,9 +44,10 @@ import {
   textFlag,
   warn,
 } from '../command.ts'
-import { withClient } from '../connect/with-client.ts'
+import { viewOf, withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { wholeNumber } from '../output/words.ts'
+import { DeleteGuard } from '../undo/before-delete.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
@@ -249,10 +250,17 @@ async function removeFunction(
 ): Promise<number> {
   const { present, losses } = await planRemoval(access, name)
   const planned = needsPlan(invocation) ? present : null
+  const guard = new DeleteGuard({ kind: 'app', name }, switchFlag(invocation, 'without-point'))
+  const view = viewOf(invocation)
   if (planned) {
-    const what = [...losses.map(({ text }) => text), advice`  ${summaryOf(planned)}`]
+    const what = [
+      ...losses.map(({ text }) => text),
+      advice`  ${summaryOf(planned)}`,
+      await guard.preview(access.client, view),
+    ]
     if (!(await mayProceed(invocation, { what, value: { name, losses } }))) return EXIT.ok
   }
+  await guard.takePoint(access.client, view)
   await removeApp(access, name, {
     planned,
     warn: (text) => warn(invocation.io, text),

@@ -76,7 +76,10 @@ export const KEY_COMMANDS: readonly Entry[] = [
   writeCommand({
     name: 'del',
     help: 'delete a key, if it exists',
-    flags: [{ flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' }],
+    flags: [
+      { flag: 'prefix', takes: null, help: 'delete all keys that begin with <key>' },
+      { flag: 'without-point', takes: null, help: 'take no restore point before --prefix deletes' },
+    ],
     shellAliases: ['DELETE'],
     operations: ['delete', 'deleteRange'],
     plan: async (...given) => (await import('./keys.ts')).planDeletion(...given),
@@ -260,7 +263,7 @@ export const KEY_COMMANDS: readonly Entry[] = [
       leaseAction('revoke', 'lease', {
         help: 'end a lease now, and delete its keys',
         operations: ['revokeLease'],
-        plan: async (...given) => (await import('./leases.ts')).planRevocation(...given),
+        plan: async (client, given) => (await import('./leases.ts')).planRevocation(client, given),
         parse: (text) => wholeNumber(text, 'lease revoke'),
       }),
       clientCommand<unknown>({
@@ -333,7 +336,15 @@ function writeCommand(command: WriteCommand): CommandSpec {
       const lease = numberOf(invocation, 'lease') ?? undefined
       const ttlMs = ttlOf(invocation)
       const value = takesBytes ? await givenValue(invocation) : words.join(' ')
-      return { key, value, lease, ttlMs, isPrefix: switchFlag(invocation, 'prefix') }
+      const isWithoutPoint = switchFlag(invocation, 'without-point')
+      return {
+        key,
+        value,
+        lease,
+        ttlMs,
+        isPrefix: switchFlag(invocation, 'prefix'),
+        isWithoutPoint,
+      }
     },
     shell: {
       usage: `${shellName} key ${takesBytes ? 'value...' : (argument ?? '')}`.trim(),
@@ -362,6 +373,7 @@ function writeCommand(command: WriteCommand): CommandSpec {
           lease,
           ttlMs,
           isPrefix: given.has('prefix'),
+          isWithoutPoint: given.has('without-point'),
           ...(isDryRun && { isDryRun }),
         }
       },

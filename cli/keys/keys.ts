@@ -20,6 +20,7 @@ import type { ClientPlan } from '../declaration.ts'
 import { tellingOutages } from '../output/outages.ts'
 import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
+import type { DeleteGuard } from '../undo/before-delete.ts'
 
 /**
  * A write echoes a value up to this size. For a larger value it prints only the size, except with
@@ -50,6 +51,7 @@ export interface WriteArguments {
   readonly isDryRun?: boolean
   /** Delete all keys that begin with `key`. */
   readonly isPrefix?: boolean
+  readonly isWithoutPoint?: boolean
 }
 
 export const put: Action<WriteArguments> = async (client, { key, value, lease, ttlMs }, view) => {
@@ -104,8 +106,9 @@ export const ttl: Action<GetArguments> = async (client, { key, consistency }, vi
   return EXIT.ok
 }
 
-export const del: Action<WriteArguments> = async (client, { key, isPrefix }, view) => {
-  if (isPrefix) return deletePrefix(client, key, view)
+export const del: Action<WriteArguments> = async (client, given, view) => {
+  const { key, isPrefix } = given
+  if (isPrefix) return deletePrefix(client, given, view)
   const { deleted, revision } = await client.delete(key, { signal: view.signal })
   const name = shown(encodeUtf8(key))
   if (view.json)
@@ -117,7 +120,8 @@ export const del: Action<WriteArguments> = async (client, { key, isPrefix }, vie
 
 export async function planDeletion(
   client: ShellClient,
-  { key, isPrefix }: WriteArguments,
+  { key, isPrefix, isWithoutPoint }: WriteArguments,
+  view: View,
 ): Promise<ClientPlan> {
   const name = wordFor(encodeUtf8(key))
   if (!isPrefix) {
@@ -135,11 +139,16 @@ export async function planDeletion(
   }
   const deleted = planned.size
   if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
+  const guard = deleted === 0 ? null : await guardOf(key, isWithoutPoint)
   const what = [
     `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
     ...examples,
+    ...(guard ? [await guard.preview(client, view)] : []),
   ]
-  const run: Work = (_, view) => deletePlanned(client, key, planned, view)
+  const run: Work = async () => {
+    await guard?.takePoint(client, view)
+    return deletePlanned(client, key, planned, view)
+  }
   return { what, value: { deleted }, isMinor: deleted === 0, run }
 }
 
@@ -187,8 +196,29 @@ function checkPrefix(prefix: BytesLike): void {
     throw new UsageError('--prefix needs a prefix that is not empty, or it would delete every key')
 }
 
-const deletePrefix: Action<BytesLike> = async (client, prefix, view) => {
+/** Most commands of this file take no point, and start faster without the module. */
+async function guardOf(prefix: BytesLike, isWithoutPoint?: boolean): Promise<DeleteGuard> {
+  const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
+  return new DeleteGuard(keysUnder(prefix), isWithoutPoint)
+}
+
+/** Takes the point before a script deletes keys with this prefix, unless there are none. */
+export async function pointBeforeKeys(
+  client: ShellClient,
+  { key, isWithoutPoint }: Pick<WriteArguments, 'key' | 'isWithoutPoint'>,
+  view: View,
+): Promise<void> {
+  const page = await client
+    .listBytes(key, { keysOnly: true, limit: 1, signal: view.signal })
+    // A user may have the right to write keys, but not to read them.
+    .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
+  if (page?.items.length !== 0) await (await guardOf(key, isWithoutPoint)).takePoint(client, view)
+}
+
+const deletePrefix: Action<WriteArguments> = async (client, given, view) => {
+  const prefix = given.key
   checkPrefix(prefix)
+  await pointBeforeKeys(client, given, view)
   const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
   await printDeleted({ deleted, revision }, view)
   return EXIT.ok

@@ -29,7 +29,9 @@ export async function planRevocation(client: ShellClient, lease: number): Promis
   const keys = await keysOf(client, lease)
   if (keys === null) return { what: [`There is no lease ${lease}.`], isMinor: true }
   const count = keys === undefined ? '' : `: ${keys}`
-  const what = [`This ends the lease ${lease}, and deletes its keys${count}.`]
+  const what = [
+    `This ends the lease ${lease}, and deletes its keys${count}. No undo brings them back.`,
+  ]
   const run: Work = async (_, view) => {
     const now = await keysOf(client, lease)
     if ((now ?? 0) <= (keys ?? 0)) return revoke(client, lease, view)

@@ -46,7 +46,7 @@ export const LOCK_COMMANDS: readonly CommandSpec[] = [
           read: (line) => claimOf(textsOf(line.words(), { min: 1, max: 2 })),
         },
         run: async (...given) => (await import('./queues.ts')).breakLock(...given),
-        plan: async (...given) => (await import('./queues.ts')).planBreak(...given),
+        plan: async (client, given) => (await import('./queues.ts')).planBreak(client, given),
       }),
     ],
   },

@@ -142,6 +142,7 @@ export const FILES: CommandGroup = {
       notes: [PATH],
       flags: {
         recursive: 'remove all objects in BUCKET or BUCKET/FOLDER/',
+        'without-point': 'take no restore point before --recursive removes',
         ...DESTRUCTIVE,
         ...CLIENT,
       },

@@ -8,6 +8,7 @@ import type { Client } from '../../client/client.ts'
 import { repeatedly, versionOf } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
+import { APP_BUCKETS_START, appWarningOf } from '../../protocol/app-storage.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import {
   CommandError,
@@ -17,10 +18,12 @@ import {
   report,
   switchFlag,
   UsageError,
+  warn,
 } from '../command.ts'
 import { suggestingStale } from '../connect/stale-hint.ts'
 import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
+import { DeleteGuard, type Doomed } from '../undo/before-delete.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
@@ -80,8 +83,10 @@ export const rm: Run = async (invocation) => {
       throw new CommandError(error.code, messageIn(error), RECURSIVE)
     })
     const value = { ...path, removed: 1 }
-    if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`], value }))
+    const ofApp = await appWarningAt(client, path)
+    if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`, ...ofApp], value }))
       return EXIT.ok
+    for (const line of ofApp) warn(invocation.io, line)
     await callAdmin(client, 'files.remove', { bucket: path.bucket, keys: [path.key] })
     return report(invocation, value, [`Removed ${pathText(path)}`])
   })
@@ -97,36 +102,70 @@ const removeFolder: Run = async (invocation) => {
   }
   const planned =
     isAsked(invocation) || switchFlag(invocation, 'dry-run') ? new PlannedVersions() : null
-  if (planned) {
-    const plan = await withFiles(invocation, 'write', (client) =>
-      planRemoval(client, path, planned),
-    )
-    if (!(await mayProceed(invocation, plan))) return EXIT.ok
-  }
+  const [guard, plan] = await withFiles(invocation, 'write', async (client, view) => {
+    const ofApp = await appWarningAt(client, path)
+    const doomed = await doomedAt(client, path, ofApp.length > 0)
+    const guard = new DeleteGuard(doomed, switchFlag(invocation, 'without-point'))
+    if (planned === null) {
+      for (const line of ofApp) warn(invocation.io, line)
+      return [guard, null] as const
+    }
+    const { what, ...rest } = await planRemoval(client, path, planned)
+    const notes = planned.size === 0 ? [] : [...ofApp, await guard.preview(client, view)]
+    return [guard, { ...rest, what: [...what, ...notes] }] as const
+  })
+  if (plan && !(await mayProceed(invocation, plan))) return EXIT.ok
   const outcome = planned ?? new PlannedVersions()
   let removed = 0
-  await withFiles(invocation, 'write', (client) =>
-    withProgress(invocation, { label: 'removing', unit: 'files', total: null }, async (advance) => {
-      for await (const page of pagesOf(client, path, '', true)) {
-        const files = page.files.filter((one) => planned?.admits(one.key, versionOf(one)) ?? true)
-        if (files.length === 0) continue
-        // The versions also keep a repeated or delayed request from removing a newer upload.
-        const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
-        const request = { bucket: path.bucket, keys, versions }
-        const kept = (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
-        for (const key of kept) outcome.keep(key)
-        removed += files.length - kept.length
-        advance(files.length)
-      }
-    }).catch((error) => {
+  await withFiles(invocation, 'write', async (client, view) => {
+    const first = await pagesOf(client, path, '/').next()
+    if (first.value?.files.length || first.value?.prefixes.length)
+      await guard.takePoint(client, view)
+    return withProgress(
+      invocation,
+      { label: 'removing', unit: 'files', total: null },
+      async (advance) => {
+        for await (const page of pagesOf(client, path, '', true)) {
+          const files = page.files.filter((one) => planned?.admits(one.key, versionOf(one)) ?? true)
+          if (files.length === 0) continue
+          // The versions also keep a repeated or delayed request from removing a newer upload.
+          const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
+          const request = { bucket: path.bucket, keys, versions }
+          const kept =
+            (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
+          for (const key of kept) outcome.keep(key)
+          removed += files.length - kept.length
+          advance(files.length)
+        }
+      },
+    ).catch((error) => {
       if (removed > 0) markDone(invocation, `${removed} objects were removed`)
       throw error
-    }),
-  )
+    })
+  })
   return report(invocation, { bucket: path.bucket, prefix: path.key, removed, ...outcome.json }, [
     `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
     ...outcome.lines,
   ])
+}
+
+async function appWarningAt(client: Client, { bucket, key }: ObjectPath): Promise<string[]> {
+  if (!bucket.startsWith(APP_BUCKETS_START)) return []
+  const info = (await ask(client, 'buckets.list', {})).find(({ name }) => name === bucket)
+  const warning = info && appWarningOf(info, key)
+  return warning ? [warning] : []
+}
+
+/** The state of a deployed app can only be restored whole, by `undo app`. */
+async function doomedAt(client: Client, path: ObjectPath, isOfApp: boolean): Promise<Doomed> {
+  const files = { kind: 'files', name: `${path.bucket}/${path.key}` } as const
+  if (!isOfApp) return files
+  const { bucketOf } = await import('../../functions/workerd/account.ts')
+  const { functionNames } = await import('../../functions/store/versions.ts')
+  // A user with a grant on the bucket may not read the list of apps.
+  const names = await functionNames({ client }).catch(() => [])
+  const name = names.find((one) => bucketOf(one) === path.bucket)
+  return name === undefined ? files : { kind: 'app', name }
 }
 
 async function planRemoval(
@@ -144,7 +183,6 @@ async function planRemoval(
   }
   const what = [
     `This removes ${counted(removed, 'object')} with ${sizeText(bytes)} from ${pathText(path)}`,
-    'Only a restore point or a backup can bring them back.',
   ]
   return { what, value: { bucket: path.bucket, prefix: path.key, removed, bytes } }
 }

@@ -227,6 +227,7 @@ export class NodeObjects implements Feature {
               isAdmin: () => role() === 'admin',
             }
           : callerOf(user),
+      mayWrite: () => user?.mayWrite ?? role() !== 'read',
       // A user that is known by its address or certificate has no credentials to exchange.
       ownName: () => (user?.rank && user.generation > BY_NAME_OR_WRITER ? user.name : null),
       memberIdOf: (text) => this.#memberIdOf(text),

@@ -22,10 +22,11 @@ import type { Content } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'
-import { found, invalid, ObjectError, requireDone } from '../errors.ts'
+import { errorOfOutcome, found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, type Host, type Moment, propose } from '../host.ts'
 import { momentOn } from '../moment.ts'
+import { pointBeforeDelete } from '../points/before-delete.ts'
 import { PointSession } from '../points/requests.ts'
 import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
@@ -47,6 +48,8 @@ const QUEUED_MAX = 32
 export interface SessionParts {
   readonly store: ObjectStore
   readonly caller: Caller
+  /** Whether the client may write any key or file. */
+  readonly mayWrite: () => boolean
   /** Returns the user whose S3 keys the caller may read without being an administrator. */
   readonly ownName?: () => string | null
   /** Throws ObjectError unless the text names exactly one member. */
@@ -242,6 +245,10 @@ export class FileSession {
       }
       case 'sweep':
         return new EmptyDatabases(store, caller, request.bucket).sweep(request.after)
+      case 'pointBeforeDelete':
+        await host.catchUp()
+        if (!this.#parts.mayWrite()) throw errorOfOutcome('AccessDenied')
+        return pointBeforeDelete(store, request)
       case 'resumeCollection':
         return void (await propose(host, { type: 'resumeCollection' }))
       case 'disks':

@@ -1,6 +1,7 @@
 /** Measures what the removal of restore points would free, and chooses as few as are enough. */
 
 import { BATCH_MAX } from '../../protocol/object-names.ts'
+import { kindOfPoint } from '../../protocol/points.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { isNamedBy } from '../catalog/points.ts'
 import { BLOB_CHUNKS_MAX, type Point } from '../catalog/records.ts'
@@ -62,7 +63,8 @@ export function sumOf(holdings: readonly Holding[]): Amount {
 
 /**
  * Returns points whose removal frees enough, and of which none could stay. It returns none if all
- * together free too little. The later ones of `points` are spared first.
+ * together free too little. The later ones of `points` are spared first, and those of scripts'
+ * deletes last, except for the latest.
  *
  * Example: P1 and P4 keep nothing, and P2 and P3 both keep a deleted film. P2 and P3 are returned.
  */
@@ -74,7 +76,9 @@ export function fewestOf(
   if (!isEnough(sumOf(holdings))) return []
   const needed: Point[] = []
   let freed = holdings
-  for (const point of points.toReversed()) {
+  const isCheap = (one: Point): number =>
+    Number(one !== points.at(-1) && kindOfPoint(one.stored?.reason ?? '') === 'script')
+  for (const point of points.toReversed().sort((a, b) => isCheap(a) - isCheap(b))) {
     const rest = freed.filter((one) => !one.points.has(point))
     if (isEnough(sumOf(rest))) freed = rest
     else needed.unshift(point)

@@ -1,6 +1,7 @@
 /** Decides which restore points the settings keep. No point expires by the wall clock. */
 import { parseRetention, retained } from '../../base/retention.ts'
 import type { PointRequests } from '../../protocol/admin/table.ts'
+import { kindOfPoint } from '../../protocol/points.ts'
 import type { Point } from '../catalog/records.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import type { Host } from '../host.ts'
@@ -49,8 +50,13 @@ export function wantedOf(
   isYoung: (point: Point) => boolean,
 ): Set<Point> {
   const tiers = parseRetention(schedule ?? '')
-  const scheduled = points.filter(({ stored }) => stored?.reason === '')
-  const requested = points.filter(({ stored }) => stored?.reason).slice(-REQUESTED.countMax)
+  const ofKind = (kind: string): Point[] =>
+    points.filter(({ stored }) => stored && kindOfPoint(stored.reason) === kind)
+  const scheduled = ofKind('scheduled')
+  // Each kind has a limit of its own, so that deletes do not push out the point of a migration.
+  const requested = ['requested', 'confirmed', 'script'].flatMap((kind) =>
+    ofKind(kind).slice(-REQUESTED.countMax),
+  )
   if (tiers === null) return new Set([...scheduled, ...requested].filter(isYoung))
   const wanted = retained(scheduled, tiers, ({ stored }) => stored?.atMs ?? 0)
   const oldest = Math.min(...Array.from(wanted, ({ from }) => from))

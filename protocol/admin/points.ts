@@ -1,6 +1,13 @@
 /** The operations on restore points, and those by which undo and backups read and write. */
 import { BATCH_MAX, isChunkName, isId } from '../object-names.ts'
-import { type Cutting, POINTS_LEVEL, type PointInfo, type Revival } from '../points.ts'
+import {
+  type Cutting,
+  type DeletePoint,
+  POINTS_LEVEL,
+  type PointInfo,
+  type Revival,
+  WHAT_CHARS_MAX,
+} from '../points.ts'
 import {
   described,
   type Field,
@@ -23,6 +30,8 @@ import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
 const READ = { ...ADMIN_READ, level: POINTS_LEVEL, command: null } as const
 const WRITE = { ...ADMIN_WRITE, level: POINTS_LEVEL, command: null, result: NOTHING } as const
+/** A large state takes this long on slow disks and lines. */
+const TAKING_MS = 1_800_000
 const BLOB = textThat('24 hex digits', isId)
 const CHUNK = textThat('the name of a chunk', isChunkName)
 const POINT: Field<PointInfo> = object<PointInfo>({
@@ -54,8 +63,7 @@ export const POINT_OPERATIONS = {
     summary: 'take a restore point',
     command: 'points take',
     filesType: 'takePoint',
-    // A large state takes this long on slow disks and lines.
-    timeoutMs: 1_800_000,
+    timeoutMs: TAKING_MS,
     args: {
       reason: withDefault(
         textThat('text of 1 to 200 characters', ({ length }) => length >= 1 && length <= 200),
@@ -164,6 +172,27 @@ export const POINT_OPERATIONS = {
     summary: 'send the piece of a lost chunk from `start` on as the body; the last one stores it',
     filesType: 'refillChunk',
     args: { chunk: CHUNK, start: BYTES },
+  },
+} as const satisfies Rows
+
+/** A node before 0.7.0 lacks it. objects/points/before-delete.ts runs it. */
+export const DELETE_OPERATIONS = {
+  'points.before-delete': {
+    role: 'write',
+    effect: 'write',
+    summary: 'take a restore point before a bulk delete, unless many have just been taken',
+    command: null,
+    filesType: 'pointBeforeDelete',
+    timeoutMs: TAKING_MS,
+    args: {
+      what: textThat(
+        `text of at most ${WHAT_CHARS_MAX} characters`,
+        ({ length }) => length <= WHAT_CHARS_MAX,
+      ),
+      kind: words(['confirmed', 'script']),
+      isDryRun: FLAG,
+    },
+    result: unchecked<DeletePoint>(),
   },
 } as const satisfies Rows
 

@@ -15,7 +15,7 @@ import {
 import type { FieldTable, TypeOf, ValuesOf } from './fields.ts'
 import { FILE_OPERATIONS } from './files.ts'
 import { MEMBER_OPERATIONS } from './members.ts'
-import { POINT_OPERATIONS, STATE_OPERATIONS } from './points.ts'
+import { DELETE_OPERATIONS, POINT_OPERATIONS, STATE_OPERATIONS } from './points.ts'
 import { DRY_RUN, type Row } from './row.ts'
 import { USER_OPERATIONS } from './users.ts'
 
@@ -24,6 +24,7 @@ const STORE_OPERATIONS = {
   ...FILE_OPERATIONS,
   ...LAYOUT_OPERATIONS,
   ...POINT_OPERATIONS,
+  ...DELETE_OPERATIONS,
 }
 
 const TABLE = {

@@ -6,10 +6,10 @@ import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { BucketInfo, FileInfo, Staleness } from '../../protocol/objects.ts'
-import { Card, Problem, Table, timeText } from './elements.tsx'
+import { Card, Command, Problem, Table, timeText } from './elements.tsx'
 import { FileChoice } from './file-choice.tsx'
 import { download, LinkDialog } from './file-links.tsx'
-import { FileRemoval } from './file-removal.tsx'
+import { FileRemoval, undoCommand } from './file-removal.tsx'
 import { UndoButton } from './file-undo.tsx'
 import { problemOf, type Store, useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
@@ -21,6 +21,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
   const [place, setPlace] = useState({ prefix: '', after: '' })
   const [linked, setLinked] = useState<string | null>(null)
   const [doomed, setDoomed] = useState<FileInfo | string | null>(null)
+  const [undo, setUndo] = useState<string | null>(null)
   const [failure, setFailure] = useState<string | null>(null)
   const { prefix } = place
   // A grant may end within a name, as `2026/jan` does.
@@ -129,12 +130,20 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
           onClose={() => setLinked(null)}
         />
       )}
+      {undo !== null && (
+        <p role="status">
+          To undo the delete: <Command text={undo} />
+        </p>
+      )}
       {doomed !== null && (
         <FileRemoval
           client={store.client}
-          bucket={bucket}
+          info={info}
           target={doomed}
-          onEnd={() => setDoomed(null)}
+          onEnd={(point) => {
+            setDoomed(null)
+            setUndo(point === null ? null : undoCommand(info, `${doomed}`, point))
+          }}
         />
       )}
     </Card>

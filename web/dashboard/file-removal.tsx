@@ -1,31 +1,50 @@
 /** Asks before it deletes a file or a folder. It deletes only the versions that it has counted. */
 
 import { useEffect, useState } from 'preact/hooks'
+import { type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { listPages } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
-import type { FileInfo } from '../../protocol/objects.ts'
+import { shellWord } from '../../diagnosis/finding.ts'
+import { appPartAt, appWarningOf } from '../../protocol/app-storage.ts'
+import { APP_BUCKET_PREFIX, type BucketInfo, type FileInfo } from '../../protocol/objects.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
 import { problemOf } from './hooks.ts'
 
 const KEYS_AT_ONCE = 1000
 
+export function undoCommand({ name, appPart }: BucketInfo, prefix: string, point: number): string {
+  return appPart && appPartAt(name, prefix) === 'state'
+    ? `raft-p2p undo app ${name.slice(APP_BUCKET_PREFIX.length)} --at ${point}`
+    : `raft-p2p undo files ${shellWord(`${name}/${prefix}`, name)} --at ${point} --missing-only`
+}
+
 export function FileRemoval(props: {
   client: Client
-  bucket: string
+  info: BucketInfo
   /** A text is the prefix of a folder. */
   target: FileInfo | string
-  onEnd: () => void
+  /** It gets the number of the point that has the deleted files, if one was taken. */
+  onEnd: (point: number | null) => void
 }) {
-  const { client, bucket, target } = props
+  const { client, info, target } = props
+  const bucket = info.name
   const isFolder = typeof target === 'string'
   const [files, setFiles] = useState(isFolder ? null : [target])
   const [deleted, setDeleted] = useState<number | null>(null)
   const [problem, setProblem] = useState<string | null>(null)
+  const [wayBack, setWayBack] = useState<WayBack | null>(null)
   const [ended] = useState(() => new AbortController())
   const { signal } = ended
   const fail = (error: unknown): void => setProblem(problemOf(error))
+  const path = isFolder ? target : target.key
+  const ask = (isDryRun: boolean): Promise<WayBack> =>
+    wayBackFrom(
+      client,
+      { what: `files ${bucket}/${path}`, kind: 'confirmed', isDryRun },
+      { signal },
+    )
   const list = async (prefix: string): Promise<void> => {
     const all: FileInfo[] = []
     const pages = listPages((page) => callAdmin(client, 'files.list', page, { signal }), {
@@ -34,9 +53,15 @@ export function FileRemoval(props: {
       listsVersions: true,
     })
     for await (const page of pages) all.push(...page.files)
+    setWayBack(await ask(true))
     setFiles(all)
   }
   const remove = async (all: readonly FileInfo[]): Promise<void> => {
+    setDeleted(0)
+    const taken = wayBack?.hasPoint ? await ask(false) : null
+    if (taken) setWayBack(taken)
+    // The question has promised a point, so it is asked again without one.
+    if (taken?.hasPoint === false) return setDeleted(null)
     let kept = 0
     for (let at = 0; at < all.length; at += KEYS_AT_ONCE) {
       setDeleted(at - kept)
@@ -50,7 +75,7 @@ export function FileRemoval(props: {
       }
       kept += (await callAdmin(client, 'files.remove', request, { signal }))?.length ?? 0
     }
-    if (kept === 0) return props.onEnd()
+    if (kept === 0) return props.onEnd(taken?.point ?? null)
     setDeleted(all.length - kept)
     setProblem(
       `Changed since this question, and not deleted: ${numberText(kept, kept === 1 ? 'file' : 'files')}.`,
@@ -60,12 +85,13 @@ export function FileRemoval(props: {
     if (isFolder) list(target).catch(fail)
     return () => ended.abort()
   }, [])
+  const ofApp = appWarningOf(info, path)
   return (
     <Confirmation
-      title={`Delete ${bucket}/${isFolder ? target : target.key}?`}
+      title={`Delete ${bucket}/${path}?`}
       verb="Delete"
       onConfirm={files && deleted === null ? () => remove(files).catch(fail) : null}
-      onClose={props.onEnd}
+      onClose={() => props.onEnd(wayBack?.point ?? null)}
     >
       <p role="status">
         {files === null
@@ -73,6 +99,8 @@ export function FileRemoval(props: {
           : `This deletes ${numberText(files.length, files.length === 1 ? 'file' : 'files')} of ${sizeText(files.reduce((sum, { size }) => sum + size, 0))}.`}
         {deleted ? ` ${numberText(deleted)} are deleted.` : ''}
       </p>
+      {ofApp && <p class="warn">{ofApp}</p>}
+      {wayBack && <p class={wayBack.hasPoint ? '' : 'warn'}>{wayBack.text}</p>}
       <Problem text={problem} />
     </Confirmation>
   )

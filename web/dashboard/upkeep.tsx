@@ -1,10 +1,11 @@
 /** The card of the overview that says what is stored, and how it is protected. */
 import { plain } from '../../base/pure/advice.ts'
 import { durationText, sizeText } from '../../base/pure/amounts.ts'
-import { backupText, newestBackupAgeMs, pointsText } from '../../diagnosis/backups.ts'
+import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import { domainText } from '../../diagnosis/domains.ts'
 import { objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { zoneText } from '../../diagnosis/zones.ts'
+import { newestBackupAgeMs } from '../../protocol/points.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { Card, Figures, numberText, Table } from './elements.tsx'
 import { cronWords, retentionWords } from './schedule-words.ts'
@@ -20,11 +21,13 @@ export function Upkeep({ status }: { status: NodeStatus }) {
     ...domains.map((one) => ['Domain', domainText(one, status.reports)]),
   ]
   const objects = objectsOf(status)
+  const ofApps = objects?.ofApps
   const figures = {
     ...(objects && {
-      Files: <a href="#buckets">{numberText(objects.objects)}</a>,
-      Size: sizeText(objects.bytes),
+      Files: <a href="#buckets">{numberText(objects.objects - (ofApps?.objects ?? 0))}</a>,
+      Size: sizeText(objects.bytes - (ofApps?.bytes ?? 0)),
     }),
+    ...(ofApps && { 'Data of apps': sizeText(ofApps.bytes) }),
     'Last backup': ageText(backup && newestBackupAgeMs(backup)),
     ...(points && { 'Last restore point': ageText(points.newestAgeMs) }),
   }

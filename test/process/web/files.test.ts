@@ -141,8 +141,11 @@ test('a dropped folder with odd names comes back, and is deleted after a questio
   await button('odd/').click()
   await button('Delete: trip/').click()
   await page.getByText('This deletes 103 files').waitFor()
+  await page.getByText('A restore point is taken first').waitFor()
   await button('Delete').click()
   await shows(page, 'Buckets', 'odd16 B')
+  const line = await page.getByText('To undo the delete').locator('code').textContent()
+  assert.match(await app.raft(...`${line}`.split(' ').slice(1)), '103 to bring back')
 })
 
 test('it replaces only the files that it has asked about', async () => {

@@ -85,6 +85,12 @@ export class User {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
   }
 
+  /** Whether it may write any key or file. */
+  get mayWrite(): boolean {
+    const rights = this.#node.users?.()?.rightsOf(this.#principal)
+    return rights ? !rights.write.isEmpty || rights.objects.write.length > 0 : this.isUnchecked
+  }
+
   /** Null means locked out, or that the cluster has no objects at its feature level. */
   get objectRights(): ObjectRights | null {
     return this.#node.users?.()?.rightsOf(this.#principal)?.objects ?? null

@@ -1,0 +1,77 @@
+/** The restore point before a bulk delete, and what the commands and the dashboard say of it. */
+import { failureOf } from '../../base/command-error.ts'
+import { durationText } from '../../base/pure/amounts.ts'
+import {
+  type DeleteKind,
+  type DeletePoint,
+  newestBackupAgeMs,
+  WHAT_CHARS_MAX,
+} from '../../protocol/points.ts'
+import type { CallOptions } from '../connection/call.ts'
+import type { FileConnection } from '../file-requests.ts'
+import { type Administered, callAdmin } from './call.ts'
+
+export interface WayBack {
+  /** The number of the point that was taken. */
+  readonly point: number | null
+  /** Whether a point was taken, or in a dry run would be. */
+  readonly hasPoint: boolean
+  /** Whether no point was expected, because they are off or unwanted. */
+  readonly isOff: boolean
+  /** It says what can bring the data back. */
+  readonly text: string
+}
+
+export interface BulkDelete {
+  /** What goes, for the list of points. */
+  readonly what: string
+  readonly kind: DeleteKind
+  readonly isDryRun: boolean
+  readonly isWithoutPoint?: boolean | undefined
+}
+
+const OBSTACLES: Readonly<Record<NonNullable<DeletePoint['obstacle']>, string>> = {
+  off: 'restore points are off',
+  full: 'the disks or the state are full',
+  frequent: 'many deletes have just had one',
+}
+
+/**
+ * A point that cannot be taken is no error, because a delete must work on a damaged cluster too.
+ */
+export async function wayBackFrom(
+  client: FileConnection & Administered,
+  { what, kind, isDryRun, isWithoutPoint }: BulkDelete,
+  options: CallOptions = {},
+): Promise<WayBack> {
+  const { points, backup, version } = await client.status(options)
+  const isOff = isWithoutPoint === true || (points?.schedule ?? 'off') === 'off'
+  let reason = isWithoutPoint ? '--without-point is given' : OBSTACLES.off
+  if (!isOff && /^0\.[1-6]\./.test(version)) reason = `this node runs ${version}`
+  else if (!isOff) {
+    const request = { what: what.slice(0, WHAT_CHARS_MAX), kind, isDryRun }
+    try {
+      const { obstacle, point } = await callAdmin(client, 'points.before-delete', request, options)
+      const text = 'A restore point is taken first, from which an administrator can undo this.'
+      if (obstacle === null) return { point, hasPoint: true, isOff, text }
+      reason = OBSTACLES[obstacle]
+    } catch (error) {
+      const { code, message } = failureOf(error)
+      if (['aborted', 'unauthorised'].includes(code)) throw error
+      reason = `that has failed (${message})`
+    }
+  }
+  const ages = [
+    ['restore point', points?.newestAgeMs ?? null],
+    ['backup', backup ? newestBackupAgeMs(backup) : null],
+  ] as const
+  const known = ages.flatMap(([noun, ms]) =>
+    ms === null ? [] : `the last ${noun}, ${durationText(ms)} ago`,
+  )
+  const rest =
+    known.length === 0
+      ? 'The cluster knows of no earlier point or backup, so nothing can bring the data back.'
+      : `Only what existed at ${known.join(', or at ')}, can be brought back.`
+  const text = `No restore point is taken, because ${reason}. ${rest}`
+  return { point: null, hasPoint: false, isOff, text }
+}

@@ -1,0 +1,159 @@
+// timeout: 400 s
+// long
+/** The restore point before a bulk delete, and the guards of what apps are stored in. */
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { callAdmin } from '../../../client/admin/call.ts'
+import { type Client, connect } from '../../../client/node.ts'
+import { Operator } from '../../stage/operator.ts'
+import { freePort } from '../../support/free-port.ts'
+import { cleanUp, raft, temporaryDirectory } from '../../support/process/harness.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { writeFiles } from '../../support/project-files.ts'
+import { onTerminal } from '../cli/terminal.ts'
+import { call, sqlApp } from '../functions/databases/sql-app.ts'
+import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
+
+let n1: AppNode
+let [url, data] = ['', '']
+const album = writeFiles(temporaryDirectory(), { 'a.txt': 'a', 'b/c.bin': 'c'.repeat(50_000) })
+const said = async (line: string) => (await n1.raft(...line.split(' '))).trim()
+const reasons = async (): Promise<string[]> =>
+  JSON.parse(await said('points --json')).points.map(({ reason }: { reason: string }) => reason)
+const sql = (text: string) => n1.until(call('sql', text), undefined, 'shop')
+
+/** Runs a delete, and then its undo line through a shell. Returns the delete's stderr. */
+async function undone(args: readonly string[], token?: string, input = ''): Promise<string> {
+  const { code, stderr } = token
+    ? await raft([...args, '--connect', url, '--token', token])
+    : await n1.attempt(args, input)
+  assert.is(code, 0, stderr)
+  const line = /^To undo this: (.*)$/m.exec(stderr)?.[1]
+  assert.ok(line, `no undo line in: ${stderr}`)
+  await new Operator().run(token ? `${line.replace(/ --connect .*/, '')} --data ${data}` : line)
+  return stderr
+}
+
+async function withToken<T>(token: string, work: (db: Client) => Promise<T>): Promise<T> {
+  const db = await connect(url, { token })
+  return work(db).finally(() => db.close())
+}
+
+test.before(async () => {
+  ;[n1] = (await startApps([{ listen: `127.0.0.1:${await freePort()}` }])) as [AppNode]
+  url = (await n1.node.url()).replace('http', 'ws')
+  data = `${n1.node.options.data}`
+  await said('bucket create family')
+})
+test.after(cleanUp)
+
+test('without points the preview says that nothing brings the data back', async () => {
+  await said('config set restore-points=off')
+  await said(`files put ${album} family/old/`)
+  assert.match(await said('files rm --recursive family/old/ --dry-run'), /are off.*nothing can/)
+  assert.is((await n1.attempt(['files', 'rm', '--recursive', 'family/old/'])).stderr, '')
+  await said('config set restore-points=on')
+})
+
+test('the printed line undoes a delete of files or keys, also that of a narrow user', async () => {
+  await n1.raft('files', 'put', album, "family/ada's trip/")
+  assert.match(await said('files rm --recursive family --dry-run'), 'A restore point is taken')
+  assert.equal(await reasons(), [])
+  await undone(['files', 'rm', '--recursive', "family/ada's trip/"])
+  assert.match(await said('files ls family --recursive'), /a\.txt.*c\.bin/s)
+
+  await said('put team/a 1')
+  await undone(['del', '--prefix', 'team/'], await said('user add ada --write team/'))
+  await said('put team/b 2')
+  const range = { op: 'deleteRange', from: 'team/a', to: 'team/z' }
+  await undone(['txn'], undefined, `{"then":[${JSON.stringify(range)}]}`)
+  assert.is(await said('list team/'), 'team/a\t1\nteam/b\t2')
+
+  const before = await reasons()
+  await said('del --prefix absent/')
+  await said('files rm --recursive family/absent/')
+  assert.match(await said('del --prefix team/b --without-point --dry-run'), 'Only what existed')
+  await said('del --prefix team/b --without-point')
+  for (const token of [await said('token --role read'), await said('user add bo --read team/')]) {
+    const request = { what: 'keys team/', kind: 'script', isDryRun: false } as const
+    const asked = withToken(token, (db) => callAdmin(db, 'points.before-delete', request))
+    assert.is(await asked.catch(({ code }) => code), 'unauthorised')
+  }
+  assert.equal(await reasons(), before)
+})
+
+test("an app's storage is named, set apart and undone, and strict access guards it", async () => {
+  await n1.raft('deploy', sqlApp('shop'))
+  await sql('CREATE TABLE t AS SELECT 7 AS n')
+  await said('bucket create fn-docs')
+  await said('bucket create fn.assets')
+  assert.match(
+    await said('bucket list'),
+    /fn-docs[^\n]*Z\nfn-shop .*an app's data\nfn\.assets .*assets$/,
+  )
+  assert.is((await n1.node.status()).objects?.ofApps?.buckets, 2)
+  const plan = await said('files rm --recursive fn-shop --dry-run')
+  assert.match(plan, 'holds the databases and Durable Objects of the app shop')
+
+  const asset = `site/${'a'.repeat(64)}`
+  const [writer, wide] = [await said('token'), await said('user add wide --write-bucket fn-docs')]
+  await withToken(writer, (db) => db.files.put('fn.assets', asset, 'photo'))
+  await said('config set access=strict')
+  await withToken(writer, async (db) => {
+    const state: string[] = []
+    for await (const { key } of db.files.list('fn-shop')) state.push(key)
+    for (const work of [
+      () => db.files.delete('fn.assets', asset),
+      () => db.files.put('fn.assets', asset, 'other'),
+      () => db.files.delete('fn-shop', `${state[0]}`),
+      () => db.files.put('fn-shop', 'v1/do/new', 'x'.repeat(100_000)),
+    ])
+      assert.match(await work().then(String, String), 'with strict access')
+    await db.files.put('fn-shop', 'v1/services/r2/photos/a', 'a')
+    await db.files.put('fn.assets', 'notes.txt', 'a')
+    await db.files.put('fn-docs', 'notes.txt', 'a')
+  })
+  await withToken(wide, (db) => db.files.put('fn-docs', 'more.txt', 'a'))
+  await sql('INSERT INTO t VALUES (8)')
+  await said('config set access=open')
+
+  assert.match(
+    await undone(['files', 'rm', '--recursive', 'fn-shop']),
+    /of the app shop.*undo app/s,
+  )
+  assert.equal(await sql('SELECT n FROM t'), [[7], [8]])
+  await undone(['functions', 'remove', 'shop'])
+  assert.equal(await sql('SELECT n FROM t'), [[7], [8]])
+})
+
+test('scripts get a few points, and a person still gets one', async () => {
+  await asAdmin(n1.node, (admin) =>
+    Promise.all(
+      Array.from({ length: 25 }, (_, at) =>
+        callAdmin(admin, 'points.before-delete', {
+          what: `${at}`,
+          kind: 'script',
+          isDryRun: false,
+        }),
+      ),
+    ),
+  )
+  assert.is((await reasons()).filter((one) => one.includes('script')).length, 10)
+  await said('put jobs/1 done')
+  const refusal = /No restore point is taken, because many.*Only what existed at the last/
+  assert.match(await said('del --prefix jobs/ --dry-run'), refusal)
+  assert.match((await n1.attempt(['del', '--prefix', 'jobs/'])).stderr, refusal)
+
+  await n1.raft('files', 'put', join(album, 'a.txt'), 'family/new/')
+  for (const line of ['files rm --recursive family/new/', 'del --prefix team/']) {
+    const { stdout } = await onTerminal([...line.split(' '), '--data', data], 'yes')
+    assert.match(stdout, /A restore point is taken first.*Type yes.*To undo this: raft-p2p undo/s)
+  }
+  assert.equal((await reasons()).slice(-2), [
+    'before the delete of files family/new/',
+    'before the delete of keys team/',
+  ])
+})
+
+test.run()

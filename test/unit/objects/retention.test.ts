@@ -1,0 +1,35 @@
+/** The points before deletes push out no others, neither by their number nor by their size. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Point } from '../../../objects/catalog/records.ts'
+import { fewestOf, type Holding } from '../../../objects/points/holdings.ts'
+import { wantedOf } from '../../../objects/points/retention.ts'
+import { DELETE_REASONS } from '../../../protocol/points.ts'
+
+const pointsOf = (...reasons: string[]) =>
+  reasons.map((reason, from) => ({ from, stored: { reason, atMs: from } }) as unknown as Point)
+const [SCRIPT, CONFIRMED] = [
+  `${DELETE_REASONS.script}keys a/`,
+  `${DELETE_REASONS.confirmed}keys a/`,
+]
+
+test('each kind of point has a limit of its own', () => {
+  const points = pointsOf('before the migration 1.sql', CONFIRMED, ...Array(60).fill(SCRIPT))
+  const wanted = wantedOf(points, '1h:1d', () => true)
+  assert.equal(
+    points.filter((one) => !wanted.has(one)),
+    points.slice(2, 12),
+  )
+})
+
+test("a shortage takes the points of scripts' deletes first, except for the latest", () => {
+  const points = pointsOf('', SCRIPT, '', SCRIPT)
+  const holdings = points.map(
+    (one): Holding => ({ points: new Set([one]), bytes: 1, stateBytes: 0, on: new Map() }),
+  )
+  const going = (count: number) =>
+    fewestOf(points, holdings, ({ bytes }) => bytes >= count).map(({ from }) => from)
+  assert.equal([going(1), going(3).sort()], [[1], [0, 1, 2]])
+})
+
+test.run()

@@ -134,6 +134,10 @@ export class Subscriber {
     return event
   }
 
+  get position(): Position {
+    return this.#position
+  }
+
   /** Whether `take` has a further event of this revision. */
   hasMoreOf(revision: number): boolean {
     return this.#events[this.#next]?.item.revision === revision

@@ -57,6 +57,11 @@ export interface WatchOptions {
    * change is missed.
    */
   readonly onStart?: (() => void) | undefined
+  /**
+   * Called when the loop waits for a change, and every few seconds meanwhile. Its `cursor` is past
+   * all events so far, and also advances with the writes to other keys.
+   */
+  readonly onIdle?: ((cursor: string) => void) | undefined
   /** Ends the watch: it fails with `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
@@ -123,7 +128,7 @@ export function watchKeys(
     await source.begin(start)
     options.onStart?.()
     const items = initial ? await source.present() : []
-    return new Events(items, source.start, source.subscribe(consumer))
+    return new Events(items, source.start, source.subscribe(consumer), options.onIdle)
   })
 }
 
@@ -135,9 +140,16 @@ class Events implements Producer<WatchEvent> {
   /** The initial items that are still to be delivered, in reverse order. */
   readonly #items: KvItem[]
   readonly #subscriber: Subscriber
+  readonly #onIdle: WatchOptions['onIdle']
   #position: WatchPosition
 
-  constructor(items: KvItem[], position: WatchPosition, subscriber: Subscriber) {
+  constructor(
+    items: KvItem[],
+    position: WatchPosition,
+    subscriber: Subscriber,
+    onIdle: WatchOptions['onIdle'],
+  ) {
+    this.#onIdle = onIdle
     this.#items = items.reverse()
     this.#position = position
     this.#subscriber = subscriber
@@ -150,7 +162,10 @@ class Events implements Producer<WatchEvent> {
       return eventOf('put', present, null, true, cursor)
     }
     const change = this.#subscriber.take()
-    if (change === null) return null
+    if (change === null) {
+      this.#onIdle?.(formatPosition(undelivered(this.#subscriber.position)))
+      return null
+    }
     const { type, item, previous } = change
     const isLast = !this.#subscriber.hasMoreOf(item.revision)
     this.#position = positionAfter(this.#position, item.revision, isLast)
@@ -161,6 +176,11 @@ class Events implements Producer<WatchEvent> {
   end(): void {
     this.#subscriber.leave()
   }
+}
+
+/** Events of a revision that has arrived only in part count as undelivered. */
+function undelivered({ from, skip, held }: Position): WatchPosition {
+  return { from, skip: skip - held.length }
 }
 
 function positionOf(from: number | string): WatchPosition {
@@ -219,13 +239,8 @@ class Source {
     this.#position = positionAt(this.#cursor)
   }
 
-  /**
-   * The position of the first change that the watch will deliver. Events of a revision that has
-   * arrived only in part count as undelivered.
-   */
   get start(): WatchPosition {
-    const { from, skip, held } = this.#position
-    return { from, skip: skip - held.length }
+    return undelivered(this.#position)
   }
 
   async begin({ from, skip }: WatchPosition): Promise<void> {

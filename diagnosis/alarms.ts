@@ -163,7 +163,17 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
     }),
     'function-down': (_, { detail }) => ({
       steps: [
-        step('Remove the cause. The function then recovers, and this finding ends by itself'),
+        ...(detail.match(/(?<=The function )[a-z\d-]+(?= may have missed)/g) ?? []).map((name) =>
+          step(
+            `Let ${name} catch up with its watched keys, and then end this warning`,
+            onCluster(`del functions/${name}/missed`),
+          ),
+        ),
+        ...(functionsIn(detail).length === 0 && detail.includes(' may have missed')
+          ? []
+          : [
+              step('Remove the cause. The function then recovers, and this finding ends by itself'),
+            ]),
         ...functionsIn(detail).map((name) =>
           step(`See the errors of ${name}`, onCluster(`functions logs ${name}`)),
         ),

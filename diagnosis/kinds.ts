@@ -85,7 +85,7 @@ export const KINDS = {
   'frame-too-large': { severities: ['warning'], alarm: 'member', meaning:
     'The node had to send more than a link carries, and stepped down if it led. This is a bug: report it.' },
   'function-down': { severities: ['warning'], alarm: 'member', meaning:
-    'The host beside the node serves no version of some function, or a function keeps exiting or throwing there.' },
+    'The host beside the node serves no version of some function, a function keeps exiting or throwing there, or its `changed` handler may have missed changes.' },
   'https-down': { severities: ['warning'], meaning:
     'The cluster has domains, and no member that is up was started with `--https`.' },
   'limit-clients': { severities: ['warning'], alarm: 'member', meaning:

@@ -224,6 +224,12 @@ export function compacted(from: number, firstRevision: number): ErrorBody {
   )
 }
 
+/** Returns the revision from which a watch can go on after that error, or null for any other. */
+export function firstRevisionLeft(error: unknown): number | null {
+  const { code, message = '' } = (error ?? {}) as { code?: string; message?: string }
+  return (code === 'compacted' && Number(/first one left is (\d+)/.exec(message)?.[1])) || null
+}
+
 // --- requests and answers ------------------------------------------------------------------------
 
 export type Consistency = 'linearizable' | 'stale'

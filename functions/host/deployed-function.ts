@@ -126,6 +126,7 @@ export class DeployedFunction {
   restarts = 0
   /** How the served version keeps failing, as of the last `judge`. */
   failing: Failing | null = null
+  hasMissedChanges = false
   readonly #parts: FunctionParts
   readonly #isProxy: Trust['isProxy']
   /** What was learned about the requests outlasts a sleep and a deploy. */
@@ -542,6 +543,7 @@ export class DeployedFunction {
 
   #listen(): void {
     this.#triggers.abort()
+    this.hasMissedChanges = false
     if (this.#served === null || this.#parts.isDrill) return
     this.#triggers = new AbortController()
     const { signal } = this.#triggers
@@ -557,6 +559,9 @@ export class DeployedFunction {
     const failed = (error: unknown): void => {
       if (!signal.aborted) log(`${error}`)
     }
-    this.#following = followTriggers({ client, record, revision, run, log, failed, signal })
+    const missed = (hasMissed: boolean): void => {
+      if (!signal.aborted) this.hasMissedChanges = hasMissed
+    }
+    this.#following = followTriggers({ client, record, revision, run, log, failed, missed, signal })
   }
 }

@@ -35,8 +35,13 @@ export function problemOf(
     reasons.set(name, machineFault ?? `version ${failed.version} does not start`)
   }
   const sentences = [...reasons].map(([name, why]) => `The function ${name} does not run: ${why}.`)
-  for (const [name, { failing }] of functions)
+  for (const [name, { failing, hasMissedChanges }] of functions) {
     if (failing) sentences.push(`The function ${name} keeps failing: ${failing.symptom}.`)
+    if (hasMissedChanges)
+      sentences.push(
+        `The function ${name} may have missed changes, which left the history before it had handled them.`,
+      )
+  }
   if (isLoaded) sentences.push(...withoutKeeper(functions, unsigned))
   return sentences.join(' ') || null
 }

@@ -5,8 +5,14 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { type Clock, SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
-import type { Client } from '../../client/node.ts'
+import type { Client, Held } from '../../client/node.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import {
+  firstRevisionLeft,
+  formatPosition,
+  parsePosition,
+  type WatchPosition,
+} from '../../protocol/protocol.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { decodeRecordText, type FunctionRecord, keyOf, scheduleNameOf } from '../store/record.ts'
 
@@ -21,11 +27,16 @@ export interface TriggerParts {
   readonly run: (event: FunctionEvent) => Promise<string | null>
   readonly log: (line: string) => void
   readonly failed: (error: unknown) => void
+  /** Tells whether the watch has had a gap that nobody has acknowledged. */
+  readonly missed: (hasMissed: boolean) => void
   readonly clock?: Clock
   readonly signal: AbortSignal
 }
 
 const RETRY_MS = { first: 1000, most: 60_000 }
+const PLACE = '/place'
+/** The history may take old deletes of neighbouring keys for ours, so a quiet cursor moves too. */
+const IDLE_REVISIONS_MAX = 100
 
 /**
  * Runs schedules and watch until the signal aborts. Resolves once the watch's lock is free for
@@ -55,7 +66,8 @@ async function runWithRetries(
       retry < retries ? `${thrown}` : Promise.reject(thrown),
     )
     if (error === null) return
-    if (retries > 0) end.throwIfAborted()
+    // A stop may have killed the process. Only a tick without retries must not run twice.
+    if (retries > 0 || event.event === 'changed') end.throwIfAborted()
     if (retry === retries) return log(`${event.event} failed: ${error}`)
     const delayMs = Math.min(RETRY_MS.first * 2 ** retry, RETRY_MS.most)
     log(`${event.event} failed, and runs again in ${delayMs / 1000} s: ${error}`)
@@ -64,54 +76,86 @@ async function runWithRetries(
   }
 }
 
-/**
- * Delivers key changes to the function. A lock keeps this on one host at a time, which resumes from
- * the stored position: a revision, and the number of its events that were handled.
- */
+/** Delivers key changes to the function. A lock keeps this on one host at a time. */
 async function followChanges(prefix: string, parts: TriggerParts): Promise<void> {
   const { client, record, failed, signal } = parts
-  const { name } = record
-  const start = `${parts.revision + 1} 0`
-  const positionKey = `${keyOf(name)}/place`
+  const key = missedKeyOf(record.name)
+  const followGaps = async (): Promise<void> => {
+    for await (const { type } of client.watch({ key }, { initial: true, signal }))
+      parts.missed(type === 'put')
+  }
+  followGaps().catch(failed)
   while (!signal.aborted) {
     try {
-      await client.lock(
-        `${keyOf(name)}/changes`,
-        async (held) => {
-          await client.cas(positionKey, null, start)
-          const stored = (await client.get(positionKey)) ?? start
-          let [revision, done] = stored.split(' ').map(Number) as [number, number]
-          let skip = done
-          // `held.signal` also aborts when `signal` does.
-          const until = held.signal
-          for await (const event of client.watch(prefix, { from: revision, signal: until })) {
-            const key = decodeRecordText(event.key)
-            if (event.revision === revision && skip-- > 0) continue
-            // Stop skipping: if a deploy changed the watched prefix, the stored revision may have
-            // had fewer events than `skip` counted.
-            skip = 0
-            done = event.revision === revision ? done + 1 : 1
-            revision = event.revision
-            if (key.startsWith(FUNCTIONS_PREFIX)) continue
-            const value = event.type === 'put' ? decodeRecordText(event.value) : null
-            const about = { type: event.type, key, value, revision }
-            await runWithRetries({ event: 'changed', about }, parts, until)
-            await client.put(positionKey, `${revision} ${done}`)
-          }
-        },
-        { signal },
-      )
+      // `held.signal` also aborts when `signal` does.
+      const deliver = (held: Held): Promise<void> => deliverChanges(prefix, parts, held.signal)
+      await client.lock(`${keyOf(record.name)}/changes`, deliver, { signal })
     } catch (error) {
       failed(error)
-      // The history no longer reaches back to the stored position, so resume from the current
-      // revision.
-      if ((error as { code?: string }).code === 'compacted') {
-        await client
-          .append(positionKey, '')
-          .then(({ revision }) => client.put(positionKey, `${revision} 0`))
-          .catch(failed)
-      }
       if (!signal.aborted) await pause(1000)
     }
   }
+}
+
+/**
+ * Resumes from the stored cursor, `FROM SKIP PREFIX`, which points just past the finished work. If
+ * the history has dropped changes from there on, it moves the cursor and returns. Hosts up to 0.6.0
+ * store no prefix, and point at the last handled event even if its revision is finished.
+ */
+async function deliverChanges(
+  prefix: string,
+  parts: TriggerParts,
+  until: AbortSignal,
+): Promise<void> {
+  const { client, record, failed } = parts
+  const placeKey = `${keyOf(record.name)}${PLACE}`
+  const textOf = ({ from, skip }: WatchPosition): string => `${from} ${skip} ${prefix}`
+  const first = { from: parts.revision + 1, skip: 0 }
+  await client.cas(placeKey, null, textOf(first))
+  const item = await client.getItem(placeKey)
+  const [, from = first.from, skip = 0, watched] =
+    /^([1-9]\d*) (\d+)(?: (.*))?$/s.exec(item ? decodeRecordText(item.value) : '') ?? []
+  let stored = { from: Number(from), skip: Number(skip) }
+  const store = async (position: WatchPosition): Promise<void> => {
+    stored = position
+    await client.put(placeKey, textOf(position))
+  }
+  const onIdle = (cursor: string): void => {
+    const position = parsePosition(cursor) as WatchPosition
+    if (position.from > stored.from + IDLE_REVISIONS_MAX) store(position).catch(failed)
+  }
+  try {
+    const options = { from: formatPosition(stored), onIdle, signal: until }
+    for await (const { type, revision, cursor, ...event } of client.watch(prefix, options)) {
+      until.throwIfAborted()
+      const key = decodeRecordText(event.key)
+      if (!key.startsWith(FUNCTIONS_PREFIX)) {
+        const value = type === 'put' ? decodeRecordText(event.value) : null
+        await runWithRetries(
+          { event: 'changed', about: { type, key, value, revision } },
+          parts,
+          until,
+        )
+      } else if (key.endsWith(PLACE)) continue // Each write of a cursor would cause the next.
+      await store(parsePosition(`${cursor}`) as WatchPosition)
+    }
+  } catch (error) {
+    const left = firstRevisionLeft(error)
+    if (left === null) throw error
+    // No work is owed for the cursor's own write, or from before the deploy of another prefix.
+    const isFinished =
+      stored.from === item?.revision ||
+      (watched === undefined && Number(skip) > 0 && stored.from === Number(from))
+    const owed = (watched ?? prefix) === prefix ? stored.from + Number(isFinished) : first.from
+    if (owed > stored.from) return store({ from: owed, skip: 0 })
+    const gap = `revisions ${stored.from} to ${left - 1}`
+    parts.log(`changed may have missed changes of ${gap}, which have left the history`)
+    await client.put(missedKeyOf(record.name), gap)
+    await store({ from: left, skip: 0 })
+  }
+}
+
+/** This key says that there was a gap, until an administrator deletes it. */
+function missedKeyOf(name: string): string {
+  return `${keyOf(name)}/missed`
 }

@@ -1,7 +1,8 @@
 /** Reads that take several requests: one level of the tree of keys, and the history of a key. */
 
-import { type Client, RaftError, type ReadOptions, type WatchEvent } from '../../client/client.ts'
+import type { Client, ReadOptions, WatchEvent } from '../../client/client.ts'
 import { compareBytes } from '../../protocol/bytes.ts'
+import { firstRevisionLeft } from '../../protocol/protocol.ts'
 
 const SLASH = 0x2f
 const PAGE = 100
@@ -45,41 +46,15 @@ export async function* historyOf(
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  // The watch starts at the oldest revision in the history. A busy cluster may compact that
-  // revision first, so the fallbacks are the key's last change, and then its present value.
-  for (const from of [await oldestRemembered(client, key, revision, signal), revision]) {
+  for (let from = 1; from <= revision; ) {
     try {
       yield* client.watch({ key }, { from, signal })
     } catch (error) {
-      if (!isCompacted(error)) throw error
+      const left = firstRevisionLeft(error)
+      if (left === null) throw error
+      from = left
     }
   }
+  // Even the key's last change is gone, so its present value stands for it.
   yield* client.watch({ key }, { initial: true, signal })
-}
-
-/**
- * Finds by binary search the oldest revision from which all changes of the key are known. `newest`
- * is its last change, so each probing watch returns at once.
- */
-async function oldestRemembered(
-  client: Client,
-  key: Uint8Array,
-  newest: number,
-  signal: AbortSignal,
-) {
-  let [low, high] = [1, newest]
-  for (let from = 1; low < high; from = Math.floor((low + high) / 2)) {
-    try {
-      await client.watch({ key }, { from, signal }).next()
-      high = from
-    } catch (error) {
-      if (!isCompacted(error)) throw error
-      low = from + 1
-    }
-  }
-  return low
-}
-
-function isCompacted(error: unknown): boolean {
-  return error instanceof RaftError && error.code === 'compacted'
 }

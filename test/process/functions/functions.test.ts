@@ -220,11 +220,10 @@ step('each tick and each change runs on one machine, while leaders are killed', 
   await deploy(code, '--cron', '* * * * * *', '--watch', 'setting/')
   const ticks = async () => (await raft(['get', 'ticks'], { env })).stdout.trim().split(' ')
   await eventually('the first ticks', async () => (await ticks()).length > 2)
+  const place = await run('get', 'functions/hello/place')
   await run('put', 'setting/a', '1')
   // A machine that is killed before it has noted the change lets it run again.
-  await eventually('the note', async () =>
-    (await run('get', 'functions/hello/place')).endsWith(' 1'),
-  )
+  await eventually('the note', async () => (await run('get', 'functions/hello/place')) !== place)
   await (await leaderOf(nodes)).kill()
   await run('put', 'setting/b', '2')
   const before = (await ticks()).length

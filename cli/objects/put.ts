@@ -1,7 +1,7 @@
 /** `files put`: stores a file, stdin or a folder. */
 import { stat } from 'node:fs/promises'
-import { basename, extname } from 'node:path'
-import { lookup } from 'mime-types'
+import { basename } from 'node:path'
+import { mediaTypeOfName } from '../../base/media-types.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { pastable } from '../../options/data-flag.ts'
@@ -81,7 +81,7 @@ async function putOne(
 
 function mediaTypeOf(invocation: Invocation, key: string): string {
   const type = textFlag(invocation, 'type')
-  if (type === null) return lookup(extname(key)) || ''
+  if (type === null) return mediaTypeOfName(key) ?? ''
   if (isMediaType(type)) return type
   throw new UsageError(`--type takes a media type such as text/plain, not ${JSON.stringify(type)}`)
 }

@@ -22,6 +22,12 @@ export type KnownHash = (etag: string) => string | undefined
 const ASSET_TAG = /^"[\da-f]{1,16}-([\da-f]{1,7})-[\da-f]{15,16}"$/
 const NO_TRANSFORM = /\bno-transform\b/i
 
+/** Returns null unless the ETag is that of an asset. */
+export function sizeInTag(etag: string): number | null {
+  const hex = ASSET_TAG.exec(etag)?.[1]
+  return hex === undefined ? null : Number.parseInt(hex, 16)
+}
+
 /** `header` reads the answer's headers. Returns null for an answer that is not a whole asset. */
 export function deliveryOf(
   outgoing: ServerResponse,
@@ -30,9 +36,8 @@ export function deliveryOf(
   knownHash?: KnownHash,
 ): Delivery | null {
   const etag = header('etag') ?? ''
-  const hex = ASSET_TAG.exec(etag)?.[1]
-  if (hex === undefined || ![200, 304, 404].includes(status)) return null
-  const sizeBytes = Number.parseInt(hex, 16)
+  const sizeBytes = sizeInTag(etag)
+  if (sizeBytes === null || ![200, 304, 404].includes(status)) return null
   const { method, headers: asked } = outgoing.req
   if ((method !== 'GET' && method !== 'HEAD') || header('content-encoding')) return null
   if (status !== 304 && header('content-length') !== `${sizeBytes}`) return null
@@ -82,7 +87,7 @@ function partOf([start, end]: Range, size: number, headers: Delivery['headers'])
   return { status: 206, headers: { ...headers, ...part }, filter: slicing(start, end) }
 }
 
-function slicing(start: number, end: number): BodyFilter {
+export function slicing(start: number, end: number): BodyFilter {
   let position = 0
   return {
     take(piece) {

@@ -7,7 +7,7 @@ export type Found =
 type Exists = (file: string) => boolean
 type Handling = Assets['htmlHandling']
 
-const INDEX = '/index.html'
+export const INDEX = '/index.html'
 /**
  * No deeper folder is searched for a 404 page, because each lookup costs the length of its path.
  */

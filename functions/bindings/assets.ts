@@ -3,8 +3,16 @@
  * through the assets binding in `env`.
  */
 import type { Assets } from '../store/record.ts'
+import { sizeInTag } from './asset-delivery.ts'
+import {
+  type Correction,
+  type HeaderOf,
+  NOT_FOUND,
+  revalidated,
+  wantsNoPage,
+} from './asset-fallback.ts'
 import { type AssetFile, type Manifest, manifestIn } from './asset-manifest.ts'
-import { assetAt, fallbackAt } from './asset-paths.ts'
+import { assetAt, fallbackAt, INDEX } from './asset-paths.ts'
 import { cachedBlob, type LoadBlob } from './blob-cache.ts'
 import { globOf, match, type Pattern, patternOfRule } from './url-patterns.ts'
 
@@ -38,6 +46,8 @@ export class StaticAssets {
   readonly #toAssets: readonly Pattern[]
   readonly #toApp: readonly Pattern[]
   readonly #labelsOf: LabelsOf
+  /** The labels by path, because workerd's take longer to compute than a small file's hash. */
+  readonly #labels = new Map<string, Labels>()
   readonly #heads = new WeakMap<Response, AssetFile>()
 
   constructor(options: Assets, load: LoadBlob, labelsOf: LabelsOf = ownLabelsOf) {
@@ -58,6 +68,12 @@ export class StaticAssets {
   /** Returns the file whose content an answer to HEAD has left out. */
   fileOf(head: Response): AssetFile | undefined {
     return this.#heads.get(head)
+  }
+
+  labelsOf(file: AssetFile, path: string): Labels {
+    const labels = this.#labels.get(path) ?? this.#labelsOf(file, path)
+    this.#labels.set(path, labels)
+    return labels
   }
 
   /** Reads the manifest, unless that has been done. */
@@ -90,6 +106,66 @@ export class StaticAssets {
     return response === null ? app() : this.#withHeaders(response, url)
   }
 
+  /**
+   * Corrects a finished answer on its way to the visitor. That is the one place which all engines
+   * share, and it also covers what a function passes on from its assets binding.
+   */
+  correctionOf(
+    url: () => URL,
+    asked: HeaderOf,
+    status: number,
+    answered: HeaderOf,
+  ): Correction | null {
+    if (this.#site === null || ![200, 304, 404].includes(status)) return null
+    const { files } = this.#site
+    const [etag = '', type] = [answered('etag')?.replace(/^W\//, ''), answered('content-type')]
+    const isOf = (path: string): boolean =>
+      Object.hasOwn(files, path) && this.labelsOf(files[path] as AssetFile, path).etag === etag
+    const [isHtml, sizeBytes] = [type?.startsWith('text/html'), sizeInTag(etag)]
+    const isUntyped = type === undefined && sizeBytes !== null && status === 200
+    if (!isHtml && !isUntyped && !isOf(INDEX)) return null
+    const path = decoded(url().pathname)
+    const found = assetAt(path, this.#options.htmlHandling, (one) => Object.hasOwn(files, one))
+    const own = found !== null && 'file' in found && isOf(found.file) ? found.file : undefined
+    // `_headers` may have removed the ETag, and then only the length tells the index.
+    const hasIndexSize = isHtml && answered('content-length') === `${files[INDEX]?.sizeBytes}`
+    const isIndex = own === undefined && (isOf(INDEX) || (found === null && hasIndexSize))
+    if (isIndex || (found === null && isHtml && sizeBytes !== null)) {
+      if (status !== 404 && wantsNoPage(path, asked)) return NOT_FOUND
+      // Another page may be a function's or a rewrite's own choice, with its own lifetime.
+      return isIndex || status === 404 ? revalidated(answered) : null
+    }
+    if (!isUntyped) return null
+    if (this.#site.headers(url()).some(({ rule }) => rule.unset.some(isContentType))) return null
+    const source =
+      own ?? Object.keys(files).find((one) => files[one]?.sizeBytes === sizeBytes && isOf(one))
+    const known = source && this.labelsOf(files[source] as AssetFile, source).contentType
+    return known ? { headers: { 'content-type': known } } : null
+  }
+
+  /** Applies `correctionOf` to an answer of the built-in engine. */
+  corrected(request: Request, response: Response): Response {
+    const headerIn =
+      (one: Request | Response): HeaderOf =>
+      (name) =>
+        one.headers.get(name) ?? undefined
+    const url = (): URL => new URL(request.url)
+    const index = this.#site?.files[INDEX]
+    // This engine sets the length only when it sends the body.
+    const answered: HeaderOf = (name) =>
+      name === 'content-length' && index !== undefined && hashOfAsset(response) === index.hash
+        ? `${index.sizeBytes}`
+        : headerIn(response)(name)
+    const correction = this.correctionOf(url, headerIn(request), response.status, answered)
+    if (correction === null) return response
+    const result = correction.isMissing ? empty(404) : new Response(response.body, response)
+    for (const [name, value] of Object.entries(correction.headers)) {
+      if (value === null) result.headers.delete(name)
+      else result.headers.set(name, value)
+    }
+    return result
+  }
+
   async fetch(request: Request): Promise<Response> {
     const url = new URL(request.url)
     return this.#withHeaders((await this.#answer(request, url, true)) ?? empty(404), url)
@@ -111,7 +187,7 @@ export class StaticAssets {
       if (rule.status !== 200) return empty(rule.status, { location })
       pathname = target.pathname
     }
-    const path = eachSegment(pathname, decodeURIComponent).replaceAll(/\/+/g, '/')
+    const path = decoded(pathname)
     const exists = (file: string): boolean => Object.hasOwn(files, file)
     const found =
       assetAt(path, this.#options.htmlHandling, exists) ??
@@ -126,7 +202,7 @@ export class StaticAssets {
   }
 
   async #file(request: Request, file: AssetFile, path: string, status: number): Promise<Response> {
-    const { etag, contentType } = this.#labelsOf(file, path)
+    const { etag, contentType } = this.labelsOf(file, path)
     const headers: Record<string, string> = { etag }
     if (contentType !== null) headers['content-type'] = contentType
     if (!request.headers.has('authorization') && !request.headers.has('range')) {
@@ -172,6 +248,14 @@ function ownLabelsOf({ hash, sizeBytes, contentType }: AssetFile): Labels {
 
 function empty(status: number, headers: Record<string, string> = {}): Response {
   return new Response(null, { status, headers })
+}
+
+function isContentType(name: string): boolean {
+  return name.toLowerCase() === 'content-type'
+}
+
+function decoded(path: string): string {
+  return eachSegment(path, decodeURIComponent).replaceAll(/\/+/g, '/')
 }
 
 function eachSegment(path: string, convert: (segment: string) => string): string {

@@ -44,5 +44,8 @@ export async function bind(name: string, bindings: Bindings, db: Client | null):
         assets.fetch(input instanceof Request && !init ? input : new Request(input, init)),
     }
   }
-  return { env, route: (request, app) => assets.route(request, app) }
+  return {
+    env,
+    route: async (request, app) => assets.corrected(request, await assets.route(request, app)),
+  }
 }

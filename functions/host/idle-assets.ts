@@ -10,7 +10,7 @@ import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
 import { workerdLabelsOf } from '../workerd/config/asset-labels.ts'
 import { refusalOf } from '../workerd/refusals.ts'
-import { KNOWN_HASHES, passWhole } from './pass-back.ts'
+import { CORRECTIONS, KNOWN_HASHES, passWhole } from './pass-back.ts'
 
 const DECIDING_HEADERS = ['authorization', 'if-none-match', 'range', 'sec-fetch-mode']
 /** It also skips a redirect to plain HTTP, and one from a folder to an index page. */
@@ -25,8 +25,6 @@ export class IdleAssets {
   #isPredictable: boolean | undefined
   /** The files that are being sent. Their callers share one copy. */
   readonly #open = new Map<string, { readonly bytes: Promise<Uint8Array>; users: number }>()
-  /** The ETags by path, because each takes longer to compute than a small file's hash. */
-  readonly #tags = new Map<string, string>()
   #traffic = { requests: 0, bytes: 0, sinceMs: 0 }
 
   constructor(options: Assets, load: LoadBlob) {
@@ -58,8 +56,20 @@ export class IdleAssets {
   hashOf(incoming: IncomingMessage, etag: string): string | undefined {
     const { path, file } = this.#assetAt(incoming) ?? {}
     if (path === undefined || file === undefined) return undefined
-    if (!this.#tags.has(path)) this.#tags.set(path, workerdLabelsOf(file, path).etag)
-    return this.#tags.get(path) === etag ? file.hash : undefined
+    return this.#site.labelsOf(file, path).etag === etag ? file.hash : undefined
+  }
+
+  /** Has the answer to this request corrected on its way out, also if workerd gives it. */
+  correct(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    const { headers, url = '/' } = incoming
+    const urlOf = (): URL => {
+      const given = `http://${headers.host}${url}`
+      return new URL(URL.canParse(given) ? given : 'http://localhost/')
+    }
+    const asked = (name: string): string | undefined => headers[name]?.toString()
+    CORRECTIONS.set(outgoing, (status, answered) =>
+      this.#site.correctionOf(urlOf, asked, status, answered),
+    )
   }
 
   /** Returns false, and has sent nothing, if the request needs the process. It never rejects. */
@@ -80,6 +90,7 @@ export class IdleAssets {
       if (head.status !== 304) head.headers.set('content-length', `${file?.sizeBytes ?? 0}`)
       const rawHeaders = [...head.headers].flat()
       KNOWN_HASHES.set(outgoing, () => file?.hash)
+      this.correct(incoming, outgoing)
       passWhole({ statusCode: head.status, rawHeaders }, body, outgoing, undefined)
       this.#count(body?.length ?? 0)
       return true

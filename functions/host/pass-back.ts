@@ -2,7 +2,8 @@
 import type { ServerResponse } from 'node:http'
 import { Transform, type Writable } from 'node:stream'
 import type { BodyFilter } from '../bindings/asset-compression.ts'
-import { deliveryOf, type KnownHash } from '../bindings/asset-delivery.ts'
+import { deliveryOf, type KnownHash, slicing } from '../bindings/asset-delivery.ts'
+import type { Correction, HeaderOf } from '../bindings/asset-fallback.ts'
 import { peerOf, without } from '../caller.ts'
 import { HEAD_BYTES_MAX } from '../http-server.ts'
 import { type Gate, gated } from './gate.ts'
@@ -25,6 +26,11 @@ const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'conte
 
 /** The answers that may be an asset which no function has seen. */
 export const KNOWN_HASHES = new WeakMap<ServerResponse, KnownHash>()
+/** The answers of a function that has assets. */
+export const CORRECTIONS = new WeakMap<
+  ServerResponse,
+  (status: number, answered: HeaderOf) => Correction | null
+>()
 
 export function refuse(outgoing: ServerResponse, status: number, text: string): void {
   outgoing.statusCode = status
@@ -95,10 +101,25 @@ function beginStream(head: Head, outgoing: ServerResponse): Writable {
   return filtered(outgoing, filter)
 }
 
-/** Applies a visitor's range or compression to an asset. */
-function delivered(head: Head, outgoing: ServerResponse): [Head, BodyFilter | null] {
-  const { statusCode = 502, rawHeaders } = head
-  const header = (name: string): string | undefined => {
+/** Corrects an asset, and applies a visitor's range or compression to it. */
+function delivered(given: Head, outgoing: ServerResponse): [Head, BodyFilter | null] {
+  const { statusCode = 502 } = given
+  const correction = CORRECTIONS.get(outgoing)?.(statusCode, headerIn(given))
+  if (correction?.isMissing)
+    return [edited({ rawHeaders: [] }, 404, correction.headers), slicing(0, 0)]
+  const head = correction ? edited(given, statusCode, correction.headers) : given
+  const header = headerIn(head)
+  // Another function's binding has no address. It gets the plain file, as from its own assets.
+  const mayApply = header('etag') !== undefined && peerOf(outgoing.req) !== ''
+  const delivery = mayApply
+    ? deliveryOf(outgoing, statusCode, header, KNOWN_HASHES.get(outgoing))
+    : null
+  if (delivery === null) return [head, null]
+  return [edited(head, delivery.status, delivery.headers), delivery.filter]
+}
+
+function headerIn({ rawHeaders }: Head): HeaderOf {
+  return (name) => {
     let value: string | undefined
     for (let at = 0; at < rawHeaders.length; at += 2) {
       const given = rawHeaders[at] as string
@@ -107,16 +128,11 @@ function delivered(head: Head, outgoing: ServerResponse): [Head, BodyFilter | nu
     }
     return value
   }
-  // Another function's binding has no address. It gets the plain file, as from its own assets.
-  const mayApply = header('etag') !== undefined && peerOf(outgoing.req) !== ''
-  const delivery = mayApply
-    ? deliveryOf(outgoing, statusCode, header, KNOWN_HASHES.get(outgoing))
-    : null
-  if (delivery === null) return [head, null]
-  const { status, headers, filter } = delivery
+}
+
+function edited({ rawHeaders }: Head, statusCode: number, headers: Correction['headers']): Head {
   const added = Object.entries(headers).flatMap(([name, text]) => (text ? [name, text] : []))
-  const edited = [...without(rawHeaders, Object.keys(headers)), ...added]
-  return [{ statusCode: status, rawHeaders: edited }, filter]
+  return { statusCode, rawHeaders: [...without(rawHeaders, Object.keys(headers)), ...added] }
 }
 
 function filtered(outgoing: ServerResponse, filter: BodyFilter | null): Writable {

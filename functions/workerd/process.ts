@@ -195,6 +195,7 @@ export class WorkerdProcess implements Running {
     if (refusal !== null) return refuse(outgoing, ...refusal)
     const forwarder = this.#forwarderFor(incoming, entry)
     if (forwarder === null) return refuse(outgoing, 502, missing(entry))
+    if ((entry ?? 'default') === 'default') this.#site?.correct(incoming, outgoing)
     const site = entry === undefined ? this.#site : null
     if (site !== null) {
       if (!this.#late.isEmpty && this.#late.has(site.pathOf(incoming) ?? ''))

@@ -43,7 +43,7 @@ export async function openPage(
       '--disable-gpu',
       '--no-proxy-server',
       // 10.77.0.* are the hosts of process/netns.ts.
-      '--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost, EXCLUDE 10.77.0.*',
+      '--host-resolver-rules=MAP *.test 127.0.0.1, MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost, EXCLUDE 10.77.0.*',
     ],
   })
   const page = await (await browser).newPage(options)

@@ -1,7 +1,6 @@
 /** `files put` of a folder. It reads nothing outside it. */
 
-import { extname } from 'node:path'
-import { lookup } from 'mime-types'
+import { mediaTypeOfName } from '../../../base/media-types.ts'
 import { callAdmin } from '../../../client/admin/call.ts'
 import type { Client } from '../../../client/client.ts'
 import { metadataOf, objectNeedsUpdate } from '../../../client/files/local-metadata.ts'
@@ -33,7 +32,7 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
     if (entry.problem !== undefined) throw new CommandError('io', entry.problem)
     const [{ file }, path, name] = [entry, root + entry.name, storedName(entry.name)]
     const [key, old] = [prefix.key + name, stored.get(name)]
-    const upload = { bucket, key, stallMs, mediaType: lookup(extname(key)) || '' }
+    const upload = { bucket, key, stallMs, mediaType: mediaTypeOfName(key) ?? '' }
     if (!file) {
       if (!old) await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
       return 'folder'

@@ -4,9 +4,9 @@
  */
 
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
-import { extname, join, relative } from 'node:path'
-import { lookup } from 'mime-types'
+import { join, relative } from 'node:path'
 import { CommandError, UsageError } from '../../../base/command-error.ts'
+import { assetTypeOf } from '../../../base/media-types.ts'
 import type { AssetFile, Manifest } from '../../bindings/asset-manifest.ts'
 import type { Upload } from '../../store/blob-files.ts'
 import { idOfBlob } from '../../store/blobs.ts'
@@ -95,7 +95,7 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
       throw new UsageError(`${path} is server code: list _worker.js in ${IGNORE_FILE}`)
     }
     const id = idOfBlob(readFileSync(path))
-    files[`/${name}`] = { ...id, contentType: contentTypeOf(name) }
+    files[`/${name}`] = { ...id, contentType: assetTypeOf(name) }
     blobs.push({ ...id, isAsset: true, bytes: () => unchangedBytes(path, id.hash) })
   }
   // A site without a 404 page does by itself what this rule asks for.
@@ -243,11 +243,6 @@ function* walk(
     if (stat?.isFile()) yield [name, stat.size]
     else if (stat?.isDirectory()) yield* walk(directory, `${name}/`, isIgnored, touch)
   }
-}
-
-function contentTypeOf(name: string): string | null {
-  const type = lookup(extname(name)) || null
-  return type?.startsWith('text/') ? `${type}; charset=utf-8` : type
 }
 
 function unchangedBytes(path: string, hash: string): Uint8Array {

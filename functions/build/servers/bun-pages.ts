@@ -1,9 +1,10 @@
 /** Bundles an HTML file that a Bun server imports for a route, with its scripts and styles. */
 import { hash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { basename, dirname, extname, join, resolve } from 'node:path'
+import { dirname, extname, join, resolve } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { contentType } from 'mime-types'
+import { mediaTypeOfName } from '../../../base/media-types.ts'
 import type { Job } from '../project/compile.ts'
 import { loadEsbuild } from '../project/esbuild.ts'
 import { sourceText } from '../project/project-text.ts'
@@ -70,7 +71,9 @@ async function addParts(
 }
 
 function responseOf(path: string, bytes: Uint8Array): string {
-  const headers = { 'content-type': contentType(basename(path)) || 'application/octet-stream' }
+  const headers = {
+    'content-type': contentType(mediaTypeOfName(path) ?? '') || 'application/octet-stream',
+  }
   const body = `Buffer.from('${Buffer.from(bytes).toString('base64')}', 'base64')`
   return `new Response(${body}, ${JSON.stringify({ headers })})`
 }

@@ -6,6 +6,7 @@
 import { readFileSync, realpathSync, statSync } from 'node:fs'
 import { extname, join, relative } from 'node:path'
 import { contentType } from 'mime-types'
+import { mediaTypeOfName } from '../../../base/media-types.ts'
 import { advice, type Text } from '../../../base/pure/advice.ts'
 import type { Source, WorkerdModule } from '../../store/source.ts'
 import { WORKERD_DATE } from '../../workerd/binary.ts'
@@ -124,7 +125,7 @@ function specifierOf(name: string): string {
 }
 
 function typeOf(path: string): string {
-  return (contentType(extname(path)) || 'application/octet-stream').replace('; ', ';')
+  return (contentType(mediaTypeOfName(path) ?? '') || 'application/octet-stream').replace('; ', ';')
 }
 
 /** workerd reads the name of a module as a URL. */

@@ -1,27 +1,10 @@
 /**
- * Predicts the `ETag` and `Content-Type` with which workerd serves an asset, so that the host can
- * answer in its place (host/idle-assets.ts).
+ * Predicts the `ETag` with which workerd serves an asset, so that the host can answer in its place
+ * (host/idle-assets.ts). workerd knows only common types, and the host adds the others.
  */
+import { assetTypeOf } from '../../../base/media-types.ts'
 import type { Labels } from '../../bindings/assets.ts'
 import type { BlobId } from '../../store/blobs.ts'
-
-/** Each word is a subtype and its extensions, or a subtype that is its own extension. */
-const SUBTYPES = {
-  application: `atom+xml:atom gzip:gz json:json:map ld+json:jsonld manifest+json:webmanifest pdf
-    rss+xml:rss vnd.ms-fontobject:eot wasm x-tar:tar xml zip`,
-  audio: 'flac mp4:m4a mpeg:mp3 ogg:oga:ogg wav',
-  font: 'otf ttf woff woff2',
-  image: 'apng avif bmp gif jpeg:jpeg:jpg png svg+xml:svg vnd.microsoft.icon:ico webp',
-  text: 'calendar:ics css csv html:htm:html javascript:cjs:js:mjs markdown:md plain:txt',
-  video: 'mp4 ogg:ogv quicktime:mov webm',
-}
-const TYPES = new Map<string, string>()
-for (const [type, words] of Object.entries(SUBTYPES)) {
-  for (const [subtype = '', ...extensions] of words.split(/\s+/).map((one) => one.split(':'))) {
-    for (const extension of extensions.length > 0 ? extensions : [subtype])
-      TYPES.set(extension, `${type}/${subtype}${type === 'text' ? '; charset=utf-8' : ''}`)
-  }
-}
 
 /**
  * workerd's ETag includes the file's time, so that is derived from the content. Every file system
@@ -35,7 +18,7 @@ export function workerdLabelsOf(file: BlobId, path: string): Labels {
   const parts = [rustHashOf(path), file.sizeBytes, BigInt(modifiedSecondsOf(file)) * 10n ** 9n]
   return {
     etag: `"${parts.map((part) => part.toString(16)).join('-')}"`,
-    contentType: TYPES.get(path.slice(path.lastIndexOf('.') + 1).toLowerCase()) ?? null,
+    contentType: assetTypeOf(path),
   }
 }
 

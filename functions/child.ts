@@ -11,6 +11,7 @@ import { guardFilesOnDeno, guardFilesOnNode } from './built-in/file-guards.ts'
 import { installGlobals } from './built-in/globals.ts'
 import { httpHandlers } from './built-in/http.ts'
 import { type Exports, linked } from './built-in/load.ts'
+import { logError } from './built-in/log-error.ts'
 import { guardNetwork } from './built-in/network-guards.ts'
 import { connect } from './built-in/sockets.ts'
 import { mapStacks, reasonOf } from './built-in/stacks.ts'
@@ -19,8 +20,8 @@ import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'
 
 // An uncaught error in one request must not end the process, and with it all other requests.
-process.on('uncaughtException', (error) => console.error('Uncaught', error))
-process.on('unhandledRejection', (error) => console.error('Uncaught (in promise)', error))
+process.on('uncaughtException', (error) => logError(error, 'Uncaught'))
+process.on('unhandledRejection', (error) => logError(error, 'Uncaught (in promise)'))
 
 linkToHost()
   .then(load)

@@ -2,8 +2,10 @@
  * The `ctx` that a Workers handler gets with a request or event, and the module
  * `cloudflare:workers`.
  */
+
 import { stayFor } from '../host-link.ts'
 import type { Exports } from './load.ts'
+import { logError } from './log-error.ts'
 
 export class ExecutionContext {
   readonly props = {}
@@ -22,7 +24,7 @@ export class ExecutionContext {
 }
 
 export function waitUntil(work: unknown): void {
-  stayFor(Promise.resolve(work).catch((error) => console.error('waitUntil:', error)))
+  stayFor(Promise.resolve(work).catch((error) => logError(error, 'waitUntil:')))
 }
 
 /** Runs an event to its end, which includes `ctx.waitUntil`. Rejects with the first failure. */
@@ -31,7 +33,7 @@ export async function runEvent(handler: (ctx: ExecutionContext) => unknown): Pro
   const open: Promise<unknown>[] = []
   const keep = (work: unknown): void => {
     const noted = Promise.resolve(work).catch((error) => {
-      console.error(error)
+      logError(error)
       errors.push(error)
     })
     open.push(noted)

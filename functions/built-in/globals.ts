@@ -2,6 +2,7 @@
  * Installs the globals of workerd, Cloudflare's runtime, that Node, Deno or Bun lack or define
  * differently.
  */
+
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -11,6 +12,7 @@ import { bodyBytes, FixedLengthStream, IdentityTransformStream } from './body.ts
 import { workerFetch } from './fetch.ts'
 import { WorkerHeaders } from './headers.ts'
 import { MODULE_URL } from './load.ts'
+import { logError } from './log-error.ts'
 import { WorkerRequest } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { binaryTypeOf, PairedSocket, WebSocketPair } from './web-socket.ts'
@@ -40,7 +42,7 @@ export function installGlobals(bindings: Bindings): void {
     navigator: globalThis.navigator ?? { hardwareConcurrency: 1, language: 'en' },
     caches: { default: EMPTY_CACHE, open: async () => EMPTY_CACHE },
     scheduler: { wait: (ms: number, options?: object) => pause(ms, undefined, options) },
-    reportError: (error: unknown) => console.error(error),
+    reportError: (error: unknown) => logError(error),
     require: createRequire(MODULE_URL),
   })
   // Libraries check the user agent to decide where to look for `env` and how to open sockets.

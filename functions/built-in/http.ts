@@ -2,6 +2,7 @@
  * Serves a `fetch` handler over node:http. The adapter @hono/node-server reads and writes the
  * messages; this file adds what Cloudflare's runtime does differently.
  */
+
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -16,6 +17,7 @@ import { AdapterResponse } from './adapter.ts'
 import { Body, bodyBytes, type Content, lengthOf, ofBytes, streamOf } from './body.ts'
 import { encoded, isKnownEncoding } from './encoding.ts'
 import { FRAMING, isAscii, toWire, wirePairs } from './headers.ts'
+import { logError } from './log-error.ts'
 import { Arrival, WorkerRequest } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { abandon, couple, MESSAGE_BYTES_MAX, type PairedSocket } from './web-socket.ts'
@@ -77,7 +79,7 @@ function answer(
 }
 
 function failed(error: unknown): Response {
-  console.error(error)
+  logError(error)
   return new AdapterResponse('the function failed\n', { status: 500 })
 }
 

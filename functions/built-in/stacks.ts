@@ -2,8 +2,10 @@
  * Maps a function's stack traces from its bundle to the project's source files and lines, in its
  * log and in `error.stack`.
  */
+
 import { Console } from 'node:console'
 import { inspect } from 'node:util'
+import { causesText } from '../error-causes.ts'
 import { SourceLookup } from './source-lookup.ts'
 
 /** The name of the module in a frame that has no mapping. */
@@ -38,5 +40,5 @@ export function mapStacks(sourceMap: string | null): void {
  */
 export function reasonOf(error: unknown): string {
   const text = error instanceof Error ? (error.stack ?? `${error}`) : `it threw ${inspect(error)}`
-  return text.replace(/\n {4}at (.* \()?(async )?(node:|ext:|native).*/g, '')
+  return (text + causesText(error)).replace(/\n {4}at (.* \()?(async )?(node:|ext:|native).*/g, '')
 }

@@ -15,7 +15,7 @@ const QUOTE_MS = 10_000
 const ERROR_CHARS_MAX = 300
 const ERROR_LINE = /^(?!\s+at ).*(Uncaught|Error\b|Exception\b|\berror:|the program must)/
 /** These follow from another error, or from a visitor who has left. */
-const ECHO = /the server has ended|Network connection lost/
+const ECHO = /^Caused by: |the server has ended|Network connection lost/
 
 export interface Failing {
   /** It quotes nothing of the function, because a read token shows it. */

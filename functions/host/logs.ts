@@ -63,7 +63,7 @@ export class FunctionLogs {
   }
 
   add(name: string, text: string): void {
-    const line = { at: new Date().toISOString(), text: text.slice(0, LINE_CHARS_MAX) }
+    const line = { at: new Date().toISOString(), text: fitted(text) }
     this.#fileOf(name).add(line)
     for (const reader of this.#readers.values()) {
       if (reader.name !== name) continue
@@ -139,6 +139,13 @@ export class FunctionLogs {
       })
     }
   }
+}
+
+/** Cuts a long line between two characters, and says so within the limit. */
+function fitted(text: string): string {
+  if (text.length <= LINE_CHARS_MAX) return text
+  const mark = `… [cut: the line has ${text.length} characters]`
+  return text.slice(0, LINE_CHARS_MAX - mark.length).replace(/\p{Cs}$/u, '') + mark
 }
 
 export type NodeLine = LogLine & { readonly node: string }

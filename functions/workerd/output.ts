@@ -13,7 +13,7 @@ import { CONTROL_SOCKET } from './config/config.ts'
 import { FACETS_LINE } from './facets-line.ts'
 import { type Query, queryIn } from './placement/query-line.ts'
 import { type Progress, progressIn } from './progress-line.ts'
-import { UNCAUGHT_LINE } from './uncaught-line.ts'
+import { PASSED_ON_FRAME, UNCAUGHT_LINE } from './uncaught-line.ts'
 
 const START_ERROR_LINES_MAX = 20
 /** workerd's own reports of a file that it cannot write, or that is gone. */
@@ -150,6 +150,7 @@ function ownMessage(message: string, level: unknown): string | null {
   const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)
   // The D1 service passes its error on to the function, which may catch it.
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
+  if (exception !== null && message.includes(PASSED_ON_FRAME)) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
   // The host has logged why it resets the objects.
   if (message.includes('Application called abortAllDurableObjects')) return null

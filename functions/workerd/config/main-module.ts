@@ -30,15 +30,16 @@ export function mainModuleOf(
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
   const lines = [
-    `import { report, withAlarmRetries, withAnnouncedDeletes, asServer, asWorkflow } from '${BACKGROUND_EXTENSION}'`,
+    `import { report, withAlarmRetries, withAnnouncedDeletes, classWithCauses, asEntrypoint, asServer, asWorkflow } from '${BACKGROUND_EXTENSION}'`,
     `import * as app from ${path}`,
     `export * from ${path}`,
-    'export default app.default ?? {}',
+    'export default asEntrypoint(app.default ?? {})',
     `export { report as ${REPORT_ENTRYPOINT} }`,
   ]
   if (workflows.length > 0) lines.push(`import { AsyncLocalStorage } from 'node:async_hooks'`)
   // Several Workflows may share a class.
   const wrappers = new Map<string, (given: string) => string>()
+  for (const name of exports) wrappers.set(name, (given) => `asEntrypoint(${given})`)
   for (const { className } of workflows)
     wrappers.set(className, (given) => `asWorkflow(${given}, AsyncLocalStorage)`)
   const withoutSql = featureLevel >= RETRY_KEY_LEVEL ? 'key' : 'memory'
@@ -46,7 +47,7 @@ export function mainModuleOf(
     wrappers.set(
       className,
       (given) =>
-        `withAnnouncedDeletes(withAlarmRetries(${given}, '${hasSql ? 'table' : withoutSql}'))`,
+        `classWithCauses(withAnnouncedDeletes(withAlarmRetries(${given}, '${hasSql ? 'table' : withoutSql}')))`,
     )
   wrappers.set(SERVER_CLASS, (given) => `asServer(${given})`)
   for (const [at, [className, wrap]] of [...wrappers].entries()) {

@@ -3,6 +3,7 @@
  * starts again whenever a cluster opens the object, as it does after 10 s of backoff. So here each
  * retry is a new alarm, and its number is stored beside it.
  */
+import { fullStackOf } from './causes.ts'
 
 interface AlarmInfo {
   readonly retryCount: number
@@ -122,7 +123,7 @@ class Retries {
       if (stored !== undefined) this.#store(null)
     } catch (error) {
       const outcome = await this.#failed(attempt)
-      console.error(`Uncaught in alarm(), ${outcome}:`, (error as Error | null)?.stack ?? error)
+      console.error(`Uncaught in alarm(), ${outcome}:`, fullStackOf(error))
     }
     begun.delete(this.#id)
   }

@@ -4,11 +4,13 @@
  */
 import workers from 'cloudflare-internal:workers'
 import type { WorkReport } from '../open-work.ts'
+import { classWithCauses, fullStackOf, handlersWithCauses } from './causes.ts'
 import { type Context, extendLease, serverEnds, startServer, untilLeased } from './kept-server.ts'
 import { countUncaught, logUncaughtErrors } from './uncaught-log.ts'
 import { withSteps } from './workflow/code.ts'
 
 export { withAlarmRetries } from './alarm-retries.ts'
+export { classWithCauses } from './causes.ts'
 export { withAnnouncedDeletes } from './facet-deletes.ts'
 export { asServer } from './kept-server.ts'
 
@@ -16,6 +18,15 @@ type Given = Parameters<typeof withSteps>
 
 export function asWorkflow(given: Given[0], Storage: Given[2]): unknown {
   return withSteps(given, workers.RpcTarget, Storage)
+}
+
+/** An export may also be a constant or a helper, which stays as it is. */
+export function asEntrypoint(given: unknown): unknown {
+  if (typeof given === 'function')
+    return given.prototype instanceof workers.WorkerEntrypoint
+      ? classWithCauses(given as never)
+      : given
+  return handlersWithCauses(given)
 }
 
 /** A task whose request was cancelled never settles, so it is forgotten after this time. */
@@ -30,6 +41,8 @@ function countTasksOf(owner: typeof workers): void {
   owner.waitUntil = function (work) {
     // A query builder runs its query at each call of `then`, so there must be only one.
     const promise = Promise.resolve(work)
+    // This comes first, because workerd's own reaction logs the error.
+    promise.catch(fullStackOf)
     waitUntil.call(this, promise)
     lastStartMs = Date.now()
     const task = { startMs: lastStartMs }

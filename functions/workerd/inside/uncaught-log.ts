@@ -3,7 +3,9 @@
  * exceptions in microtasks and listeners. It has the host count these, and those of timers and of
  * `waitUntil` tasks.
  */
+
 import { UNCAUGHT_LINE } from '../uncaught-line.ts'
+import { fullStackOf } from './causes.ts'
 
 /** The adapter of a server sets this global, because it also runs on hosts that lack this file. */
 export const LOGS_ITSELF = Symbol.for('raft-p2p.logsUncaught')
@@ -15,7 +17,7 @@ const GRACE_MICROTASKS = 100
 
 export function logUncaught(error: unknown, isRejection: boolean): void {
   const label = isRejection ? 'Uncaught (in promise)' : 'Uncaught'
-  console.error(label, (error as Error | null)?.stack ?? error)
+  console.error(label, fullStackOf(error))
 }
 
 /** The function may replace the global. */
@@ -34,6 +36,7 @@ function countThrowsOf(name: 'setTimeout' | 'setInterval'): void {
       try {
         return Reflect.apply(callback, self, args)
       } catch (error) {
+        fullStackOf(error)
         countUncaught(error)
         throw error
       }
@@ -49,7 +52,18 @@ function countThrowsOf(name: 'setTimeout' | 'setInterval'): void {
   Reflect.set(globalThis, name, new Proxy(globalThis[name], starting))
 }
 
+/** This is how the error of a service worker's handler reaches workerd. */
+function keepCausesOfResponses(): void {
+  const { prototype } = Reflect.get(globalThis, 'FetchEvent')
+  const { respondWith } = prototype
+  prototype.respondWith = function (answer: unknown): void {
+    if (answer instanceof Promise) answer.catch(fullStackOf)
+    respondWith.call(this, answer)
+  }
+}
+
 export function logUncaughtErrors(): void {
+  keepCausesOfResponses()
   countThrowsOf('setTimeout')
   countThrowsOf('setInterval')
   const unhandled = new WeakSet<object>()

@@ -2,6 +2,7 @@
 declare module 'cloudflare-internal:workers' {
   const workers: {
     readonly RpcTarget: new () => object
+    readonly WorkerEntrypoint: new () => object
     waitUntil(work: unknown): void
   }
   export default workers

@@ -1,5 +1,7 @@
 /** The servers that a program has started. No port opens: its number only tells them apart. */
+
 import process from 'node:process'
+import { fullStackOf } from '../causes.ts'
 import { isReported } from './uncaught.ts'
 
 export type Handler = (request: Request) => Promise<Response>
@@ -43,6 +45,6 @@ export function checkedResponse(result: unknown): Response {
 }
 
 export function failure(error: unknown): Response {
-  if (!isReported(error)) console.error((error as Error | null)?.stack ?? error)
+  if (!isReported(error)) console.error(fullStackOf(error))
   return new Response('Internal Server Error', { status: 500 })
 }

@@ -3,9 +3,11 @@
  * share timers, connections and WebSockets, as they do in a process. The program is a function, so
  * an object that starts again never finds the variables of an earlier one.
  */
+
 import { Socket } from 'node:net'
 import process from 'node:process'
 import { type ProgramFacts, SERVER_CLASS, START_URL } from '../../server-program.ts'
+import { fullStackOf } from '../causes.ts'
 import { provideBroadcastChannel } from './broadcast-channel.ts'
 import { bunOf } from './bun.ts'
 import { Compression } from './compression.ts'
@@ -158,7 +160,7 @@ function refusing(text: string): unknown {
  */
 function tryOffline(start: (env: object) => Promise<void>, env: object): Promise<Response> {
   return new Promise<string>((resolve) => {
-    const fail = (error: unknown): void => resolve(`${(error as Error | null)?.stack ?? error}`)
+    const fail = (error: unknown): void => resolve(`${fullStackOf(error)}`)
     globalThis.fetch = () => new Promise(() => resolve(''))
     Socket.prototype.connect = function (this: Socket) {
       resolve('')

@@ -4,6 +4,7 @@
  * `finally` of the code runs.
  */
 import type { AsyncLocalStorage } from 'node:async_hooks'
+import { fullStackOf, keepingCauses } from '../causes.ts'
 import { Awaited, replaceCombinators } from './awaited.ts'
 import { type Link, STEP_METHODS, STOPPED, type StepMethod } from './link.ts'
 
@@ -33,7 +34,10 @@ export function withSteps(
           const steps = new Steps(link, scopes, () => resolve(STOPPED))
           const step = steps.asTarget(RpcTarget)
           const result = scopes.run({ steps, isCallback: false }, () => flow.run(event, step))
-          steps.awaited.addRun(result).then(resolve, reject)
+          steps.awaited.addRun(result).then(resolve, (error) => {
+            fullStackOf(error)
+            reject(error)
+          })
           steps.report()
         })
       return new Proxy(flow, { get: (_, key) => (key === 'run' ? run : Reflect.get(flow, key)) })
@@ -133,7 +137,8 @@ class Steps {
   #watched(callback: unknown): unknown {
     if (typeof callback !== 'function') return callback
     const scope = { steps: this, isCallback: true }
-    return (...args: unknown[]): unknown => this.#scopes.run(scope, () => callback(...args))
+    return (...args: unknown[]): unknown =>
+      this.#scopes.run(scope, () => keepingCauses(() => callback(...args)))
   }
 
   async #state(): ReturnType<Link['state']> {

@@ -1,4 +1,5 @@
 /** The errors of Workflows. Programs match their names and messages, so those are Cloudflare's. */
+import { PASSED_ON_FRAME } from '../../uncaught-line.ts'
 
 export interface StoredError {
   readonly name: string
@@ -27,6 +28,11 @@ export function timedOut(afterMs: number): Error {
 
 export function terminatedAs(reason: string): Error {
   return fatal(`The execution of the Workflow instance was terminated, as ${reason}`)
+}
+
+/** The Workflow's code gets this error with a stack of its own, and may catch it. */
+export function markPassedOn(error: unknown): void {
+  if (error instanceof Error) Reflect.set(error, 'stack', `${error}${PASSED_ON_FRAME}`)
 }
 
 export function shownError(error: unknown): StoredError {

@@ -7,7 +7,7 @@
  * only then is it known which waits have lost.
  */
 import { Attempts } from './attempts.ts'
-import { fatal, revived, storedError, timedOut } from './errors.ts'
+import { fatal, markPassedOn, revived, storedError, timedOut } from './errors.ts'
 import {
   type History,
   hasEnded,
@@ -132,6 +132,7 @@ export class Run implements Link {
       else if (method === 'waitForEvent') this.#waitForEvent(open, args[1])
       else open('sleep', () => this.#sleep(method, args[1]))
     })
+    outcome.catch(markPassedOn)
     // A step begins at once, because the code may end without awaiting it.
     if (this.#calls.get(id)?.attempts?.dueMs === 0) this.#parts.changed()
     return outcome

@@ -12,7 +12,7 @@ import type { Project } from '../../functions/build/project/project.ts'
 import { unclaimedPort } from '../../functions/deploy/addresses.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
-import { rollout } from '../../functions/deploy/rollout.ts'
+import { rolloutOfCode, TakenBackError } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { needsRoot } from '../../functions/store/page-urls.ts'
@@ -101,9 +101,14 @@ export const deploy: Run = async (invocation) => {
       }))
     )
       return EXIT.ok
-    const { record, notes } = await planned.apply(!switchFlag(invocation, 'without-point'))
+    const released = await planned.apply(!switchFlag(invocation, 'without-point'))
+    const { record, notes } = released
     markDone(invocation, `version ${record.version} of ${record.name} is stored`)
-    const nodes = await rollout(access, record)
+    const started = await rolloutOfCode(access, plan, released).catch((error) => {
+      if (error instanceof TakenBackError) invocation.io.done = []
+      throw error
+    })
+    const { hosts: nodes, warnings, hasFailed } = started
     const urls = workingUrls(
       plan,
       nodes.flatMap((one) => one.urls),
@@ -111,7 +116,7 @@ export const deploy: Run = async (invocation) => {
     const needsAddress =
       (plan.recognised || needsRoot(record)) && record.port === null && record.hosts.length === 0
     const lines = [
-      `deployed ${record.name}, version ${record.version}`,
+      `${hasFailed ? 'stored' : 'deployed'} ${record.name}, version ${record.version}`,
       ...(nodes.length === 0
         ? [NO_HOST]
         : await addressLines(
@@ -134,7 +139,7 @@ export const deploy: Run = async (invocation) => {
       recognised: plan.recognised,
     })
     const unapplied = await migrationWarnings(access, plan, record, { env: environment })
-    printWarnings(invocation, { warnings: unapplied })
+    printWarnings(invocation, { warnings: [...warnings, ...unapplied] })
     return exitCode
   })
 }

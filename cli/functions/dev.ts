@@ -19,7 +19,7 @@ import { isFolder, type Touch } from '../../functions/build/project/wrangler-fil
 import { chooseEngine, localDestination } from '../../functions/deploy/engine.ts'
 import { touchMigrations } from '../../functions/deploy/migration-files.ts'
 import { type Choices, release } from '../../functions/deploy/release.ts'
-import { rollout } from '../../functions/deploy/rollout.ts'
+import { rolloutOfCode, type Started } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
@@ -214,12 +214,16 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   session.name = project.name
   session.port ??= await freePort(config?.devPort ?? PORT_DEFAULT).catch(() => freePort(0))
   const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }
-  const { record, notes } = await release(access, project, choices)
-  let nodes = await rollout(access, record)
+  const released = await release(access, project, choices)
+  const { record, notes } = released
+  const start = (): Promise<Started> => rolloutOfCode(access, plan, released)
+  let started = await start()
   // The function host, which runs in this process, registers in the store a moment after its start.
-  // Until then `rollout` finds no host.
-  while (nodes.length === 0) nodes = await rollout(access, record)
-  if (nodes[0]?.reason) throw new CommandError('dev', nodes[0].reason)
+  // Until then no host is found.
+  while (started.hosts.length === 0) started = await start()
+  const reason = started.hosts[0]?.reason
+  // A server that stays has printed its error, and is started again until its database is up.
+  if (reason && !started.hasFailed) throw new CommandError('dev', reason)
   const first = session.fingerprint === '' ? [...engineNote(record), ...recognisedNote(plan)] : []
   session.fingerprint = fingerprint
   session.record = record

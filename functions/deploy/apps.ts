@@ -41,7 +41,8 @@ import {
 } from './changes.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from './deploy.ts'
 import type { Choices } from './release.ts'
-import { rollout } from './rollout.ts'
+import { type HostOutcome, rollout } from './rollout.ts'
+import { rolloutOfCode, TakenBackError } from './server-start.ts'
 import { migrationWarnings } from './unapplied.ts'
 import {
   changeVariable,
@@ -94,7 +95,10 @@ export class Apps {
     return Promise.all(names.map(async (name) => infoOf(await presentOf(access, name))))
   }
 
-  /** Builds a project's folder or a module in this process, and waits until the hosts serve it. */
+  /**
+   * Builds a project's folder or a module in this process, and waits until the hosts serve it. If a
+   * server ends before it listens, the earlier code goes on, and it rejects with `not-started`.
+   */
   async deploy(path: string, options: DeployOptions = {}): Promise<AppChange> {
     checkFields('apps.deploy', options, DEPLOY)
     const { name = null, env = null, engine = null, kind = null } = options
@@ -114,8 +118,13 @@ export class Apps {
       await planned.check()
       return { ...changeOf(present, warnings), losses }
     }
-    const { record, notes } = await planned.apply(true)
-    const { urls, problems } = await served(access, record, options)
+    const released = await planned.apply(true)
+    const { record, notes } = released
+    const { urls, problems } = await served(access, record, options, [], async () => {
+      const started = await rolloutOfCode(access, plan, released, options.signal)
+      warnings.push(...started.warnings)
+      return started.hosts
+    })
     warnings.push(...notes, ...(await migrationWarnings(access, plan, record, { env })))
     return { ...changeOf(record, warnings), urls: workingUrls(plan, urls), problems, losses }
   }
@@ -240,17 +249,19 @@ async function served(
   record: FunctionRecord,
   { signal }: AppOptions,
   warnings: readonly Text[] = [],
+  untilServed = (): Promise<readonly HostOutcome[]> => rollout(access, record, signal),
 ): Promise<AppChange> {
   const change = changeOf(record, warnings)
   if (record.version === 0) return change
   try {
-    const hosts = await rollout(access, record, signal)
+    const hosts = await untilServed()
     const problems = hosts.flatMap(({ node, reason }) =>
       reason === null ? [] : `${node}: ${plain(reason)}`,
     )
     if (hosts.length === 0 && !record.stopped) problems.push('no machine runs functions')
     return { ...change, urls: [...new Set(hosts.flatMap(({ urls }) => urls))], problems }
   } catch (error) {
+    if (error instanceof TakenBackError) throw error
     return {
       ...change,
       problems: [`the wait for the hosts has ended: ${plain(failureOf(error).message)}`],

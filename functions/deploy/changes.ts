@@ -105,12 +105,17 @@ export function rollBackApp(
   { to, ifVersion }: Readonly<Partial<Record<'to' | 'ifVersion', number | undefined>>>,
 ): Promise<FunctionRecord> {
   return addVersion(access, name, (present) => {
-    if ((ifVersion ?? present.version) === present.version) return rolledBack(access, present, to)
-    throw new CommandError(
-      'compare-failed',
-      `${name} must be at version ${ifVersion}, but is at ${present.version}, so nothing was changed`,
-    )
+    requireVersion(present, ifVersion ?? present.version)
+    return rolledBack(access, present, to)
   })
+}
+
+export function requireVersion({ name, version }: FunctionRecord, wanted: number): void {
+  if (version === wanted) return
+  throw new CommandError(
+    'compare-failed',
+    `${name} must be at version ${wanted}, but is at ${version}, so nothing was changed`,
+  )
 }
 
 /** Starts a copy that `undo` has made, or ends a pause. */

@@ -20,7 +20,7 @@ import { chooseEngine, destinationOf, localDestination } from './engine.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { deletedClasses, droppedSettings } from './losses.ts'
 import { withoutOwnSecrets } from './own-secrets.ts'
-import { type Choices, checkRelease, release } from './release.ts'
+import { type Choices, checkRelease, type Released, release } from './release.ts'
 
 export interface AppSource {
   /** A project's folder, or a module. */
@@ -58,9 +58,7 @@ export interface DeployPlan {
   /** Runs the checks of `apply`, and changes nothing. */
   check(): Promise<void>
   /** `takesPoint` asks for a restore point before a loss. */
-  apply(
-    takesPoint: boolean,
-  ): Promise<{ readonly record: FunctionRecord; readonly notes: readonly Text[] }>
+  apply(takesPoint: boolean): Promise<Released>
 }
 
 export const ALL_KEYS = advice`on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: ${onCluster('config set access=strict')}`

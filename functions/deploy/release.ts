@@ -38,6 +38,14 @@ export type Choices = Partial<
   readonly shareWith?: string | null
 }
 
+export interface Released {
+  readonly record: FunctionRecord
+  /** The version before it, which is version 0 for a first deploy. */
+  readonly replaced: FunctionRecord
+  readonly notes: readonly Text[]
+  readonly warnings: readonly Text[]
+}
+
 const KEEPERS_LOCK = `${FUNCTIONS_PREFIX}.keepers`
 const HANDLERS = ['fetch', 'scheduled', 'changed']
 const NO_MAIL =
@@ -53,14 +61,16 @@ export async function release(
   flags: Choices,
   migrated?: Bindings,
   takesPoint = true,
-): Promise<Pick<Checked, 'notes' | 'warnings'> & { readonly record: FunctionRecord }> {
+): Promise<Released> {
   const { name, stored, blobs } = project
   const { next, notes, sharing, hasNewStores, warnings } = await checkRelease(
     access,
     project,
     flags,
   )
+  let replaced!: FunctionRecord
   const prepared = async (present: FunctionRecord): Promise<Planned> => {
+    replaced = present
     if (
       migrated &&
       ![migrated, stored.bindings].some((one) => haveSameClasses(one, present.bindings))
@@ -85,7 +95,7 @@ export async function release(
   const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs, tell)
   // Of two projects that are deployed at once, the second must find the database of the first.
   const record = await (hasNewStores ? access.client.lock(KEEPERS_LOCK, add) : add())
-  return { record, notes: [...sharing, ...notes], warnings }
+  return { record, replaced, notes: [...sharing, ...notes], warnings }
 }
 
 type Planned = Omit<FunctionRecord, 'codeOf'>

@@ -59,6 +59,21 @@ export async function migrationWarnings(
   return [...new Map(all.flat().map((text) => [plain(text), text])).values()]
 }
 
+/** A database that does not answer counts as complete. */
+export async function lacksMigrations(
+  access: Access,
+  { config }: Plan,
+  record: FunctionRecord,
+): Promise<boolean> {
+  const lacks = async (declared: Declared): Promise<boolean> => {
+    const names = migrationNames(declared)
+    const applied = await inTime((end) => appliedIn(access, record, declared, end))
+    return applied !== null && names.some((name) => !applied.includes(name))
+  }
+  const all = config?.databases.map((one) => lacks(one).catch(() => false)) ?? []
+  return (await Promise.all(all)).includes(true)
+}
+
 /** Returns null if the work fails or is late. */
 function inTime<T>(work: (end: AbortSignal) => Promise<T>): Promise<T | null> {
   const end = AbortSignal.timeout(WAIT_MS)

@@ -31,6 +31,7 @@ import { IdleAssets } from './idle-assets.ts'
 import type { FunctionStatus } from './presence.ts'
 import { redactorOf } from './redaction.ts'
 import type { Running, RunningEvents } from './running.ts'
+import { StartCheck } from './start-check.ts'
 import { followTriggers } from './triggers.ts'
 
 export interface FunctionSettings {
@@ -80,6 +81,7 @@ interface Version {
   packed: Uint8Array | null
   hasRun?: boolean
   assets?: IdleAssets
+  startCheck?: StartCheck
   /** These exist from its first start on. */
   failures?: Failures
   delay?: RestartDelay
@@ -183,6 +185,10 @@ export class DeployedFunction {
     return this.#served?.record.version ?? null
   }
 
+  get startCheck(): StartCheck | undefined {
+    return this.#served?.startCheck
+  }
+
   /** Whether work would have to wait for a process to start, or to be roused. */
   get isAsleep(): boolean {
     return this.running === null || this.running.rest?.isQuiet === true
@@ -276,8 +282,7 @@ export class DeployedFunction {
   async end(): Promise<void> {
     this.#isOver = true
     this.#sleep?.abort()
-    this.#served = null
-    this.#listen()
+    this.#serve(null)
     this.#replace(null, REMOVED_MS_MAX)
     await Promise.all([this.#following, ...[...this.#processes].map(({ ended }) => ended)])
   }
@@ -308,6 +313,7 @@ export class DeployedFunction {
     }
     const isWanted = (): boolean => this.#newest === version && !this.#isOver
     for (let waitMs = RESTART_MS_MIN; isWanted(); waitMs = Math.min(2 * waitMs, RESTART_MS_MAX)) {
+      const isFirst = !version.hasRun
       const tried = this.#start(version).then(async (process) => {
         if (process === null) {
           const earlier = this.#served === null ? await this.#lastStarted() : null
@@ -319,6 +325,7 @@ export class DeployedFunction {
         this.#parts.log(version.record.name, `version ${version.record.version} is ready`)
         this.failed = null
         this.#replace(process, REPLACED_MS_MAX)
+        if (isFirst) this.#checkStart(version, process)
         // Switch the triggers only after the process: the old code may have no handler for the new
         // schedule or keys.
         this.#serve(version)
@@ -331,6 +338,14 @@ export class DeployedFunction {
       // after it.
       await pause(version.hasRun ? Math.min(waitMs, RECOVERY_MS_MAX) : waitMs, null, { ref: false })
     }
+  }
+
+  #checkStart(version: Version, process: Running): void {
+    const { bindings, codeOf, version: number } = version.record
+    if (!isServer(bindings.workerd) || codeOf !== number || this.#parts.isDrill) return
+    const start = process.startServer?.()
+    if (start)
+      version.startCheck = new StartCheck(start, this.#served !== null, this.#parts.changed)
   }
 
   async #restart(version: Version): Promise<void> {
@@ -537,6 +552,7 @@ export class DeployedFunction {
   }
 
   #serve(version: Version | null): void {
+    if (version !== this.#served) this.startCheck?.release()
     this.#served = version
     this.#listen()
   }

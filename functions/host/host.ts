@@ -164,9 +164,9 @@ export class FunctionHost {
     this.#router.update()
     if (!this.#router.isSettled) return
     const statuses: Record<string, FunctionStatus> = {}
-    for (const [name, { version, failed, lastError }] of this.#functions) {
+    for (const [name, { version, failed, lastError, startCheck }] of this.#functions) {
       const addresses = this.#router.addressesOf(name)
-      statuses[name] = { version, failed, lastError, ...addresses }
+      statuses[name] = { version, failed, start: startCheck?.status, lastError, ...addresses }
       for (const problem of addresses.problems) {
         if (!this.#statuses[name]?.problems?.includes(problem)) this.#log(name, problem)
       }

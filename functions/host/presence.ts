@@ -28,6 +28,8 @@ export interface FunctionStatus {
   readonly urls: readonly string[]
   /** The newest version, if it does not start here. */
   readonly failed: { readonly version: number; readonly reason: string } | null
+  /** The first start of a server's new code (start-check.ts). It is absent once that listens. */
+  readonly start?: 'pending' | { readonly error: string } | undefined
   /** It is set while the function has no version that starts, or keeps failing. */
   readonly lastError?: string | undefined
   /** Why its dedicated port or one of its host names is not served here. */

@@ -250,6 +250,7 @@ export class Router {
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
       if (outgoing && found.isAsleep && (await found.serveAsset(incoming, outgoing))) return
+      if (found.startCheck) await found.startCheck.released
       await found.wake((process) => incoming.socket.destroyed || use(process))
     } catch (error) {
       refused(error instanceof NoMajority ? 503 : 502, (error as Error).message)

@@ -4,6 +4,12 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { FunctionEvent } from '../messages.ts'
 
+export interface ServerStart {
+  readonly isListening: boolean
+  /** Why the program has ended. Only the host on which it ran knows that. */
+  readonly error: string | null
+}
+
 export interface Running {
   /** Rejects if the process ends or times out before it has loaded the code. */
   readonly ready: Promise<void>
@@ -26,6 +32,8 @@ export interface Running {
    * Joins another function's RPC connection to an entrypoint. This and `askDatabase` need workerd.
    */
   connect?(socket: Duplex, head: Buffer, entry: string): void
+  /** Starts a server's program, unless it runs. It never rejects. */
+  startServer?(): Promise<ServerStart>
   /** Runs a DatabaseRequest in JSON. */
   askDatabase?(database: string, request: Uint8Array): Promise<Uint8Array>
   /**

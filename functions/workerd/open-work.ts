@@ -8,6 +8,8 @@ export interface WorkReport {
   readonly newestAgeMs: number
   /** How often a server's program has ended in this process. */
   readonly serverEnds: number
+  /** Whether a request to start the server has succeeded. */
+  readonly isListening: boolean
 }
 
 /** As on Cloudflare, a task has this long after its response. */

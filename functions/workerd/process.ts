@@ -6,6 +6,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
+import { decodeJsonObject } from '../../base/json.ts'
 import { splice } from '../../base/streams.ts'
 import { markCaller, PEER_HEADER, type Trust } from '../caller.ts'
 import { cutWorkLine } from '../host/cut-work.ts'
@@ -13,7 +15,7 @@ import { type Extras, Forwarder } from '../host/forward.ts'
 import { gated } from '../host/gate.ts'
 import type { IdleAssets } from '../host/idle-assets.ts'
 import { KNOWN_HASHES, refuse } from '../host/pass-back.ts'
-import type { Running, RunningEvents } from '../host/running.ts'
+import type { Running, RunningEvents, ServerStart } from '../host/running.ts'
 import { Watchdog } from '../host/watchdog.ts'
 import { refuseOn } from '../http-server.ts'
 import type { FunctionEvent } from '../messages.ts'
@@ -25,11 +27,12 @@ import type { Membership } from './cluster/membership.ts'
 import type { Rest } from './cluster/rest.ts'
 import { RPC_HOST, SCHEME_HEADER, TARGET_HEADER } from './config/config.ts'
 import { LateAssets } from './config/late-assets.ts'
-import type { WorkerdEngine } from './engine.ts'
+import { LEASE_ENDED, type WorkerdEngine } from './engine.ts'
 import { OpenWork, WAIT_UNTIL_MS } from './open-work.ts'
 import { Output } from './output.ts'
 import { isPlaceable, type Placement, type PlacementParts } from './placement/placement.ts'
 import { refusalOf } from './refusals.ts'
+import { StartLog } from './start-log.ts'
 
 export interface WorkerdProcessParts extends RunningEvents, Pick<PlacementParts, 'routes'> {
   readonly site: IdleAssets | null
@@ -71,6 +74,9 @@ const QUIET_CHECK_MS = 10_000
 /** A request to start a server may never be answered if it went to a frozen node. */
 const START_AGAIN_MS = 4000
 
+/** A process's last lines, and the news of its end, come later than its answer. */
+const OUTPUT_MS = 200
+
 const CALLS_CUT =
   'objects that are still busy are reset, so that they can move: their calls fail, and their alarms and queue batches run again'
 
@@ -107,6 +113,7 @@ export class WorkerdProcess implements Running {
   readonly #mayStart: WorkerdProcessParts['mayStart']
   readonly #serverEnded: () => void
   #nextStartMs = 0
+  #startLog: StartLog | null = null
 
   constructor({
     engine,
@@ -124,7 +131,10 @@ export class WorkerdProcess implements Running {
     site,
     mayLackAssets,
   }: WorkerdProcessParts) {
-    this.#output = new Output(source, record.secrets, printed)
+    this.#output = new Output(source, record.secrets, (line) => {
+      this.#startLog?.add(line)
+      printed(line)
+    })
     this.#output.progressed = (progress) => {
       if (this.#reportedMs === this.#watchdog.nowMs) return
       this.#reportedMs = this.#watchdog.nowMs
@@ -234,6 +244,20 @@ export class WorkerdProcess implements Running {
 
   askDatabase(database: string, request: Uint8Array): Promise<Uint8Array> {
     return this.#ask(`/d1?name=${encodeURIComponent(database)}`, request)
+  }
+
+  async startServer(): Promise<ServerStart> {
+    const log = new StartLog()
+    this.#startLog = log
+    await this.#held
+    const report = await this.#ask(this.#withLease('/start'), '').catch(() => null)
+    const { isListening, serverEnds } = (report && decodeJsonObject(report)) ?? {}
+    const reason = isListening ? '' : await Promise.race([this.ended, pause(OUTPUT_MS, '')])
+    this.#startLog = null
+    if (isListening) return { isListening: true, error: null }
+    if (reason !== '' && reason !== LEASE_ENDED) log.add(`the process ended: ${reason}`)
+    else if (!serverEnds) return { isListening: false, error: null }
+    return { isListening: false, error: log.text }
   }
 
   run({ event, about }: FunctionEvent): Promise<string | null> {
@@ -362,7 +386,7 @@ export class WorkerdProcess implements Running {
   }
 
   /** Every host asks, and workerd leads all of them to the one object. */
-  async #startServer(): Promise<void> {
+  async #keepServer(): Promise<void> {
     const { nowMs } = this.#watchdog
     if (nowMs < this.#nextStartMs || this.#held !== null || !this.#mayStart?.()) return
     this.#nextStartMs = nowMs + START_AGAIN_MS
@@ -390,7 +414,7 @@ export class WorkerdProcess implements Running {
 
   #check(): void {
     const ignore = (): void => {}
-    void this.#startServer()
+    void this.#keepServer()
     this.#child.ask(this.#withLease('/ping')).then(
       (report) => this.#heard(report),
       ({ code }: NodeJS.ErrnoException) => {

@@ -9,6 +9,9 @@ export type Runtime = 'Node' | 'Deno' | 'Bun'
 export const SERVER_CLASS = 'RaftP2pServer'
 /** A request to the object for this URL starts the program, and calls none of its handlers. */
 export const START_URL = 'http://start.invalid/'
+export const LISTEN_MS_MAX = 30_000
+/** A check of the start also waits for the hand-over from the old version, which may take 15 s. */
+export const START_CHECK_MS_MAX = LISTEN_MS_MAX + 20_000
 /** workerd shows the modules whose names begin with this folder as files below PROJECT_PATH. */
 export const PROJECT_MODULES = 'app'
 export const PROJECT_PATH = `/bundle/${PROJECT_MODULES}`

@@ -9,13 +9,12 @@ import { WorkerdChild } from './child.ts'
 import { planOf } from './config/config.ts'
 import type { Version } from './config/env.ts'
 import { Output } from './output.ts'
-import { SERVER_CLASS } from './server-program.ts'
+import { LISTEN_MS_MAX, SERVER_CLASS } from './server-program.ts'
+import { StartLog } from './start-log.ts'
 
 const MARK = 'raft-p2p handlers:'
 const STARTED = 'raft-p2p started'
-const OWN_FRAME = /^\s+at .*(\/bundle\/adapter\.js|raft-p2p-server\.js|<anonymous>\))/
-const LINES_MAX = 20
-const BLOCKED_MS_MAX = 20_000
+const BLOCKED_MS_MAX = LISTEN_MS_MAX + 5000
 const SERVER_PROBE = `{
   async scheduled(event, env, { exports }) {
     const { ok } = await exports.${SERVER_CLASS}.getByName('trial').fetch('http://trial/')
@@ -36,11 +35,11 @@ export async function handlersOnWorkerd(
   const [main] = modules
   let handlers: string[] | null = null
   let hasStarted = false
-  const lines: string[] = []
+  const log = new StartLog()
   const output = new Output(source, version.secrets, (line) => {
     if (line.startsWith(MARK)) handlers = line.slice(MARK.length).split(',')
     else if (line === STARTED) hasStarted = true
-    else if (!OWN_FRAME.test(line) && lines.push(line) > LINES_MAX) lines.shift()
+    else log.add(line)
   })
   const isServer = exports.includes(SERVER_CLASS)
   const probed = main?.type === 'esModule' ? [probeOf(main, isServer), ...modules] : modules
@@ -54,7 +53,7 @@ export async function handlersOnWorkerd(
     child.kill()
     await child.ended
   }
-  if (isServer && !hasStarted) throw new Error(['the server does not start:', ...lines].join('\n'))
+  if (isServer && !hasStarted) throw new Error(`the server does not start:\n${log.text}`.trim())
   return handlers
 }
 

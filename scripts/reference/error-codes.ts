@@ -47,6 +47,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'not-permitted': 'The data directory belongs to another user.',
   'not-ready': '`ready`: the node does not listen, knows no leader, or has not caught up.',
   overloaded: 'Too many requests or clients, or another configuration change is in progress.',
+  'not-started':
+    '`deploy`: the new code of a server has ended before it listened, and the earlier code is deployed again.',
   'not-transferred': 'Another member than the requested one has become the leader.',
   platform: 'A node or a service does not run on this operating system.',
   service: 'systemd has refused a step, or the service does not start.',

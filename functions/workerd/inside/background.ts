@@ -64,7 +64,7 @@ export const report = {
     const [path, untilMs] = url.slice('http://report'.length).split('?')
     if (untilMs) extendLease(Number(untilMs))
     if (path === '/leased') return untilLeased().then(() => new Response())
-    if (path === '/start') await startServer(ctx)
+    const isListening = path === '/start' && (await startServer(ctx))
     // Only an instance leads to this prototype. The first ping comes before any request.
     if (!countsContexts) countTasksOf(Object.getPrototypeOf(ctx))
     countsContexts = true
@@ -73,6 +73,7 @@ export const report = {
     return Response.json({
       tasks: tasks.size,
       serverEnds: serverEnds(),
+      isListening,
       newestAgeMs: nowMs - lastStartMs,
     } satisfies WorkReport)
   },

@@ -52,13 +52,15 @@ export async function untilLeased(): Promise<void> {
     await new Promise((resolve) => setTimeout(resolve, FENCE_MS))
 }
 
-/** The adapter logs why a start has failed, and the host asks again. */
-export async function startServer({ exports }: Context): Promise<void> {
-  if (!delay.isOver(now())) return
-  await exports[SERVER_CLASS]
-    .getByName('server')
-    .fetch(START_URL)
-    .catch(() => {})
+/** Resolves with whether the program listens. The adapter logs why a start has failed. */
+export async function startServer({ exports }: Context): Promise<boolean> {
+  if (!delay.isOver(now())) return false
+  const send = (): Promise<Response> => exports[SERVER_CLASS].getByName('server').fetch(START_URL)
+  // The first call after the object has lost its node can fail.
+  const answer = await send()
+    .catch((error) => (error.retryable ? send() : null))
+    .catch(() => null)
+  return answer?.ok === true
 }
 
 export function asServer(given: ServerClass): ServerClass {
@@ -78,7 +80,7 @@ export function asServer(given: ServerClass): ServerClass {
         fence(this.#state)
       }
       const isEarly = request.url === START_URL && !delay.isOver(now())
-      return isEarly ? new Response() : super.fetch(request)
+      return isEarly ? new Response(null, { status: 503 }) : super.fetch(request)
     }
   }
 }

@@ -6,7 +6,7 @@
 
 import { Socket } from 'node:net'
 import process from 'node:process'
-import { type ProgramFacts, SERVER_CLASS, START_URL } from '../../server-program.ts'
+import { LISTEN_MS_MAX, type ProgramFacts, SERVER_CLASS, START_URL } from '../../server-program.ts'
 import { fullStackOf } from '../causes.ts'
 import { provideBroadcastChannel } from './broadcast-channel.ts'
 import { bunOf } from './bun.ts'
@@ -30,8 +30,6 @@ type State = Context & { readonly id: { readonly name?: string }; abort(reason: 
  */
 const AWAKE_MS = 30_000
 const AWAKE_URL = 'http://awake.invalid/'
-const LISTEN_MS_MAX = 30_000
-const TRIAL_MS_MAX = 10_000
 /**
  * `@hono/node-server` replaces these globals with classes that workerd cannot send. As own
  * properties they can be restored.
@@ -72,7 +70,7 @@ export function serverClass(
 
     async fetch(request: Request): Promise<Response> {
       if (this.#state.id.name === 'trial')
-        return tryOffline((env) => this.#start(TRIAL_MS_MAX, { ...workers, env }), workers.env)
+        return tryOffline((env) => this.#start({ ...workers, env }), workers.env)
       if (request.url === AWAKE_URL) return new NATIVE.Response()
       this.#awake ??= setInterval(
         () =>
@@ -81,7 +79,7 @@ export function serverClass(
             .catch(() => {}),
         AWAKE_MS,
       )
-      this.#started ??= this.#start(LISTEN_MS_MAX, workers)
+      this.#started ??= this.#start(workers)
       await this.#started.catch((error) => this.#end(error))
       const handler = this.#listeners.chosen
       if (handler === undefined) return this.#end(new Error('the program has closed its server'))
@@ -99,11 +97,11 @@ export function serverClass(
       return response
     }
 
-    #start(limitMs: number, module: object): Promise<void> {
+    #start(module: object): Promise<void> {
       return new Promise((resolve, reject) => {
         let fail = reject
-        const late = `the program must start a server within ${limitMs / 1000} s, but has not`
-        const timer = setTimeout(() => reject(late), limitMs)
+        const late = `the program must start a server within ${LISTEN_MS_MAX / 1000} s, but has not`
+        const timer = setTimeout(() => reject(late), LISTEN_MS_MAX)
         prepareProcess(facts, (error) => fail(error))
         Object.assign(globalThis, NATIVE)
         run(facts, module, program, this.#listeners).catch((error) => fail(error))
@@ -156,7 +154,8 @@ function refusing(text: string): unknown {
 
 /**
  * Answers the trial of a deploy (../../trial.ts) with the reason why the program does not start.
- * The trial has no network and no bindings, so a program that reaches for them passes.
+ * The trial has no network and no bindings, so a program that reaches for them passes. The hosts
+ * check that one (functions/host/start-check.ts).
  */
 function tryOffline(start: (env: object) => Promise<void>, env: object): Promise<Response> {
   return new Promise<string>((resolve) => {

@@ -1,0 +1,103 @@
+/**
+ * Waits until a server's new code listens (functions/host/start-check.ts), and takes the deploy
+ * back if it does not.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { CommandError, failureOf } from '../../base/command-error.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { Plan } from '../build/project/plan.ts'
+import type { Access } from '../host/access.ts'
+import { hostsOf } from '../host/presence.ts'
+import { type FunctionRecord, withSettingsOf } from '../store/record.ts'
+import { addVersion } from '../store/versions.ts'
+import { isServer } from '../store/workerd-bindings.ts'
+import { START_CHECK_MS_MAX } from '../workerd/server-program.ts'
+import { requireVersion, rolledBack } from './changes.ts'
+import type { Released } from './release.ts'
+import { type HostOutcome, rollout } from './rollout.ts'
+import { lacksMigrations } from './unapplied.ts'
+
+export interface Started {
+  readonly hosts: readonly HostOutcome[]
+  readonly warnings: readonly Text[]
+  /** Whether the version stays although its server has failed, because none can replace it. */
+  readonly hasFailed: boolean
+}
+
+/** The new code has failed, and the earlier code is deployed again. */
+export class TakenBackError extends CommandError {}
+
+const POLL_MS = 50
+const SQL_ERROR = /\b(D1_\w*ERROR|SQLITE_ERROR)\b/
+
+/** Like `rollout`, for new code. Throws TakenBackError. */
+export async function rolloutOfCode(
+  access: Access,
+  plan: Plan,
+  released: Released,
+  signal?: AbortSignal,
+): Promise<Started> {
+  const { record, replaced } = released
+  const hosts = await rollout(access, record, signal)
+  const failure = isServer(record.bindings.workerd) && (await failureIn(access, record, signal))
+  if (!failure) return { hosts, warnings: [], hasFailed: false }
+  const { node, error } = failure
+  // The usual order is `deploy`, then `d1 migrate`, and a new database allows no other.
+  if (SQL_ERROR.test(error) && (await lacksMigrations(access, plan, record))) {
+    const warning = `the server does not start before its migrations are applied:\n${error}`
+    return { hosts, warnings: [warning], hasFailed: false }
+  }
+  const warnings: Text[] = []
+  const back =
+    replaced.version > 0 &&
+    (await takeBack(access, released).catch((cause) => {
+      warnings.push(`the earlier code could not be deployed again: ${failureOf(cause).message}`)
+    }))
+  if (!back) {
+    const reason = `the server does not start. Each request tries again:\n${error}`
+    const failed: HostOutcome = { node, state: 'failed', urls: [], reason }
+    return {
+      hosts: hosts.map((one) => (one.node === node ? failed : one)),
+      warnings,
+      hasFailed: true,
+    }
+  }
+  // The earlier code is stored by now, and the server's error matters more than that of this wait.
+  await rollout(access, back, signal).catch(() => {})
+  const { name, version } = record
+  throw new TakenBackError(
+    'not-started',
+    `version ${version} of ${name} does not start, so the code of version ${back.codeOf} goes on, as version ${back.version}:\n${error}`,
+    advice`To deploy its code anyway, such as to fill a new database: ${onCluster(`functions rollback ${name} --to ${version}`)}`,
+  )
+}
+
+/** Returns null if no host has seen the server fail. Hosts up to 0.6.0 do not start it. */
+async function failureIn(
+  access: Access,
+  { name, version }: FunctionRecord,
+  signal?: AbortSignal,
+): Promise<{ readonly node: string; readonly error: string } | null> {
+  const endMs = performance.now() + START_CHECK_MS_MAX
+  for (let isPending = true; isPending && performance.now() < endMs; ) {
+    isPending = false
+    for (const { node, functions } of await hostsOf(access)) {
+      const start = functions?.[name]?.version === version ? functions[name].start : undefined
+      if (start === 'pending') isPending = true
+      else if (start !== undefined) return { node, error: start.error }
+    }
+    if (isPending) await pause(POLL_MS, null, { signal })
+  }
+  return null
+}
+
+/** Unlike a rollback, it also takes back the flags of the deploy, such as `--port`. */
+function takeBack(access: Access, { record, replaced }: Released): Promise<FunctionRecord> {
+  return addVersion(access, record.name, async (present) => {
+    requireVersion(present, record.version)
+    const { bindings, stopped } = replaced
+    const earlier = await rolledBack(access, present, replaced.codeOf)
+    return { ...withSettingsOf(replaced, earlier), bindings, stopped }
+  })
+}

@@ -79,7 +79,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'functions rollback <name>',
-        help: 'deploy the previous version again',
+        help: 'deploy the previous code again; settings, secrets and data stay',
         flags: {
           'to VERSION': "deploy this version's code; unlike a plain rollback, it is safe to repeat",
           ...DRY_RUN,

@@ -3,6 +3,7 @@
  * (functions/).
  */
 
+import { addHint, failureOf } from '../../base/command-error.ts'
 import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
 import { checkName } from '../../functions/build/names.ts'
 import {
@@ -51,6 +52,7 @@ import { DeleteGuard } from '../undo/before-delete.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenSecret } from './given-secret.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
+import { keptLines, rollbackLines } from './rollback-report.ts'
 import { engineNote, reportVersion, shown } from './version-report.ts'
 
 type Action = (invocation: Invocation, access: Access, name: string) => Promise<number>
@@ -119,10 +121,15 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   const given = textFlag(invocation, 'to')
   const to = given === null ? undefined : wholeNumber(given, '--to')
   const before = await presentOf(access, name)
+  const explained = (error: Error): never => {
+    const kept = keptLines(before)
+    const hasNoCode = to === undefined && failureOf(error).code === 'not-found'
+    throw hasNoCode && kept.length > 0 ? addHint(error, joined(kept, '\n')) : error
+  }
   if (switchFlag(invocation, 'dry-run')) {
-    const { codeOf } = await rolledBack(access, before, to)
+    const { codeOf } = await rolledBack(access, before, to).catch(explained)
     reportsDryRun(invocation, {
-      what: [`This deploys the code of version ${codeOf} of ${name} again.`],
+      what: [`This deploys the code of version ${codeOf} of ${name} again.`, ...keptLines(before)],
       value: { name, codeOf },
     })
     return EXIT.ok
@@ -130,15 +137,16 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   if (hasCodeOf(before, to))
     return reportVersion(invocation, before, await rollout(access, before), [
       `${name} has the code of version ${to} already, as version ${before.version}`,
+      ...keptLines(before),
     ])
   const goesFurther = to === undefined && (await isRolledBack(access, before))
-  const record = await rollBackApp(access, name, { to })
+  const record = await rollBackApp(access, name, { to }).catch(explained)
   if (goesFurther)
     warn(
       invocation.io,
       advice`${name} was rolled back before, so this went further back, to the code of version ${record.codeOf}. To take that back: ${onCluster(`functions rollback ${name} --to ${before.codeOf}`)}`,
     )
-  const lines = [`${name} is as it was, now version ${record.version}`]
+  const lines = rollbackLines(record)
   return served(invocation, access, record, lines).catch((error) => {
     if (to !== undefined) throw error
     const hint = `Repeat the rollback only with --to ${record.codeOf}, or it goes one more version back`

@@ -153,7 +153,7 @@ raft-p2p deploy cheat-sheet app.cheat.js
 
 # Go back to the previous code.
 raft-p2p functions rollback cheat-sheet
-# => cheat-sheet is as it was, now version 3
+# => cheat-sheet has the code of version 1 again, now version 3
 
 # The app finds both in env. A secret comes from stdin.
 raft-p2p functions set cheat-sheet GREETING hello

@@ -178,7 +178,7 @@ export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord
 type OfVersion = 'name' | 'version' | 'codeOf' | 'replaces' | 'deployedAt' | 'stopped'
 type OfCode = 'code' | 'bundle' | 'bindings' | 'crons' | 'watch' | 'retries'
 /** A new field of a record does not compile until it is listed above, or kept below. */
-type Kept = Required<Omit<FunctionRecord, OfVersion | OfCode>>
+export type Kept = Required<Omit<FunctionRecord, OfVersion | OfCode>>
 
 /** Gives earlier code the present settings, so that it cannot bring back what was revoked. */
 export function withSettingsOf(present: FunctionRecord, earlier: FunctionRecord): FunctionRecord {

@@ -108,9 +108,9 @@ step('a new version takes over without a lost request, and can be taken back', a
   isOver = true
   await Promise.all(asking)
   assert.equal([...seen].sort(), ['200 one', '200 two'])
-  assert.is(await run('functions', 'rollback', 'hello'), 'hello is as it was, now version 4')
+  assert.match(await run('functions', 'rollback', 'hello'), 'version 2 again, now version 4')
   await answers('200 one')
-  assert.is(await run('deploy', 'hello', '--rollback'), 'hello is as it was, now version 5')
+  assert.match(await run('deploy', 'hello', '--rollback'), 'version 1 again, now version 5')
   await answers('201 good morning')
 })
 

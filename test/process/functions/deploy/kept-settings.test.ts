@@ -111,4 +111,18 @@ test('a removed app returns with the settings that it had', async () => {
   assert.equal(settingsOf(await presentOf(access, 'removed')), settingsOf(old))
 })
 
+test('a rollback names what stays, each with a command that removes it', async () => {
+  await generous('told', 'old')
+  assert.match(await lab.raft('functions rollback told', 3), /no earlier.*unset told WORD/s)
+  await deploy('told', 'new')
+  assert.match(await lab.raft('functions rollback told --dry-run'), 'unset told WORD')
+  const output = await lab.raft('functions rollback told')
+  assert.match(output, /^told has the code of version 1 again, now version 7\n.*schedules/)
+  assert.match(output, /--port none\n.*--host none\n.*--no-keep-running/)
+  for (const [, command = ''] of output.matchAll(/raft-p2p (functions .*)/g))
+    await lab.raft(command)
+  await deploy('told', 'next', '--port', 'none', '--host', 'none', '--no-keep-running')
+  assert.not.match(await lab.raft('functions rollback told'), 'does not change')
+})
+
 test.run()

@@ -1,0 +1,33 @@
+/** Tells what a rollback takes back, and what stays. */
+
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { FunctionRecord, Kept } from '../../functions/store/record.ts'
+
+export function rollbackLines(record: FunctionRecord): Text[] {
+  const { name, codeOf, version } = record
+  return [
+    `${name} has the code of version ${codeOf} again, now version ${version}`,
+    'Its assets, vars, bindings and schedules went back with the code. Its data stays.',
+    ...keptLines(record),
+  ]
+}
+
+/** Returns no line for a function without settings. */
+export function keptLines(record: FunctionRecord): Text[] {
+  const { name, settings, secrets, allowed, memoryMb, port, hosts, keepsRunning } = record
+  const byCommand = (what: string, action: string, value: string): Text =>
+    advice`  ${what}. To remove it: ${onCluster(`functions ${action} ${name} ${value}`)}`
+  const byFlag = (what: string, flag: string): Text =>
+    `  ${what}. To remove it, deploy with ${flag}`
+  const kept: Record<keyof Kept, Text[]> = {
+    settings: Object.keys(settings).map((key) => byCommand(`the setting ${key}`, 'unset', key)),
+    secrets: Object.keys(secrets).map((key) => byCommand(`the secret ${key}`, 'unset', key)),
+    allowed: allowed ? [byCommand(`the access to ${allowed.join(', ')}`, 'allow', 'none')] : [],
+    memoryMb: memoryMb ? [byCommand(`the limit of ${memoryMb} MiB`, 'memory', 'default')] : [],
+    port: port === null ? [] : [byFlag(`the port ${port}`, '--port none')],
+    hosts: hosts.length > 0 ? [byFlag(`the address ${hosts.join(', ')}`, '--host none')] : [],
+    keepsRunning: keepsRunning ? [byFlag('--keep-running', '--no-keep-running')] : [],
+  }
+  const lines = Object.values(kept).flat()
+  return lines.length === 0 ? [] : ['A rollback does not change:', ...lines]
+}

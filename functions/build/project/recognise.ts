@@ -6,13 +6,14 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { hintIn, UsageError } from '../../../base/command-error.ts'
-import { advice, messageIn } from '../../../base/pure/advice.ts'
+import { advice, messageIn, onCluster } from '../../../base/pure/advice.ts'
 import {
   otherModulesIn,
   programsIn,
   serverInFolder,
   serverOfPackage,
 } from '../servers/recognise.ts'
+import { unrunProcesses, unrunStarts } from '../servers/starts.ts'
 import type { Job } from './compile.ts'
 import { pagesOutputAt, pagesProjectAt, staticSiteAt } from './site/find-site.ts'
 import { nameOfFolder, type Translation } from './translation.ts'
@@ -55,7 +56,7 @@ export async function recogniseFolder(request: FolderRequest): Promise<Translati
   const server = own ?? (await attempt(() => serverOfPackage(path, touch, mode)))
   if (kind !== null && { site, server }[kind] === null)
     throw new UsageError(`--kind ${kind} needs ${NEEDS[kind]}, but ${path} has none`)
-  if (site === null) return taken(server)
+  if (site === null) return taken(server ?? unfollowed(path, touch))
   const programs = await programsIn(path, touch, mode).catch((error) => {
     // The files of Deno mean nothing to a Pages project, so they may be broken.
     if (pages === null) throw error
@@ -63,8 +64,11 @@ export async function recogniseFolder(request: FolderRequest): Promise<Translati
   })
   const serverCode = programs.flatMap(({ modules }) => modules)
   if (serverCode.length > 0) serverCode.push(...(await otherModulesIn(path, touch)))
+  const unrun = mode === 'production' ? unrunProcesses(path, touch) : []
   const readings = {
-    site: isUsable(site) ? { ...site, serverCode } : site,
+    site: isUsable(site)
+      ? { ...site, serverCode, warnings: [...(site.warnings ?? []), ...unrun] }
+      : site,
     server: server ?? (programs.length > 0 ? noServer(path) : null),
   }
   if (kind !== null || readings.server === null) return taken(readings[kind ?? 'site'])
@@ -103,6 +107,15 @@ async function chosen(
   const what = deployed === null ? `is taken for a ${kind}` : `${app} stays a ${kind}`
   const warning = `the folder could be a site or a server, and ${what}. ${howToChange}`
   return { ...translation, warnings: [warning, ...(translation.warnings ?? [])] }
+}
+
+function unfollowed(path: string, touch: Touch): Error | null {
+  const unrun = unrunStarts(path, touch)
+  if (unrun.length === 0) return null
+  return new UsageError(
+    `${path} has no wrangler file, no index.html and no known main module, and ${unrun.join(', and ')}`,
+    advice`Give a name and the main module: ${onCluster('deploy <name> <file>')}`,
+  )
 }
 
 function noServer(path: string): Error {

@@ -25,6 +25,7 @@ import { packageWarnings } from './package-warnings.ts'
 import { MAIN, type Program, programModule, programOf } from './program.ts'
 import type { Server } from './server.ts'
 import { insidePath } from './sources.ts'
+import { unrunStarts } from './starts.ts'
 import { timersWarning } from './timers.ts'
 import { findUnsupported } from './unsupported.ts'
 
@@ -77,6 +78,7 @@ export async function serverCode(
   const source = sourceOf(job, main, server, program, warnings)
   if (job.mode === 'production') {
     for (const text of server.launch ? launchWarnings(server.launch, name) : []) warnings.add(text)
+    for (const text of unrunStarts(root, job.touch, server.launch?.script)) warnings.add(text)
     warnings.add(STATE_WARNING)
     if (isFile(join(root, '.env'))) warnings.add(advice`.env is not deployed. ${howToSet(name)}`)
   }

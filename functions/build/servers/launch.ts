@@ -2,12 +2,14 @@
  * Gives a server the variables and arguments of the script that starts it. No shell runs the
  * script, so whatever else it would do is named in a warning.
  */
+import { basename } from 'node:path'
 import { advice, onCluster, type Text } from '../../../base/pure/advice.ts'
 import type { Runtime } from '../../workerd/server-program.ts'
 import type { Launch } from './server.ts'
 import { SCOPE } from './sources.ts'
 
 export const ASSIGNMENT = /^([A-Za-z_]\w*)=(.*)/s
+export const WRAPPER = /^(npx|bunx|cross-env|env|exec|-y|--yes)$/
 const QUOTED = /"((?:\\.|[^"\\])*)"|'([^']*)'|((?:\\.|[^"'\\])+)/gs
 const EXPANSION = /\\(.)|\$(\w+)|\$\{(\w+)(?::?[-=]([^}$]*))?\}|([^\\$]+|.)/gs
 const NEEDS_SHELL = /`|\$\(|\$\{(?!\w+(:?[-=][^}$]*)?\})/
@@ -17,7 +19,9 @@ const PRELOAD = /(?<=[\s=](?:-r|--require|--import|--preload)[ =])\S+/g
 const ENV_FILE = /(?<=--env-file(?:-if-exists)?[ =])\S+/g
 /** The bundle, the log and the settings do the work of these. */
 const NEEDLESS = /^(ts-node|tsx|tsconfig-paths|esm|dotenv|source-map-support|@swc|esbuild|@babel)\b/
-const HARMLESS = /^(export|set|echo|clear|rm|rimraf)\b|\b(build|compile|tsc|install|pino-pretty)\b/
+/** workerd takes the place of these. Any other program before the main module is named. */
+const RUNTIME = /^(node|tsx|ts-node|bun|deno)$/
+const HARMLESS = /^(export|set|clear)\b|^echo\b[^>`$]*$/
 
 export function commandsOf(script: string): string[] {
   return (script.match(/(?:"[^"]*"|'[^']*'|>&|[^&|;])+/g) ?? [])
@@ -55,7 +59,13 @@ export function launchCode({ before, args }: Launch, runtime: Runtime): string[]
 
 export function launchWarnings({ before, args, others }: Launch, name: string): Text[] {
   const flags = ` ${before.map(unquoted).join(' ')}`
+  const program = before.find(
+    (word) => !(ASSIGNMENT.test(word) || WRAPPER.test(word) || /^(export$|set$|-)/.test(word)),
+  )
   return [
+    ...(program === undefined || RUNTIME.test(basename(program))
+      ? []
+      : [`uses ${program}, which does not run, so its options and variables have no effect`]),
     ...before
       .filter((word) => !isApplied(word) && unquoted(word) !== 'NODE_ENV=production')
       .map((word) => `sets ${word}, which has no effect here`),

@@ -3,6 +3,8 @@ import type { Runtime } from '../../workerd/server-program.ts'
 
 /** How a script starts the program. The words still have their quotes. */
 export interface Launch {
+  /** The name of the script, or `Procfile` for its line `web`. */
+  readonly script?: string
   /** The words before the main module, which include the variables. */
   readonly before: readonly string[]
   readonly args: readonly string[]

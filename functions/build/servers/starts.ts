@@ -7,7 +7,7 @@ import { sourceText } from '../project/project-text.ts'
 import { packageIn } from '../project/translation.ts'
 import { TEXT, type Touch } from '../project/wrangler-file.ts'
 import { nestSourceIn } from './builds.ts'
-import { ASSIGNMENT, commandsOf, unquoted, wordsOf } from './launch.ts'
+import { ASSIGNMENT, commandsOf, unquoted, WRAPPER, wordsOf } from './launch.ts'
 import { denoConfigIn, dependenciesOf, isFile, MODULE, moduleAt, packageAt } from './manifests.ts'
 import type { Launch } from './server.ts'
 import { isOwn } from './sources.ts'
@@ -32,7 +32,6 @@ const USUAL_STEMS = ['', 'src/'].flatMap((folder) =>
 const RUNNER =
   /(?:^|\s)(node|nodemon|tsx|ts-node(?:-dev)?|bun|deno|(?:pm2|forever) start|pm2-runtime)\s(.*)/
 const CALL = /\b(?:npm|pnpm|yarn|bun|deno) (?:run |task )?(\S+)(?: --(?= ))?(.*)/
-const WRAPPER = /^(npx|bunx|cross-env|env|exec|-y|--yes)$/
 /** The word after one of these is not the main module. */
 const WITH_VALUE =
   /(^|\s)(-r|--require|--import|--loader|--preload|--env-file|-c|--config|--import-map)\s+\S+/g
@@ -45,9 +44,9 @@ const TOOL =
  * be the command of a package.
  */
 export function startsIn(root: string, touch: Touch, mode: Job['mode']): Start[] {
-  const { scripts, main, module } = packageIn(root, touch).values
-  const { tasks, exports } = denoConfigIn(root, touch).values
-  const all = { ...Object(scripts), ...Object(tasks), Procfile: processesIn(root, touch).web }
+  const { main, module } = packageIn(root, touch).values
+  const { exports } = denoConfigIn(root, touch).values
+  const all = scriptsIn(root, touch)
   const named = (names: readonly unknown[]): Start[] =>
     names
       .filter(TEXT.has)
@@ -67,6 +66,36 @@ export function startsIn(root: string, touch: Touch, mode: Job['mode']): Start[]
   ]
 }
 
+function scriptsIn(root: string, touch: Touch): Scripts {
+  const { scripts } = packageIn(root, touch).values
+  const { tasks } = denoConfigIn(root, touch).values
+  return { ...Object(scripts), ...Object(tasks), Procfile: processesIn(root, touch).web }
+}
+
+function commandIn(script: unknown): string {
+  return `${Object(script).command ?? script}`.trim()
+}
+
+/** `followed` is the script that leads to the deployed module, as in `Launch`. */
+export function unrunProcesses(root: string, touch: Touch, followed = ''): string[] {
+  return Object.entries(processesIn(root, touch))
+    .filter(([name]) => name !== 'web' || followed !== 'Procfile')
+    .map(([name, command]) => `the Procfile's line "${name}: ${command.trim()}" does not run`)
+    .toReversed()
+}
+
+/** Like `unrunProcesses`, with the scripts of `npm start`. */
+export function unrunStarts(root: string, touch: Touch, followed = ''): string[] {
+  const scripts = scriptsIn(root, touch)
+  // A script for production stands in for `start`, as a deploy does for wrangler.
+  const isReplaced =
+    [...PRODUCTION, 'start'].includes(followed) || /^wrangler /.test(commandIn(scripts.start))
+  const starts = (isReplaced ? [] : ['prestart', 'start', 'poststart'])
+    .filter((name) => name in scripts)
+    .map((name) => `the script "${name}: ${commandIn(scripts[name])}" does not run`)
+  return [...unrunProcesses(root, touch, followed), ...starts]
+}
+
 /** The variables for one mode, such as a database's address, must not reach the other. */
 function bare({ launch: _, ...start }: Start): Start {
   return start
@@ -76,7 +105,7 @@ function bare({ launch: _, ...start }: Start): Start {
 function processesIn(root: string, touch: Touch): Readonly<Record<string, string>> {
   const file = join(root, 'Procfile')
   touch(file)
-  const lines = isFile(file) ? [...sourceText(file).matchAll(/^([\w-]+):(.*)/gm)] : []
+  const lines = isFile(file) ? [...sourceText(file).matchAll(/^[ \t]*([\w.-]+)[ \t]*:(.*)/gm)] : []
   return Object.fromEntries(lines.toReversed().map(([, name, command]) => [name, command]))
 }
 
@@ -95,10 +124,15 @@ export function otherProcessesIn(root: string, touch: Touch): string[] {
 
 function startsOfScript(root: string, scripts: Scripts, name: string, mode: Job['mode']): Start[] {
   const { [name]: script = '', [`pre${name}`]: earlier = '', ...rest } = scripts
-  const commands = commandsOf(`${Object(script).command ?? script}`)
+  const commands = commandsOf(commandIn(script))
+  const later = commandsOf(commandIn(scripts[`post${name}`] ?? ''))
   const exported = commands.filter((one) => /^(export|set) /.test(one)).flatMap(wordsOf)
   return commands.toReversed().flatMap((command) => {
-    const others = [...commandsOf(`${earlier}`), ...commands.filter((one) => one !== command)]
+    const others = [
+      ...commandsOf(`${earlier}`),
+      ...commands.filter((one) => one !== command),
+      ...later,
+    ]
     const call = CALL.exec(command)
     const [, called = '', passed = ''] = call ?? []
     const isCall = Object.hasOwn(rest, called)
@@ -110,6 +144,7 @@ function startsOfScript(root: string, scripts: Scripts, name: string, mode: Job[
     return starts.map(({ launch, ...start }) => ({
       ...start,
       launch: {
+        script: name,
         before: [...before, ...(launch?.before ?? [])],
         args: [...(launch?.args ?? []), ...(isCall ? wordsOf(passed) : [])],
         others: [...others, ...(launch?.others ?? [])],

@@ -12,6 +12,7 @@ import { launchWarnings } from '../../../../functions/build/servers/launch.ts'
 import { packageWarnings } from '../../../../functions/build/servers/package-warnings.ts'
 import { programOf } from '../../../../functions/build/servers/program.ts'
 import { Sources } from '../../../../functions/build/servers/sources.ts'
+import { unrunStarts } from '../../../../functions/build/servers/starts.ts'
 import { timersWarning } from '../../../../functions/build/servers/timers.ts'
 import { findUnsupported } from '../../../../functions/build/servers/unsupported.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
@@ -144,7 +145,7 @@ test('unbuilt decorators are refused only if they cannot work', () => {
 
 test('the parts of a script that do not apply are named', async () => {
   for (const [start, expected] of [
-    ['npm run build && NODE_ENV=production node -r dotenv/config a.js -r b', /^$/],
+    ['echo up && NODE_ENV=production node -r dotenv/config a.js -r b', /^$/],
     ['node migrate.js && node a.js', /also runs "node migrate.js"/],
     ['node --import ./trace.js a.js', /preloads .\/trace.js/],
     ['node --env-file=.env.live a.js', /reads .env.live/],
@@ -159,6 +160,56 @@ test('the parts of a script that do not apply are named', async () => {
     const { server } = await planned(folderWith({ 'a.js': SERVER }, scripts))
     assert.not.match(`${server?.launch?.before}`, 'NO_LOGIN')
   }
+})
+
+test('a deploy names each line and script that it does not run', async () => {
+  const pm2 = { 'ecosystem.config.js': "module.exports = { apps: [{ script: 'server.js' }] }" }
+  const plain = { start: 'node server.js' }
+  for (const [files, scripts, expected] of [
+    [{}, plain, []],
+    [{ Procfile: '# release: no\nweb: npm start' }, plain, []],
+    [{}, { start: 'nest start', 'start:prod': 'node server.js' }, []],
+    [
+      {
+        Procfile:
+          '\ufeffrelease: npx prisma migrate deploy\r\nweb: npm start\r\n worker : node w\r\n',
+      },
+      plain,
+      ['"release: npx prisma migrate deploy"', '"worker: node w"'],
+    ],
+    [{ Procfile: 'web: ./run.sh' }, plain, ['"web: ./run.sh"']],
+    [
+      pm2,
+      { start: 'pm2-runtime ecosystem.config.js' },
+      ['"start: pm2-runtime ecosystem.config.js"'],
+    ],
+    [
+      {},
+      { prestart: 'knex migrate', start: 'sh run.sh', serve: 'node server.js' },
+      ['"prestart: knex migrate"', '"start: sh run.sh"'],
+    ],
+    [{}, { start: 'pm2-runtime start server.js -i max' }, ['uses pm2-runtime']],
+    [{}, { start: 'A=1 doppler run -- npm run web', web: 'node server.js' }, ['uses doppler']],
+    [{}, { ...plain, prestart: 'npm run build', poststart: 'a' }, ['"npm run build"', '"a"']],
+    [{}, { start: 'node build/migrate.js && node server.js' }, ['"node build/migrate.js"']],
+  ] as const) {
+    const root = folderWith({ 'server.js': SERVER, ...files }, scripts)
+    const launch = (await planned(root)).server?.launch
+    const warnings = [
+      ...(launch ? launchWarnings(launch, 'a') : []),
+      ...unrunStarts(root, () => {}, launch?.script),
+    ]
+    const named = warnings.flatMap((one) => /".*"|uses [\w-]+/.exec(String(one)) ?? [])
+    assert.equal(named, expected)
+  }
+})
+
+test('so does that of a site, and of a folder whose server is not found', async () => {
+  const site = await planned(folderWith({ 'index.html': '', Procfile: 'release: make' }))
+  assert.is(site.warnings[0], `the Procfile's line "release: make" does not run`)
+  const files = { ...TOOL, 'lib/www.js': SERVER }
+  const refusal = await planned(folderWith(files, { start: 'sh run.sh' })).catch(String)
+  assert.match(`${refusal}`, '"start: sh run.sh" does not run')
 })
 
 test("a package's problem is named after the package that the project imports", async () => {

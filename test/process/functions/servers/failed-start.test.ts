@@ -1,12 +1,12 @@
 // timeout: 400 s
 // long
 /** A server whose new code fails after the trial of `deploy` has ended, on two nodes. */
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Apps } from '../../../../functions/deploy/apps.ts'
 import { freePort } from '../../../support/free-port.ts'
-import { cleanUp } from '../../../support/process/harness.ts'
+import { cleanUp, ROOT } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import type { ProjectFiles } from '../../../support/project-files.ts'
 import { startNodes } from '../databases/sql-app.ts'
@@ -29,7 +29,7 @@ test.after(cleanUp)
 function server(name: string, text: string, start = '', files: ProjectFiles = {}): string {
   const code = `import { env } from 'cloudflare:workers'
 import { createServer } from 'node:http'
-const listen = () => createServer((_, response) => response.end('"${text}"')).listen(80)
+globalThis.listen = () => createServer((_, response) => response.end('"${text}"')).listen(80)
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 ${start || 'listen()'}`
   const d1_databases = [{ binding: 'DB', database_name: name }]
@@ -86,11 +86,13 @@ for (const [name, start, expected, ...flags] of [
 test('the hint deploys the code anyway, and a program gets the error', async () => {
   const start = `if (!(await env.KV.get('licence'))) throw new Error('boom'); listen()`
   await app.raft('deploy', server('anyway', 'old'))
+  const { Apps } = await import(join(ROOT, 'dist/node/admin.js'))
   const error = await asAdmin(app.node, (admin) =>
-    new Apps(admin).deploy(server('anyway', 'new', start)).catch((thrown) => thrown),
+    new Apps(admin).deploy(server('anyway', 'new', start)).catch((thrown: Error) => thrown),
   )
-  assert.is(error.code, 'not-started')
-  await app.raft(...error.hint.split('raft-p2p ')[1].split(' '))
+  const { code, hint } = Object(error)
+  assert.is(code, 'not-started')
+  await app.raft(...hint.split('raft-p2p ')[1].split(' '))
   assert.is((await app.send('', 'anyway')).status, 500)
 })
 

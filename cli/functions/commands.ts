@@ -125,6 +125,13 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         load: async () => (await import('./functions.ts')).secret,
       },
       {
+        usage: 'functions env <name> <file>',
+        help: 'give a function all values of a .env file as secrets, in one version; - is stdin',
+        notes: ['Its other settings and secrets stay.'],
+        flags: { plain: 'store them as settings, whose values are listed', ...CLIENT },
+        load: async () => (await import('./functions.ts')).env,
+      },
+      {
         usage: 'functions unset <name> <KEY>',
         help: 'remove a setting or a secret',
         flags: { ...DESTRUCTIVE, ...CLIENT },

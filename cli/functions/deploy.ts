@@ -12,7 +12,7 @@ import type { Project } from '../../functions/build/project/project.ts'
 import { unclaimedPort } from '../../functions/deploy/addresses.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
-import { rolloutOfCode, TakenBackError } from '../../functions/deploy/server-start.ts'
+import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import type { Access } from '../../functions/host/access.ts'
 import { needsRoot } from '../../functions/store/page-urls.ts'
@@ -21,6 +21,7 @@ import { pastable } from '../../options/data-flag.ts'
 import {
   aimed,
   EXIT,
+  failureOf,
   type Invocation,
   markDone,
   type Run,
@@ -105,7 +106,8 @@ export const deploy: Run = async (invocation) => {
     const { record, notes } = released
     markDone(invocation, `version ${record.version} of ${record.name} is stored`)
     const started = await rolloutOfCode(access, plan, released).catch((error) => {
-      if (error instanceof TakenBackError) invocation.io.done = []
+      // This error tells all that was done.
+      if (failureOf(error).code === 'not-started') invocation.io.done = []
       throw error
     })
     const { hosts: nodes, warnings, hasFailed } = started

@@ -193,7 +193,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const plan = await planOf({ path, name, environment, kind, mode: 'development', touch })
   const folders = isFolder(path) ? [path] : [dirname(path), dirname(plan.config?.file ?? path)]
   if (plan.site?.functions) folders.push(dirname(plan.site.functions))
-  const settings = localVariables(folders, environment, touch)
+  const { variables: settings, warnings } = localVariables(folders, environment, touch)
   // Each save is built like a first deploy. The data is thrown away, so a class may be renamed
   // without a migration.
   const engine = chooseEngine(plan, session.engineFlag, localDestination())
@@ -202,7 +202,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   const project = projectOf(plan, await codeFor(plan, engine))
   const { config, stored } = project
   const crons = config?.crons ?? []
-  const fingerprint = JSON.stringify([stored, crons, settings])
+  const fingerprint = JSON.stringify([stored, crons, settings, warnings])
   const migrations = JSON.stringify(
     config?.databases.map((one) => touchMigrations(one, touch)) ?? [],
   )
@@ -210,7 +210,7 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
     if (migrations !== session.migrations) await nameUnapplied(session, plan, migrations)
     return false
   }
-  printWarnings(invocation, project)
+  printWarnings(invocation, { warnings: [...project.warnings, ...warnings] })
   session.name = project.name
   session.port ??= await freePort(config?.devPort ?? PORT_DEFAULT).catch(() => freePort(0))
   const choices = { crons, ...session.triggers, settings, port: session.port, hosts: [] }

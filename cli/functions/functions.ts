@@ -18,7 +18,7 @@ import {
 } from '../../functions/deploy/changes.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import {
-  changeVariable,
+  changeVariables,
   checkVariableName,
   exposureWarning,
   noVariable,
@@ -50,6 +50,7 @@ import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { wholeNumber } from '../output/words.ts'
 import { DeleteGuard } from '../undo/before-delete.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
+import { givenEnv } from './given-env.ts'
 import { givenSecret } from './given-secret.ts'
 import { allowedOf, memoryMbOf } from './limits.ts'
 import { keptLines, rollbackLines } from './rollback-report.ts'
@@ -67,6 +68,7 @@ export const start: Run = onExisting(startStopped)
 export const remove: Run = onExisting(removeFunction)
 export const set: Run = onAnyName(setVariable('set'))
 export const secret: Run = onAnyName(setVariable('secret'))
+export const env: Run = onAnyName(setFromFile)
 export const unset: Run = onExisting(setVariable('unset'))
 export const allow: Run = onExisting(setLimit((text) => ({ allowed: allowedOf(text) })))
 export const memory: Run = onExisting(setLimit((text) => ({ memoryMb: memoryMbOf(text) })))
@@ -202,15 +204,35 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
     }
     const planned = word === 'unset' && wasSecret && needsPlan(invocation) ? before : null
     const variable = secret !== null ? { secret } : word === 'set' ? { value } : null
-    const record = await changeVariable(access, { name, key, variable, planned })
+    const record = await changeVariables(access, { name, variables: { [key]: variable }, planned })
     if (word === 'set' && wasSecret) warn(invocation.io, exposureWarning(key))
     const has = word === 'unset' ? 'has no' : 'has'
-    const when = record.version === 0 ? 'once it is deployed' : `now version ${record.version}`
     return served(invocation, access, record, [
-      `${name} ${has} env.${key}, ${when}`,
+      `${name} ${has} env.${key}, ${sinceWhen(record)}`,
       ...(secret instanceof Uint8Array ? [`env.${key} is bytes, not text: a Uint8Array`] : []),
     ])
   }
+}
+
+async function setFromFile(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const assignments = await givenEnv(invocation, invocation.args[1] ?? '')
+  const isPlain = switchFlag(invocation, 'plain')
+  const variables = Object.fromEntries(
+    assignments.map(({ key, value }) => [key, isPlain ? { value } : { secret: value }]),
+  )
+  const { secrets } = await presentOf(access, name)
+  const record = await changeVariables(access, { name, variables, planned: null })
+  const keys = Object.keys(variables)
+  for (const key of keys)
+    if (isPlain && Object.hasOwn(secrets, key)) warn(invocation.io, exposureWarning(key))
+  const kind = `${isPlain ? 'setting' : 'secret'}${keys.length === 1 ? '' : 's'}`
+  return served(invocation, access, record, [
+    `${name} has the ${kind} ${keys.join(', ')}, ${sinceWhen(record)}`,
+  ])
+}
+
+function sinceWhen({ version }: FunctionRecord): string {
+  return version === 0 ? 'once it is deployed' : `now version ${version}`
 }
 
 async function listAll(invocation: Invocation, access: Access): Promise<number> {

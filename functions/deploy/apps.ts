@@ -42,14 +42,9 @@ import {
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from './deploy.ts'
 import type { Choices } from './release.ts'
 import { type HostOutcome, rollout } from './rollout.ts'
-import { rolloutOfCode, TakenBackError } from './server-start.ts'
+import { rolloutOfCode } from './server-start.ts'
 import { migrationWarnings } from './unapplied.ts'
-import {
-  changeVariable,
-  checkVariableName,
-  exposureWarning,
-  type VariableChange,
-} from './variables.ts'
+import { changeVariables, checkVariableName, exposureWarning, type Variable } from './variables.ts'
 
 /** Unlike FLAG and TEXT these tolerate no other type. */
 const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
@@ -206,16 +201,15 @@ export class Apps {
 
   async #vary(
     method: string,
-    change: Omit<VariableChange, 'planned'>,
+    { name, key, variable }: { name: string; key: string; variable: Variable },
     options: AppOptions,
   ): Promise<AppChange> {
-    const { name, key } = change
     checkVariableName(typeof key === 'string' ? key : '')
     const { access, present, warnings } = await this.#find(method, name, options, CALL)
     if (method === 'set' && Object.hasOwn(present.secrets, key)) warnings.push(exposureWarning(key))
     return served(
       access,
-      await changeVariable(access, { ...change, planned: null }),
+      await changeVariables(access, { name, variables: { [key]: variable }, planned: null }),
       options,
       warnings,
     )
@@ -261,7 +255,7 @@ async function served(
     if (hosts.length === 0 && !record.stopped) problems.push('no machine runs functions')
     return { ...change, urls: [...new Set(hosts.flatMap(({ urls }) => urls))], problems }
   } catch (error) {
-    if (error instanceof TakenBackError) throw error
+    if (failureOf(error).code === 'not-started') throw error
     return {
       ...change,
       problems: [`the wait for the hosts has ended: ${plain(failureOf(error).message)}`],

@@ -25,13 +25,10 @@ export interface Started {
   readonly hasFailed: boolean
 }
 
-/** The new code has failed, and the earlier code is deployed again. */
-export class TakenBackError extends CommandError {}
-
 const POLL_MS = 50
 const SQL_ERROR = /\b(D1_\w*ERROR|SQLITE_ERROR)\b/
 
-/** Like `rollout`, for new code. Throws TakenBackError. */
+/** Like `rollout`, for new code. Throws `not-started` if the earlier code is deployed again. */
 export async function rolloutOfCode(
   access: Access,
   plan: Plan,
@@ -66,7 +63,7 @@ export async function rolloutOfCode(
   // The earlier code is stored by now, and the server's error matters more than that of this wait.
   await rollout(access, back, signal).catch(() => {})
   const { name, version } = record
-  throw new TakenBackError(
+  throw new CommandError(
     'not-started',
     `version ${version} of ${name} does not start, so the code of version ${back.codeOf} goes on, as version ${back.version}:\n${error}`,
     advice`To deploy its code anyway, such as to fill a new database: ${onCluster(`functions rollback ${name} --to ${version}`)}`,

@@ -2,38 +2,52 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseEnv } from 'node:util'
 import { INPUT_BYTES_MAX } from '../../../base/text/read.ts'
 import type { Variables } from '../../store/record.ts'
+import { type EnvFile, envFileIn, expanded } from './env-file.ts'
 import { projectText } from './project-text.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
 
-/** Matches a line `NAME=value`, with the further lines of a quoted value. */
-const ASSIGNMENT = /^[^#=\r\n]+=[ \t]*("[^"]*"|'[^']*'|`[^`]*`)?[^\n]*/gm
-
 /**
- * Reads local secrets from the first of wrangler's files that exists: `.dev.vars` or `.env`,
- * preferring the variant for the environment.
+ * Reads wrangler's files in the first folder that has any. A malformed line is only a warning,
+ * because wrangler runs such a project.
  */
 export function localVariables(
   folders: readonly string[],
   environment: string | null,
   touch: Touch,
-): Variables {
-  const names = ['.dev.vars', '.env'].flatMap((name) =>
-    environment === null ? name : [`${name}.${environment}`, name],
-  )
-  const paths = folders.flatMap((folder) => names.map((name) => join(folder, name)))
-  for (const path of paths) touch(path)
-  const file = paths.find((path) => existsSync(path) && !isFolder(path))
-  return file ? variablesIn(projectText(file, INPUT_BYTES_MAX.secret)) : {}
+): { readonly variables: Variables; readonly warnings: readonly string[] } {
+  const ends = environment === null ? [''] : ['', `.${environment}`]
+  const present = (folder: string, names: readonly string[]): string[] => {
+    const paths = names.map((name) => join(folder, name))
+    for (const path of paths) touch(path)
+    return paths.filter((path) => existsSync(path) && !isFolder(path))
+  }
+  for (const folder of folders) {
+    const own = present(
+      folder,
+      ends.map((end) => `.dev.vars${end}`),
+    ).slice(-1)
+    const shared = present(
+      folder,
+      ends.flatMap((end) => [`.env${end}`, `.env${end}.local`]),
+    )
+    if (own.length + shared.length === 0) continue
+    const { assignments, errors, warnings } =
+      own.length > 0 ? merged(own) : expanded(merged(shared), 'dropped')
+    const variables = Object.fromEntries(assignments.map(({ key, value }) => [key, value]))
+    return { variables, warnings: [...errors, ...warnings] }
+  }
+  return { variables: {}, warnings: [] }
 }
 
-/**
- * Parses each assignment alone, because the `parseEnv` of Node 20 takes a line of spaces or an
- * indented comment for a part of a name.
- */
-function variablesIn(text: string): Variables {
-  const assignments = text.match(ASSIGNMENT) ?? []
-  return Object.assign({}, ...assignments.map((one) => parseEnv(`${one.trim()}\n`)))
+/** A later file's value takes the earlier one's place, so that references to it get the new one. */
+function merged(paths: readonly string[]): EnvFile {
+  const files = paths.map((path) => envFileIn(projectText(path, INPUT_BYTES_MAX.secret), path))
+  const all = files.flatMap(({ assignments }) => assignments)
+  return {
+    assignments: [...new Map(all.map((one) => [one.key, one])).values()],
+    errors: files.flatMap(({ errors }) => errors),
+    warnings: files.flatMap(({ warnings }) => warnings),
+  }
 }

@@ -77,10 +77,12 @@ export async function serverCode(
   )
   const source = sourceOf(job, main, server, program, warnings)
   if (job.mode === 'production') {
-    for (const text of server.launch ? launchWarnings(server.launch, name) : []) warnings.add(text)
+    for (const text of server.launch ? launchWarnings(server.launch, name, root) : [])
+      warnings.add(text)
     for (const text of unrunStarts(root, job.touch, server.launch?.script)) warnings.add(text)
     warnings.add(STATE_WARNING)
-    if (isFile(join(root, '.env'))) warnings.add(advice`.env is not deployed. ${howToSet(name)}`)
+    const envFile = join(root, '.env')
+    if (isFile(envFile)) warnings.add(advice`.env is not deployed. ${howToSet(name, envFile)}`)
   }
   if (config?.compatibility.flags.some((flag) => !flag.includes('nodejs')))
     warnings.add(`${config.file}: "compatibility_flags" has no effect on a server`)

@@ -2,8 +2,9 @@
  * Gives a server the variables and arguments of the script that starts it. No shell runs the
  * script, so whatever else it would do is named in a warning.
  */
-import { basename } from 'node:path'
+import { basename, relative, resolve } from 'node:path'
 import { advice, onCluster, type Text } from '../../../base/pure/advice.ts'
+import { pastable } from '../../../options/data-flag.ts'
 import type { Runtime } from '../../workerd/server-program.ts'
 import type { Launch } from './server.ts'
 import { SCOPE } from './sources.ts'
@@ -57,7 +58,11 @@ export function launchCode({ before, args }: Launch, runtime: Runtime): string[]
   ]
 }
 
-export function launchWarnings({ before, args, others }: Launch, name: string): Text[] {
+export function launchWarnings(
+  { before, args, others }: Launch,
+  name: string,
+  root: string,
+): Text[] {
   const flags = ` ${before.map(unquoted).join(' ')}`
   const program = before.find(
     (word) => !(ASSIGNMENT.test(word) || WRAPPER.test(word) || /^(export$|set$|-)/.test(word)),
@@ -75,15 +80,18 @@ export function launchWarnings({ before, args, others }: Launch, name: string): 
       .map((module) => `preloads ${module}, which does not run: import it in the main module`),
     ...(flags.match(ENV_FILE) ?? [])
       .filter((file) => file !== '.env')
-      .map((file) => advice`reads ${file}, which is not deployed. ${howToSet(name)}`),
+      .map(
+        (file) =>
+          advice`reads ${file}, which is not deployed. ${howToSet(name, resolve(root, file))}`,
+      ),
     ...others
       .filter((command) => !HARMLESS.test(command))
       .map((command) => `also runs "${command}", which a deploy does not`),
   ].map((text) => advice`the start script ${text}`)
 }
 
-export function howToSet(name: string): Text {
-  return advice`Set each of its values: ${onCluster(`functions secret ${name} <key>`)}`
+export function howToSet(name: string, file: string): Text {
+  return advice`To set its values: ${onCluster(`functions env ${name} ${pastable(relative('', file))}`)}`
 }
 
 function isApplied(word: string): boolean {

@@ -45,6 +45,7 @@ export const DECODERS: readonly AnyRow[] = [
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
 export const EXEMPT: Readonly<Record<string, string>> = {
   'directory/invitation-file.ts': 'takes only hex digits, by a pattern, from a file of its own',
+  'functions/deploy/variables.ts#isVariableName': 'tests a name with one bounded pattern',
   'functions/store/workerd-bindings.ts#isStateful': 'looks at a signed record',
   'functions/store/workerd-bindings.ts#isServer': 'looks at a signed record',
   'node/gateway/access/resumed-tls.ts#isAuthorized': 'looks up what TLS has decided',

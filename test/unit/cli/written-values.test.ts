@@ -211,16 +211,17 @@ for (const [ends, end] of Object.entries({ LF: '\n', CRLF: '\r\n', CR: '\r' })) 
   test(`.dev.vars and .env may have ${ends} line ends`, () => {
     for (const name of ['.dev.vars', '.env']) {
       const folder = dirname(saved(name, 'A=1\n# a comment\nB="two\nlines"\nC=3\n'))
-      assert.equal(
-        { ...localVariables([folder], null, () => {}) },
-        { A: '1', B: 'two\nlines', C: '3' },
-      )
+      assert.equal(localVariables([folder], null, () => {}).variables, {
+        A: '1',
+        B: 'two\nlines',
+        C: '3',
+      })
     }
   })
 
   test(`blank and indented ${ends} lines in .dev.vars change no variable`, () => {
     const text = `A=1\n  \nB="x\n  \n# y\nZ=0"\n  # C=3\n\t\n\texport D='4' # d\nE= \nF=a=b\n# G=7`
-    const variables = localVariables([dirname(saved('.dev.vars', text))], null, () => {})
+    const { variables } = localVariables([dirname(saved('.dev.vars', text))], null, () => {})
     assert.equal({ ...variables }, { A: '1', B: 'x\n  \n# y\nZ=0', D: '4', E: '', F: 'a=b' })
   })
 

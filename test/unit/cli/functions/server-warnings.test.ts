@@ -148,12 +148,12 @@ test('the parts of a script that do not apply are named', async () => {
     ['echo up && NODE_ENV=production node -r dotenv/config a.js -r b', /^$/],
     ['node migrate.js && node a.js', /also runs "node migrate.js"/],
     ['node --import ./trace.js a.js', /preloads .\/trace.js/],
-    ['node --env-file=.env.live a.js', /reads .env.live/],
+    ['node --env-file=.env.live a.js', /reads .env.live.*raft-p2p functions env a .env.live$/],
     ['export TZ=Asia/Tokyo; A=$(cat b) npm run web', /TZ=Asia.*A=\$\(cat b\)/],
   ] as const) {
     const { server } = await planned(folderWith({ 'a.js': SERVER }, { start, web: 'node a.js' }))
     assert.ok(server?.launch)
-    assert.match(`${launchWarnings(server.launch, 'a')}`, expected, start)
+    assert.match(`${launchWarnings(server.launch, 'a', '.')}`, expected, start)
   }
   for (const more of [{}, { start: 'npm run dev' }]) {
     const scripts = { dev: 'NO_LOGIN=1 node a.js', ...more }
@@ -196,7 +196,7 @@ test('a deploy names each line and script that it does not run', async () => {
     const root = folderWith({ 'server.js': SERVER, ...files }, scripts)
     const launch = (await planned(root)).server?.launch
     const warnings = [
-      ...(launch ? launchWarnings(launch, 'a') : []),
+      ...(launch ? launchWarnings(launch, 'a', '.') : []),
       ...unrunStarts(root, () => {}, launch?.script),
     ]
     const named = warnings.flatMap((one) => /".*"|uses [\w-]+/.exec(String(one)) ?? [])

@@ -68,6 +68,9 @@ test('the setting outlasts a deploy, a rollback, a crash and a restart, until it
   await nextRun([app], seen)
   await app.raft('deploy', 'timers', folder, '--no-keep-running')
   assert.not.match(await app.raft('functions'), 'keeps running')
+  // The deploy has started it to see it listen, but nothing starts it again.
+  await nextRun([app], seen)
+  signalAll(app.instancePids, 'SIGKILL')
 
   await app.raft('deploy', 'exits', serverOf(EXITING), '--keep-running')
   const starts = (): number[] => app.log.match(/(?<=began )\d+/g)?.map(Number) ?? []

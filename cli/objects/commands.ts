@@ -112,6 +112,7 @@ export const FILES: CommandGroup = {
         'type TYPE': "its media type (default: by the key's extension)",
         ...EXCLUDE,
         'skip-links': 'in a folder, pass over symbolic links without failing',
+        ...DRY_RUN,
         ...CLIENT,
         ...STALL,
       },
@@ -127,7 +128,7 @@ export const FILES: CommandGroup = {
         'Unchanged files of a folder are skipped, and nothing is deleted.',
         DATES,
       ],
-      flags: { ...EXCLUDE, ...STALE, ...CLIENT, ...STALL },
+      flags: { ...EXCLUDE, ...DRY_RUN, ...STALE, ...CLIENT, ...STALL },
       load: async () => (await import('./get.ts')).get,
     },
     {

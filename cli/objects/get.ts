@@ -5,8 +5,17 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { CommandError, failureOf, type Invocation, type Run, UsageError, warn } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  failureOf,
+  type Invocation,
+  type Run,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { suggestingStale } from '../connect/stale-hint.ts'
+import { reportsDryRun } from '../output/confirm.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { unwritable } from '../output/unwritable.ts'
@@ -72,6 +81,12 @@ async function getObject(
 ): Promise<number> {
   const { path, info } = download
   refuseFolderFlags(invocation, `${pathText(path)} is one object`)
+  const replaces = !isStdout(file) && look(file, lstatSync) !== undefined
+  const what = [
+    `This fetches ${pathText(path)} (${sizeText(info.size)}) to ${file}${replaces ? ', in place of the file there' : ''}`,
+  ]
+  if (reportsDryRun(invocation, { what, value: { ...path, size: info.size, file, replaces } }))
+    return EXIT.ok
   const fetchInto = (write: Write): ReturnType<typeof receive> => {
     // A bar would be drawn into the data.
     if (isStdout(file) && invocation.io.stdout.isTTY) return receive(client, download, write)

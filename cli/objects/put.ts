@@ -9,19 +9,22 @@ import type { ObjectPath } from '../../options/object-paths.ts'
 import { isMediaType } from '../../protocol/protocol.ts'
 import {
   CommandError,
+  EXIT,
   failureOf,
   type Invocation,
   type Run,
   report,
+  switchFlag,
   textFlag,
   UsageError,
 } from '../command.ts'
+import { reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 import { folderCopyOf } from './folders/copy-all.ts'
 import { exclusionOf, refuseFolderFlags } from './folders/exclusions.ts'
 import { putFolder } from './folders/put-folder.ts'
 import { asFolder, isFolder, pathOf, pathText } from './paths.ts'
-import { withFiles } from './requests.ts'
+import { ask, withFiles } from './requests.ts'
 import { send, stallMsOf } from './transfer.ts'
 import { openSource, type Source } from './upload-source.ts'
 
@@ -69,6 +72,7 @@ async function putOne(
   }
   const path = isFolder(given) ? { ...given, key: given.key + basename(file) } : given
   const mediaType = mediaTypeOf(invocation, path.key)
+  if (switchFlag(invocation, 'dry-run')) return planOne(invocation, path, source)
   const upload = { ...path, source, mediaType, stallMs: stallMsOf(invocation) }
   const task = { label: 'uploading', unit: 'bytes', total: source.size } as const
   const stored = await withFiles(invocation, 'write', (client) =>
@@ -77,6 +81,19 @@ async function putOne(
   return report(invocation, { ...path, ...stored }, [
     `OK ${pathText(path)}  (${sizeText(stored.size)}, md5 ${stored.etag})`,
   ])
+}
+
+async function planOne(invocation: Invocation, path: ObjectPath, source: Source): Promise<number> {
+  const query = { bucket: path.bucket, prefix: path.key, delimiter: '/', after: '' }
+  const { files } = await withFiles(invocation, 'write', (client) =>
+    ask(client, 'files.list', query),
+  )
+  const replaces = files[0]?.key === path.key
+  const what = [
+    `This stores ${source.name} as ${pathText(path)}${replaces ? ', in place of the object there' : ''}`,
+  ]
+  reportsDryRun(invocation, { what, value: { ...path, size: source.size, replaces } })
+  return EXIT.ok
 }
 
 function mediaTypeOf(invocation: Invocation, key: string): string {

@@ -7,8 +7,9 @@ import type { Client } from '../../../client/client.ts'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { counted } from '../../../diagnosis/objects.ts'
 import type { Target } from '../../../locate/find-cluster.ts'
-import { EXIT, failureOf, type Invocation, report, warn } from '../../command.ts'
+import { EXIT, failureOf, type Invocation, report, switchFlag, warn } from '../../command.ts'
 import { openClient, timeoutOf } from '../../connect/with-client.ts'
+import { reportsDryRun } from '../../output/confirm.ts'
 import { type Advance, withProgress } from '../../output/progress.ts'
 import { type ObjectPath, pathText } from '../paths.ts'
 import { ask } from '../requests.ts'
@@ -29,6 +30,9 @@ export interface Job {
 
 type Counts = Readonly<Record<Outcome | 'skippedLinks' | 'size', number>>
 type Failed = Readonly<Record<'path' | 'problem', string>>
+type Planned = { readonly path: string; readonly outcome: keyof typeof VERBS }
+
+const VERBS = { added: 'add    ', replaced: 'replace', updated: 'date   ' }
 
 export interface FolderCopy {
   readonly invocation: Invocation
@@ -39,6 +43,8 @@ export interface FolderCopy {
   readonly folder: string
   readonly excludes: Exclusion
   readonly hashes: KnownHashes
+  /** The jobs then only find out what they would do. */
+  readonly isDryRun: boolean
 }
 
 export interface Work {
@@ -58,9 +64,10 @@ const JOBS_PER_CONNECTION = 4
 const LARGE = { bytesMin: 2 ** 20, atOnce: 3 }
 
 /** Loads the hashes that earlier copies between this folder and this prefix have left. */
-export function folderCopyOf(given: Omit<FolderCopy, 'hashes'>): FolderCopy {
+export function folderCopyOf(given: Omit<FolderCopy, 'hashes' | 'isDryRun'>): FolderCopy {
   const file = new CacheFile(given.invocation.io.env, given.folder, pathText(given.prefix))
-  return { ...given, hashes: new KnownHashes(file) }
+  const isDryRun = switchFlag(given.invocation, 'dry-run')
+  return { ...given, hashes: new KnownHashes(file), isDryRun }
 }
 
 /** A file that fails does not stop the others. Returns the exit code. */
@@ -69,7 +76,10 @@ export async function copyAll(
   role: 'read' | 'write',
   { jobs, present: known, skippedLinks = 0, finish }: Work,
 ): Promise<number> {
-  const { invocation } = copy
+  const { invocation, isDryRun } = copy
+  for (const pattern of copy.excludes.unmatched.keys())
+    warn(invocation.io, `--exclude ${JSON.stringify(pattern)} matches nothing in the source`)
+  const planned: Planned[] = []
   const counts = {
     added: 0,
     replaced: 0,
@@ -94,6 +104,8 @@ export async function copyAll(
         const outcome = await (size < LARGE.bytesMin ? begin() : large.run(begin))
         counts[outcome]++
         if (outcome === 'added' || outcome === 'replaced') counts.size += size
+        if (isDryRun && outcome !== 'present' && outcome !== 'folder')
+          planned.push({ path, outcome })
       } catch (error) {
         const { message, exitCode, maybeApplied } = failureOf(error)
         const doubt = maybeApplied ? '; it may have been stored, so repeat the command' : ''
@@ -107,55 +119,48 @@ export async function copyAll(
   }
   const total = jobs.reduce((sum, { size }) => sum + size, 0)
   const files = jobs.filter(({ path, size }) => size > 0 || !path.endsWith('/'))
-  const label = `${role === 'read' ? 'downloading' : 'uploading'} ${counted(files.length, 'file')}`
+  const label = `${isDryRun ? 'comparing' : role === 'read' ? 'downloading' : 'uploading'} ${counted(files.length, 'file')}`
   const count = Math.min(CONNECTIONS_MAX, Math.ceil(jobs.length / JOBS_PER_CONNECTION))
   await withProgress(invocation, { label, unit: 'bytes', total }, (advance) =>
     onConnections(copy, role, count, (client) => work(client, advance)),
   )
   for (const { path } of queue)
     failed.push({ path, problem: 'the cluster became unavailable before its turn' })
-  await finish?.()
-  copy.hashes.save()
-  reportCopy(copy, role, counts, failed)
+  if (!isDryRun) {
+    await finish?.()
+    copy.hashes.save()
+  }
+  reportCopy(copy, role, counts, { failed, planned })
   return code
 }
 
 function reportCopy(
-  { invocation, prefix, folder }: FolderCopy,
+  { invocation, prefix, folder, isDryRun }: FolderCopy,
   role: 'read' | 'write',
   counts: Counts,
-  failed: Failed[],
+  { failed, planned }: { readonly failed: Failed[]; readonly planned: Planned[] },
 ): void {
-  failed.sort((a, b) => (a.path < b.path ? -1 : 1))
+  for (const list of [failed, planned]) list.sort((a, b) => (a.path < b.path ? -1 : 1))
   for (const { path, problem } of failed) warn(invocation.io, `${path}: ${problem}`)
   const { added, replaced, updated, skippedLinks, size } = counts
   const [files, present] = [added + replaced, counts.present + updated]
-  const verdict = failed.length === 0 ? 'OK' : `Left out ${counted(failed.length, 'file')} in`
   const figures = [
-    `${counted(files, 'file')} copied, ${sizeText(size)}`,
-    ...(replaced > 0 ? [`${replaced} replaced`] : []),
+    `${counted(files, 'file')} ${isDryRun ? 'to copy' : 'copied'}, ${sizeText(size)}`,
+    ...(replaced > 0 ? [`${replaced} ${isDryRun ? 'to replace' : 'replaced'}`] : []),
     ...(present > 0 ? [`${present} already there`] : []),
-    ...(updated > 0 ? [`${updated} of them got a new date or mode`] : []),
+    ...(updated > 0 ? [`${updated} of them ${isDryRun ? 'get' : 'got'} a new date or mode`] : []),
     ...(skippedLinks > 0 ? [`${counted(skippedLinks, 'link')} skipped`] : []),
   ]
-  report(
-    invocation,
-    {
-      bucket: prefix.bucket,
-      prefix: prefix.key,
-      folder,
-      files,
-      size,
-      replaced,
-      present,
-      updated,
-      skippedLinks,
-      failed,
-    },
-    [
-      `${verdict} ${role === 'read' ? escapeControls(folder) : pathText(prefix)}  (${figures.join('; ')})`,
-    ],
-  )
+  const summary = `${role === 'read' ? escapeControls(folder) : pathText(prefix)}  (${figures.join('; ')})`
+  const place = { bucket: prefix.bucket, prefix: prefix.key, folder }
+  const value = { ...place, files, size, replaced, present, updated, skippedLinks, failed }
+  const what = [
+    ...planned.map(({ path, outcome }) => `${VERBS[outcome]} ${escapeControls(path)}`),
+    summary,
+  ]
+  if (reportsDryRun(invocation, { what, value: { ...value, planned } })) return
+  const verdict = failed.length === 0 ? 'OK' : `Left out ${counted(failed.length, 'file')} in`
+  report(invocation, value, [`${verdict} ${summary}`])
 }
 
 function isServing(client: Client): Promise<boolean> {

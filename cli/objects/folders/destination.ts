@@ -1,6 +1,6 @@
 /** The local folder of `files get`. It knows which of its folders are not flushed yet. */
-import { type BigIntStats, lstatSync, mkdirSync, realpathSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { type BigIntStats, existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
 import { syncOutputFolder } from '../../../base/files/atomic-file.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
 import { CommandError } from '../../command.ts'
@@ -17,12 +17,15 @@ export class Destination {
   readonly #unflushed = new Set<string>()
   /** Whether each name that `look` has passed is a folder, and no link. */
   readonly #folders = new Map([['', true]])
+  readonly #isDryRun: boolean
 
-  /** Makes the folder. Throws CommandError. */
-  constructor(folder: string) {
+  /** Makes the folder, except in a dry run. Throws CommandError. */
+  constructor(folder: string, isDryRun = false) {
+    this.#isDryRun = isDryRun
     try {
-      const first = mkdirSync(folder, { recursive: true })
-      this.root = realpathSync.native(folder)
+      const isAbsent = isDryRun && !existsSync(folder)
+      const first = isAbsent ? undefined : mkdirSync(folder, { recursive: true })
+      this.root = isAbsent ? resolve(folder) : realpathSync.native(folder)
       const top = first === undefined ? this.root : dirname(realpathSync.native(first))
       for (let at = this.root; at.length > top.length; at = dirname(at))
         this.#unflushed.add(dirname(at))
@@ -53,7 +56,7 @@ export class Destination {
    * A folder that exists is noted for `flush` too, because an interrupted run may have filled it.
    */
   placeOf(name: string, isEmpty: boolean): string | null {
-    return placeOf(this.root, name, isEmpty, this.#unflushed.add(this.root))
+    return placeOf(this.root, name, isEmpty, this.#isDryRun ? null : this.#unflushed.add(this.root))
   }
 
   /** Makes the names of all placed files and folders durable. Throws CommandError. */

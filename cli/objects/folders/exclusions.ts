@@ -1,12 +1,18 @@
 /** The patterns of `--exclude`, which have the syntax of `.gitignore`. */
 import { existsSync, realpathSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
-import ignore from 'ignore'
+import ignore, { type Ignore } from 'ignore'
 import { expandHome } from '../../../base/text/read.ts'
 import { type Invocation, UsageError } from '../../command.ts'
 
 /** Takes a path within the folder. That of a folder ends with a slash. */
-export type Exclusion = (name: string) => boolean
+export interface Exclusion {
+  (name: string): boolean
+  /** The patterns with a slash that no name has matched so far. Such a path is often mistyped. */
+  readonly unmatched: ReadonlyMap<string, unknown>
+}
+
+const OPTIONS = { ignorecase: false, allowRelativePaths: true }
 
 /** Each of these would match nothing, so the files that it means would be copied. */
 const SLIPS: readonly (readonly [found: RegExp, required: string])[] = [
@@ -19,8 +25,9 @@ const SLIPS: readonly (readonly [found: RegExp, required: string])[] = [
 /** `folder` is the local side of the copy. Throws UsageError. */
 export function exclusionOf({ flags }: Pick<Invocation, 'flags'>, folder: string): Exclusion {
   const patterns = (flags.exclude ?? []) as readonly string[]
-  if (patterns.length === 0) return () => false
-  const rules = ignore({ ignorecase: false, allowRelativePaths: true })
+  const unmatched = new Map<string, Ignore>()
+  if (patterns.length === 0) return Object.assign(() => false, { unmatched })
+  const rules = ignore(OPTIONS)
   for (const pattern of patterns) {
     const paths = asPathsIn(folder, pattern)
     const judged = paths.length > 0 ? pattern.replace(/^!?(\.\.?\/)+/, '/') : pattern
@@ -28,9 +35,18 @@ export function exclusionOf({ flags }: Pick<Invocation, 'flags'>, folder: string
     if (required)
       throw new UsageError(`--exclude must be ${required}, but is ${JSON.stringify(pattern)}`)
     // A flag is never a comment: `#recycle` is a folder on many a NAS.
-    rules.add([pattern.replace(/^#/, '\\#'), ...paths].map((one) => one.normalize()))
+    const forms = [pattern.replace(/^#/, '\\#'), ...paths].map((one) => one.normalize())
+    rules.add(forms)
+    if (pattern.includes('/'))
+      unmatched.set(pattern, ignore(OPTIONS).add(forms.map((one) => one.replace(/^!/, ''))))
   }
-  return (name) => name !== '' && rules.ignores(name.normalize())
+  const excludes = (given: string): boolean => {
+    if (given === '') return false
+    const name = given.normalize()
+    for (const [pattern, rule] of unmatched) if (rule.ignores(name)) unmatched.delete(pattern)
+    return rules.ignores(name)
+  }
+  return Object.assign(excludes, { unmatched })
 }
 
 /**

@@ -22,7 +22,7 @@ export function getFolder(copy: FolderCopy, listed: readonly FileInfo[]): Promis
   const { prefix, hashes } = copy
   const nameOf = ({ key }: FileInfo): string => key.slice(prefix.key.length)
   const objects = listed.filter((one) => !copy.excludes(nameOf(one)))
-  const [names, destination] = [objects.map(nameOf), new Destination(copy.folder)]
+  const [names, destination] = [objects.map(nameOf), new Destination(copy.folder, copy.isDryRun)]
   const localName = matchNames(names, spellingsOnDisk(destination.root))
   const [parents, twins, fetcher] = [parentsOf(names), new Twins(names), new Fetcher(copy)]
   const isKnown = (object: FileInfo): boolean => {
@@ -87,6 +87,7 @@ class Fetcher {
     const old = found && { ...localFileOf(found), path }
     if (old && (await hasSameContent(this.#copy, client, old, object))) {
       if (!fileNeedsUpdate(old, object)) return 'present'
+      if (this.#copy.isDryRun) return 'updated'
       try {
         await this.#update(old, object)
         return 'updated'
@@ -95,7 +96,7 @@ class Fetcher {
         return 'present'
       }
     }
-    await this.#download(path, object.key, client, advance)
+    if (!this.#copy.isDryRun) await this.#download(path, object.key, client, advance)
     return old ? 'replaced' : 'added'
   }
 

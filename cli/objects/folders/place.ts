@@ -6,12 +6,13 @@ import { CommandError } from '../../command.ts'
 /**
  * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
  * Throws if the key or a symbolic link could lead elsewhere. `passed` gets each of those folders.
+ * If it is null, none is made.
  */
 export function placeOf(
   folder: string,
   key: string,
   isEmpty: boolean,
-  passed?: Set<string>,
+  passed?: Set<string> | null,
 ): string | null {
   const names = key.split('/')
   const isMarker = isEmpty && names.at(-1) === ''
@@ -21,8 +22,8 @@ export function placeOf(
   for (const name of names.slice(0, -1)) {
     place = join(place, name)
     const found = lstatSync(place, { throwIfNoEntry: false })
-    if (found === undefined) mkdirSync(place)
-    else if (!found.isDirectory())
+    if (found === undefined && passed !== null) mkdirSync(place)
+    if (found?.isDirectory() === false)
       throw new CommandError('unwritable', `${place} must be a folder, but is a file or a link`)
     passed?.add(place)
   }

@@ -17,7 +17,7 @@ import { matchNames, spellingsAmong } from './spellings.ts'
 import { type Entry, entriesOf } from './walk.ts'
 
 export async function putFolder(copy: FolderCopy): Promise<number> {
-  const { invocation, prefix, folder, hashes } = copy
+  const { invocation, prefix, folder, hashes, isDryRun } = copy
   const [{ bucket }, root, stallMs] = [prefix, folder.replace(/\/*$/, '/'), stallMsOf(invocation)]
   const entries = entriesOf(root, copy.excludes)
   const names = entries.map(({ name }) => name)
@@ -34,7 +34,8 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
     const [key, old] = [prefix.key + name, stored.get(name)]
     const upload = { bucket, key, stallMs, mediaType: mediaTypeOfName(key) ?? '' }
     if (!file) {
-      if (!old) await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
+      if (!old && !isDryRun)
+        await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
       return 'folder'
     }
     // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
@@ -44,10 +45,12 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
       (isAllReadable || !(await ask(client, 'files.where', { bucket, key })).isUnreadable)
     ) {
       if (!objectNeedsUpdate(old, file)) return 'present'
+      if (isDryRun) return 'updated'
       const change = { bucket, key, etag: old.etag, metadata: metadataOf(file) }
       await callAdmin(client, 'files.set-metadata', change, { timeoutMs: stallMs })
       return 'updated'
     }
+    if (isDryRun) return old ? 'replaced' : 'added'
     await hashes.learn(path, async () => {
       const source = await openSource(invocation.io, path)
       return (await send(client, { ...upload, source }, advance).finally(source.close)).etag

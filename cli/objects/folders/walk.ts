@@ -2,7 +2,6 @@
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync } from 'node:fs'
 import { unreadable } from '../../data/input-stream.ts'
-import type { Exclusion } from './exclusions.ts'
 import { type LocalFile, localFileOf } from './known-hashes.ts'
 
 /** An entry with neither `file` nor `problem` is an empty folder. */
@@ -18,7 +17,7 @@ const REQUIRED = 'it must be a file or a folder, but is'
 const LINK = `${REQUIRED} a symbolic link; --skip-links passes over links`
 
 /** `root` ends with a slash. An excluded folder is not read. */
-export function entriesOf(root: string, excludes: Exclusion): Entry[] {
+export function entriesOf(root: string, excludes: (name: string) => boolean): Entry[] {
   const entries: Entry[] = []
   const add = (entry: Entry): void => void (excludes(entry.name) || entries.push(entry))
   const visit = (name: string): void => {

@@ -110,6 +110,8 @@ test('each dry run says what would go, and changes nothing', async () => {
     'bucket remove empty': 'empty bucket',
     'bucket private full --acls': 'loses its ACL',
     'bucket access full --user ada --secret-file app.js': 'S3 secret of ada ends',
+    'files put keys.json full/app.js': 'in place of the object there',
+    'files get full/app.js keys.json': 'in place of the file there',
     'files rm full/app.js': 'removes full/app.js',
     'files rm full --recursive --yes': 'removes 1 object',
     'files resume-collection': 'not on hold',

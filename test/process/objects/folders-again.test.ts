@@ -275,6 +275,35 @@ test('--exclude leaves files alone on both sides, and --skip-links exits with 0'
     assert.match((await site.run(`files ${line}`, 2)).message, 'is for a folder')
 })
 
+test('--dry-run names what a copy would do, and a path that matches nothing is named', async () => {
+  writeFiles(at('plan'), { same: 'a', changed: 'b', dated: 'c', 'private/d': 'd' })
+  await site.run('files put plan box/plan --exclude plan/private')
+  writeFiles(at('plan'), { changed: 'x', 'new/e': 'e' })
+  fs.mkdirSync(at('plan/empty'))
+  setDate('plan/dated', JUNE_2015)
+  const planOf = async (line: string) => {
+    const { planned, stderr } = await site.run(`files ${line} --dry-run`)
+    return [...planned.map((one: object) => Object.values(one).join(' ')), stderr.trim()]
+  }
+  const put = 'put plan box/plan --exclude plan/privat --exclude /private/ --exclude *.none'
+  for (const _ of ['changes nothing', 'so it is the same again'])
+    assert.equal(await planOf(put), [
+      'plan/changed replaced',
+      'plan/dated updated',
+      'plan/new/e added',
+      'raft-p2p: warning: --exclude "plan/privat" matches nothing in the source',
+    ])
+  assert.equal(await keysAt('plan/'), ['changed', 'dated', 'same'])
+  const get = ['box/plan/changed replaced', 'box/plan/dated updated', '']
+  assert.equal(await planOf('get box/plan/ plan'), get)
+  assert.equal([textAt('plan/changed'), dateAt('plan/dated')], ['x', JUNE_2015])
+  assert.match(
+    (await planOf('get box absent --exclude x/y')).join(),
+    /plan\/same added.*"x\/y" matches/,
+  )
+  assert.not(fs.existsSync(at('absent')))
+})
+
 const withRelease = haveRelease('0.5.0') ? test : test.skip
 withRelease('a node of 0.5.0 keeps no dates, and all else works', async () => {
   const topic = `old-${randomBytes(9).toString('hex')}`

@@ -149,7 +149,7 @@ test('dev follows a site that becomes a Pages project', async () => {
     writeFiles(folder, { '.dev.vars': 'WORD=local', [`functions/${name}.js`]: code })
     await until(`GET /${name} 200 local`)
   }
-  await until('GET /functions/a.js 200 home')
+  await until('GET /functions/a.js 404')
   dev.child.kill('SIGINT')
   await dev.ended(30_000)
 })

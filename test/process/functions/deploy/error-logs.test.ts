@@ -4,6 +4,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
+import { TESTED_BUILD } from '../../nat/traffic.ts'
 import { type AppNode, projectOf, startApps } from '../workerd/app-cluster.ts'
 
 /** The innermost error leads back to the outermost. */
@@ -61,7 +62,7 @@ async function assertCauses(name: string, ways: readonly string[]): Promise<void
 }
 
 test.before(async () => {
-  app = (await startApps([{}]))[0] as AppNode
+  app = (await startApps([TESTED_BUILD]))[0] as AppNode
 })
 test.after(cleanUp)
 
@@ -128,6 +129,7 @@ test('status reports a gap in a watch, and the command in its hint ends that', a
     'the finding',
     async () => /gap may have missed.*raft-p2p (del \S+)/s.exec(await app.raft('status'))?.[1],
   )
+  await app.raft('config', 'set', 'access=strict', '--yes')
   await app.raft(...hint.split(' '))
   await eventually('its end', async () => !/may have missed/.test(await app.raft('status')))
 })

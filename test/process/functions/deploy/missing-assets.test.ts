@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert'
 import { browserSuite, openPage } from '../../../support/browser.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
+import { TESTED_BUILD } from '../../nat/traffic.ts'
 import { type AppNode, projectOf, startApps } from '../workerd/app-cluster.ts'
 
 const test = browserSuite('missing assets')
@@ -130,7 +131,7 @@ async function checkTab(name: string): Promise<void> {
 }
 
 test.before(async () => {
-  app = (await startApps([{}]))[0] as AppNode
+  app = (await startApps([TESTED_BUILD]))[0] as AppNode
 })
 test.after(cleanUp)
 

@@ -4,11 +4,14 @@
  * Nothing leaves this machine.
  *
  *   faults   COUNT kills and partitions (18), of each node in turn. Keys are written beside the app
+ *   mixed    the same, and 1 s into each fault a second node is cut off for 3 s, or loses its disk
  *   deploy   a new version after COUNT objects were used (12,000)
  *
  * `TEST_RELEASE=0.5.0` measures that release instead.
  */
+import { renameSync, rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { OBJECTS_FOLDER } from '../directory/file-names.ts'
 import {
   type AppNode,
   STATEFUL_APP,
@@ -51,6 +54,18 @@ const FAULTS: Record<string, (app: AppNode, host: NatHost, ms: number) => Promis
   },
 }
 
+/** Each of these hits a second node while one of FAULTS lasts. */
+const SECOND_FAULTS: typeof FAULTS = {
+  'a partition': FAULTS['a partition'] as (typeof FAULTS)[string],
+  async 'a vanished disk'({ node }, _, ms) {
+    const folder = `${node.options.data}/${OBJECTS_FOLDER}`
+    renameSync(folder, `${folder}.away`)
+    await sleep(ms)
+    rmSync(folder, { recursive: true, force: true })
+    renameSync(`${folder}.away`, folder)
+  },
+}
+
 /** One caller at each node writes until `work` has ended. Returns the longest gap in seconds. */
 async function longestGap(apps: AppNode[], write: Write, work: Promise<unknown>): Promise<number> {
   let endMs = Number.POSITIVE_INFINITY
@@ -70,7 +85,7 @@ async function longestGap(apps: AppNode[], write: Write, work: Promise<unknown>)
   return gapMs / 1000
 }
 
-async function faults(count = 18): Promise<void> {
+async function faults(count = 18, isMixed = false): Promise<void> {
   const lab = await createNatLab(['open', 'open', 'open'])
   try {
     const apps = await startApps(lab.hosts.map((machine) => ({ ...BUILD, machine })))
@@ -81,14 +96,18 @@ async function faults(count = 18): Promise<void> {
       const victim = apps[round % 3] as AppNode
       const [name, fault] = kinds[Math.floor(round / 3) % 3] as (typeof kinds)[number]
       const faultMs = FAULTS_MS[Math.floor(round / 9) % 2] as number
-      const work = sleep(500)
-        .then(() => fault(victim, lab.hosts[round % 3] as NatHost, faultMs))
-        .then(() => victim.until('d1-increment/counter'))
+      const next = (round + 1) % 3
+      const [also, second] = (isMixed && Object.entries(SECOND_FAULTS)[round % 2]) || []
+      const work = Promise.all([
+        sleep(500).then(() => fault(victim, lab.hosts[round % 3] as NatHost, faultMs)),
+        sleep(1500).then(() => second?.(apps[next] as AppNode, lab.hosts[next] as NatHost, 3000)),
+      ]).then(() => victim.until('d1-increment/counter'))
       const others = apps.filter((app) => app !== victim)
       const gaps = await Promise.all(
         Object.values(WRITES).map((write) => longestGap(others, write, work)),
       )
-      console.log(`${name} of ${faultMs} ms: ${gaps.map((one) => one.toFixed(1)).join(', ')} s`)
+      const what = `${name} of ${faultMs} ms${also ? `, and ${also}` : ''}`
+      console.log(`${what}: ${gaps.map((one) => one.toFixed(1)).join(', ')} s`)
       rounds.push(gaps)
     }
     for (const [at, name] of Object.keys(WRITES).entries()) {
@@ -119,7 +138,7 @@ async function deploy(count = 12_000): Promise<void> {
 
 process.env.RAFT_P2P_DHT = 'private'
 const [name = '', count] = process.argv.slice(2)
-const run = name === 'faults' ? faults : name === 'deploy' ? deploy : null
-if (run === null) throw new Error(`the case must be faults or deploy, but is "${name}"`)
+const run = { faults, deploy, mixed: (rounds?: number) => faults(rounds, true) }[name]
+if (run === undefined) throw new Error(`the case must be faults, mixed or deploy, but is "${name}"`)
 await run(count === undefined ? undefined : Number(count)).finally(cleanUp)
 process.exit()

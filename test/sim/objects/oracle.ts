@@ -157,6 +157,22 @@ export class Oracle {
     }
   }
 
+  /** Names a chunk that a file or a point needs, and whose file is on too few disks. */
+  get underReplicated(): string | null {
+    const steady = this.#steady
+    for (const { name, path } of this.chunks) {
+      const having = steady.filter((one) => this.disks.get(one)?.has(path))
+      if (having.length < Math.min(3, steady.length)) return `${name} is only on ${having}`
+    }
+    return null
+  }
+
+  get #steady(): string[] {
+    return this.members.flatMap(({ name, memberId, isOftenAway }) =>
+      isOftenAway || this.catalog?.member(memberId).capacity === 0 ? [] : name,
+    )
+  }
+
   /**
    * Returns what background work has still to do, or null if each chunk has exactly its wanted
    * copies and nothing is left over.
@@ -172,9 +188,7 @@ export class Oracle {
     const marked = members.find(({ memberId }) => [...away, ...full, ...leaving].includes(memberId))
     if (marked !== undefined) return `${marked.name} has a mark in ${JSON.stringify(catalog.store)}`
     const used = usedChunks(catalog)
-    const steady = members.flatMap(({ name, memberId, isOftenAway }) =>
-      isOftenAway || catalog.member(memberId).capacity === 0 ? [] : name,
-    )
+    const steady = this.#steady
     for (const chunk of chunks) {
       const holders = this.holdersOf(chunk)
       const blob = blobOf(chunk.name)

@@ -60,6 +60,10 @@ export async function faultPhase(
 }
 
 export async function recoveryPhase(site: Site, workload: Workload): Promise<void> {
+  await site.expect('healing', HEAL_MS_MAX, () => unready(site))
+  const t0 = site.world.timeline.nowMs
+  await site.expect('repair', HEAL_MS_MAX, () => site.oracle.underReplicated)
+  ;(globalThis as any).took?.push(site.world.timeline.nowMs - t0)
   await site.expect(
     'healing',
     HEAL_MS_MAX,

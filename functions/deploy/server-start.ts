@@ -45,14 +45,14 @@ export async function rolloutOfCode(
     const warning = `the server does not start before its migrations are applied:\n${error}`
     return { hosts, warnings: [warning], hasFailed: false }
   }
+  const reason = `the server does not start. Each request tries again:\n${error}`
+  // Nothing has stopped working, and `functions allow` can only follow the first deploy.
+  if (replaced.version === 0) return { hosts, warnings: [reason], hasFailed: true }
   const warnings: Text[] = []
-  const back =
-    replaced.version > 0 &&
-    (await takeBack(access, released).catch((cause) => {
-      warnings.push(`the earlier code could not be deployed again: ${failureOf(cause).message}`)
-    }))
+  const back = await takeBack(access, released).catch((cause) => {
+    warnings.push(`the earlier code could not be deployed again: ${failureOf(cause).message}`)
+  })
   if (!back) {
-    const reason = `the server does not start. Each request tries again:\n${error}`
     const failed: HostOutcome = { node, state: 'failed', urls: [], reason }
     return {
       hosts: hosts.map((one) => (one.node === node ? failed : one)),

@@ -96,10 +96,10 @@ test('the hint deploys the code anyway, and a program gets the error', async () 
   assert.is((await app.send('', 'anyway')).status, 500)
 })
 
-test('a first deploy fails, and stays for the setting that it lacks', async () => {
+test('a first deploy that does not start says so, and stays for the setting that it lacks', async () => {
   const start = `if (!env.URL) await fetch('http://127.0.0.1:1/'); listen()`
   const { code, stdout, stderr } = await app.attempt(['deploy', server('first', 'up', start)])
-  assert.equal([code, stdout.split('\n')[0]], [1, 'stored first, version 1'])
+  assert.equal([code, stdout.split('\n')[0]], [0, 'stored first, version 1'])
   assert.match(stderr, /the server does not start.*\n.*Error/)
   await app.raft('functions', 'set', 'first', 'URL', 'a')
   assert.is(await app.ask('', 'first'), 'up')

@@ -25,7 +25,7 @@ const CREDENTIAL_VARIABLES = [
  * Connects to the cluster through any of the nodes at `urls`. Without `urls` it picks the cluster
  * as the command line does: from `RAFT_P2P_DATA`, `RAFT_P2P_CONNECT`, `RAFT_P2P_TOPIC` or the saved
  * context, or else from this user's local nodes. A topic without a node on this machine is looked
- * up on the LAN and in the DHT, and on Node its nodes are reached behind NAT too. Without `token`
+ * up on the LAN and in the DHT, and its nodes are reached behind NAT too. Without `token`
  * and `topic` it uses those of the environment, and for a local node of this user the token in its
  * data directory. It fails like `connect` of the browser entry, and throws TopicError when the
  * topic is malformed.

@@ -10,7 +10,7 @@ import { createRequire, Module } from 'node:module'
 import { type Endpoint, isHostIPv4, parseEndpoint } from './addresses.ts'
 import { bootstrapAddress } from './bootstrap-names.ts'
 import type { AnnouncedPeer, HyperDhtClass, HyperDhtNode } from './hyperdht-types.ts'
-import { type UdxOverDgram, udxOverDgram } from './udx-over-dgram.ts'
+import { type UdxOverDgram, udxOverDgram } from './udx/over-dgram.ts'
 
 /**
  * The limit of DHT nodes learned from LAN and local discovery. Each dead one costs every query a
@@ -25,11 +25,8 @@ const BIND_ATTEMPTS = 4
  */
 const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 
-/**
- * Whether native UDX streams work, which is on Node only. Check it before anything that could load
- * the native package.
- */
-export const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
+/** The native code of UDX needs libuv, which only Node has. */
+const hasNativeUdx = !('Bun' in globalThis) && !('Deno' in globalThis)
 
 /**
  * The time limits for a query, and for agreeing on a punch. In a private DHT a dead node stalls a

@@ -1,5 +1,5 @@
 /**
- * Runs Hyperswarm, on Node only. It reaches peers behind NATs, where an address from the DHT alone
+ * Runs Hyperswarm. It reaches peers behind NATs, where an address from the DHT alone
  * is of no use. A stream has one of two uses, and the dialling end's first bytes tell which. An
  * HTTP GET for a WebSocket makes the stream the carrier of a link (punches.ts). A node without
  * hole-punched links, such as one of 0.1.0, sends an introduction instead: one line of JSON that

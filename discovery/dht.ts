@@ -1,6 +1,6 @@
 /**
  * Discovery through a DHT. A node announces itself under two DHT keys: the discovery key, with
- * Hyperswarm (Node only), and on every runtime a second key, whose records carry WebSocket
+ * Hyperswarm, and a second key, whose records carry WebSocket
  * endpoints. The DHT is private, where each member runs a storage node that holds records, or it is
  * the public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never
  * trusted and may outlive its node by 20 minutes.
@@ -23,7 +23,7 @@ import {
   urlOf,
 } from './addresses.ts'
 import { bootstrapAddress } from './bootstrap-names.ts'
-import { type DhtNodes, hasNativeUdx, openDhtNodes, publicForbidden } from './dht-nodes.ts'
+import { type DhtNodes, openDhtNodes, publicForbidden } from './dht-nodes.ts'
 import { decodeRecord, encodeRecord, GENERATIONS } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
@@ -51,7 +51,7 @@ const HINTS_PER_ROUND_MAX = 512
 /** The time limit for withdrawing the records. `close` as a whole may take 2 s (discovery.ts). */
 const WITHDRAW_MS_MAX = 1500
 
-/** The callbacks of the consumer of hole-punched streams. They are used on Node only. */
+/** The callbacks of the consumer of hole-punched streams. */
 export interface PunchEvents extends SeenEvents {
   /**
    * Called with each incoming stream from a node or client. The stream begins with an HTTP request
@@ -129,7 +129,7 @@ export class DhtDiscovery implements Discovery {
 
   constructor(options: DhtOptions) {
     this.#options = options
-    this.#punch = hasNativeUdx ? (options.punch ?? null) : null
+    this.#punch = options.punch ?? null
   }
 
   /** Where others find this process's storage node; null before it is open, and in public mode. */
@@ -310,7 +310,7 @@ export class DhtDiscovery implements Discovery {
     })
     for (const fed of this.#fed.values()) nodes.addBootstrap(fed)
     let swarm: OpenSwarm | null = null
-    if (hasNativeUdx && self.port !== 0) {
+    if (self.port !== 0) {
       try {
         swarm = await openSwarm({
           client: nodes.streams,

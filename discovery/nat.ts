@@ -30,7 +30,7 @@ export interface SeenNode {
   readonly nodeKey: string
   /** The NAT that its record reports. The address is set only if the node is behind NAT. */
   readonly nat: Nat
-  /** Whether it accepts punched links. Nodes on Bun, Deno or version 0.1.0 do not. */
+  /** Whether it accepts punched links. Nodes of 0.1.0, and on Bun or Deno before 0.7.0, do not. */
   readonly punches: boolean
   /**
    * How long ago it last answered a hole-punching attempt, successful or not. It is null if it

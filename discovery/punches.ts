@@ -1,5 +1,5 @@
 /**
- * Opens streams to nodes by key, with HyperDHT's hole punching. Node only. Each link has a stream
+ * Opens streams to nodes by key, with HyperDHT's hole punching. Each link has a stream
  * of its own, and whoever wants the link dials. Hyperswarm's dialling is not used for links: it
  * keeps one stream for each pair, replaces a fresh one when both ends dial, and needs 15 s to
  * notice a dead one. An open stream may never carry a byte, so only the link's handshake shows that

@@ -1,6 +1,6 @@
 /**
  * Wraps a HyperDHT stream as a socket for `ws` and node:http, which hang silently if given the raw
- * stream. Node only.
+ * stream.
  */
 import { Duplex } from 'node:stream'
 import type { SwarmStream } from './hyperdht-types.ts'

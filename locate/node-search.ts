@@ -7,7 +7,6 @@ import { advice, onMachine, type Text } from '../base/pure/advice.ts'
 import type { NodeFinder } from '../client/connection/node-finder.ts'
 import { bareHost, isOfContainerBridge } from '../discovery/addresses.ts'
 import { type DiscoverOptions, discover, type NetworkDiscovery } from '../discovery/all.ts'
-import { hasNativeUdx } from '../discovery/dht-nodes.ts'
 import type { SeenNode } from '../discovery/nat.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
@@ -60,7 +59,7 @@ export class NodeSearch implements NodeFinder {
 
   constructor({ where, discoveryKey, punches, isPatient }: SearchOptions) {
     this.named = where.seeds
-    this.#punches = punches && hasNativeUdx
+    this.#punches = punches
     this.#patienceEndMs = isPatient ? performance.now() + PATIENCE_MS : 0
     let settle = (): void => {}
     this.settled = new Promise((resolve) => {
@@ -165,7 +164,6 @@ export class NodeSearch implements NodeFinder {
     if (hidden.length === 0) return firewalls
     const answers = hidden.some(({ answeredMsAgo }) => answeredMsAgo !== null)
     const why = (): string => {
-      if (!hasNativeUdx) return 'Bun and Deno cannot punch holes'
       if (!this.#punches || !hidden.some(({ punches }) => punches)) return 'hole punching is off'
       if (isRandom(view) && hidden.every(isRandom)) {
         return "their routers and this machine's all randomise ports, so no hole can be punched"

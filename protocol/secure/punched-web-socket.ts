@@ -1,10 +1,11 @@
 /**
- * The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients. It
- * needs Node.js.
+ * The dialling end of a link's WebSocket over a hole-punched stream, for nodes and for clients.
+ * Browsers cannot load it.
  */
 import type { Duplex } from 'node:stream'
-import { WebSocket } from 'ws'
+import type { WebSocket } from 'ws'
 import { PEER_PATH } from '../protocol.ts'
+import { realWs } from './real-ws.ts'
 import { MESSAGE_BYTES_MAX } from './web-socket-byte-stream.ts'
 
 /**
@@ -29,13 +30,13 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
             'no hole could be punched through the NAT routers to this node: it may be down, or need a forwarded TCP port',
           ),
         )
-      if (socket.readyState !== WebSocket.CONNECTING) return void stream.destroy()
+      if (socket.readyState !== socket.CONNECTING) return void stream.destroy()
       const timer = setTimeout(() => socket.terminate(), UPGRADE_MS)
       stopWaiting = () => clearTimeout(timer)
       made(null, stream)
     })
   }
-  const socket = new WebSocket(`ws://punched.invalid${PEER_PATH}`, {
+  const socket: WebSocket = new (realWs().WebSocket)(`ws://punched.invalid${PEER_PATH}`, {
     createConnection: createConnection as never,
     perMessageDeflate: false,
     maxPayload: MESSAGE_BYTES_MAX,

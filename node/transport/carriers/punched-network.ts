@@ -4,11 +4,12 @@
  */
 import { createServer } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { type WebSocket, WebSocketServer } from 'ws'
+import type { WebSocket } from 'ws'
 import type { PunchEvents } from '../../../discovery/dht.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import { type KeyPair, NoiseChannel } from '../../../protocol/secure/noise-channel.ts'
 import { type Punch, punchedWebSocket } from '../../../protocol/secure/punched-web-socket.ts'
+import { realWs } from '../../../protocol/secure/real-ws.ts'
 import {
   MESSAGE_BYTES_MAX,
   WebSocketByteStream,
@@ -42,7 +43,7 @@ export function addPunchedCarrier(
     // Discovery owns the UDP sockets, and waits for the last bytes of the streams.
     close: async () => {},
   })
-  const webSockets = new WebSocketServer({
+  const webSockets = new (realWs().WebSocketServer)({
     noServer: true,
     clientTracking: false,
     perMessageDeflate: false,

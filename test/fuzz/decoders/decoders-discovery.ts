@@ -30,11 +30,13 @@ import {
 import { isLanProof, lanProof } from '../../../discovery/lan-proof.ts'
 import { encodeLiveRecord, type LiveRecord, parseLiveRecord } from '../../../discovery/local.ts'
 import { NAT_KINDS } from '../../../discovery/nat.ts'
+import { decodePacket, type Packet, writeHeader } from '../../../discovery/udx/packet.ts'
 import { nodeKey, url, urls } from '../arbitraries.ts'
 import { type AnyRow, always, guard, orNull, row } from './rows.ts'
 
 const SERVICE = serviceNameOf(new Uint8Array(32).fill(5))
 
+const u32 = fc.nat(2 ** 32 - 1)
 const port = fc.integer({ min: 1, max: 65_535 })
 const endpoint: fc.Arbitrary<Endpoint> = fc.record({ host: fc.oneof(fc.ipV4(), fc.domain()), port })
 const lanAnswer: fc.Arbitrary<LanAnswer> = fc.record({
@@ -160,6 +162,21 @@ export const DISCOVERY_DECODERS: readonly AnyRow[] = [
       assert.ok(nat.address === null || isHostIPv4(nat.address))
     },
     again: 'no',
+  }),
+  row<Uint8Array, Packet>({
+    name: 'UDX packet',
+    covers: ['discovery/udx/packet.ts#decodePacket'],
+    kind: 'bytes',
+    values: fc
+      .record({ streamId: u32, windowBytes: u32, seq: u32, ack: u32, data: fc.uint8Array() })
+      .map(({ data, ...head }) => ({ ...head, flags: 1, sacks: [], data: Buffer.from(data) })),
+    encode: (packet) => writeHeader(Buffer.concat([Buffer.alloc(20), packet.data]), packet),
+    decode: orNull((bytes) => decodePacket(Buffer.from(bytes))),
+    shown: ({ data, ...rest }) => ({ ...rest, data: [...data] }),
+    sound: ({ sacks, data }, { length }) =>
+      assert.ok(sacks.length % 2 === 0 && Math.max(4 * sacks.length, data.length) <= length - 20),
+    again: 'no',
+    bufferBytesMax: Buffer.poolSize,
   }),
   row<Uint8Array, Introduction>({
     name: 'introduction on a stream',

@@ -26,9 +26,10 @@ test.after.each(async () => {
   await cleanUp()
 })
 
-inLab('an open server on Node, a home on Bun and a home on Deno serve writes', async () => {
+inLab('an open server on Node relays between a home on Bun and a home on Deno', async () => {
   lab = await createNatLab(['open', 'keep', 'random'])
-  const { nodes } = await formCluster(lab.hosts, ['node', 'bun', 'deno'])
+  const relayed = () => ({ args: ['--no-punch'] })
+  const { nodes } = await formCluster(lab.hosts, ['node', 'bun', 'deno'], relayed)
   const [, bun] = nodes as [NodeProcess, NodeProcess]
   await hasCarriers(bun, 'direct relayed')
   assert.is(await get(await bun.url(), 'first'), 'write')

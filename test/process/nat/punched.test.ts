@@ -89,12 +89,10 @@ inLab('commands on a laptop need no URL, whatever runs at the private address th
   assert.is(await get(await (nodes[0] as NodeProcess).url(), 'from'), 'laptop')
   assert.is(await get(foreignUrl, 'from'), null)
 
-  const onBun = await command(laptop, ['get', 'from', '--timeout', '2s'], '', 'bun')
-  assert.is(onBun.code, 4, onBun.output)
-  assert.match(
-    onBun.output,
-    /behind NAT, and Bun and Deno cannot punch holes\. Forward the TCP port/,
-  )
+  for (const runtime of ['bun', 'deno'] as const) {
+    const { code, output } = await command(laptop, ['get', 'from', ...LUCKLESS], '', runtime)
+    assert.equal([code, output.trim()], [0, 'laptop'], runtime)
+  }
   await foreign.kill()
 })
 

@@ -40,7 +40,7 @@ COPY package.json LICENSE ./
 COPY examples/files examples/files
 RUN ln -s /app/dist/node/raft-p2p.cjs /usr/local/bin/raft-p2p \
   && ln -s /app/examples/files/files.js /usr/local/bin/files \
-  && install -d -o node -g node /data
+  && install -d -o node -g node /data /backups
 USER node
 VOLUME /data
 # 7780 is S3, which listens only with `--s3`.

@@ -15,6 +15,8 @@ services:
       RAFT_P2P_FUNCTIONS: ${RAFT_P2P_FUNCTIONS:-true}
       # After `raft-p2p leave` the container idles, so that `restart` does not bring it back as a new member.
       RAFT_P2P_STAY_LEFT: "true"
+      # With the service's name, hints are commands for the host: `docker compose exec node raft-p2p ...`.
+      RAFT_P2P_COMPOSE_SERVICE: node
     deploy:
       # `up` starts this many, and stops those beyond it: a larger cluster writes its number into `.env`.
       replicas: ${RAFT_P2P_NODES:-3}
@@ -26,6 +28,8 @@ services:
       - "127.0.0.1:7790-7799:7790"
     volumes:
       - data:/data
+      # `RAFT_P2P_BACKUPS=/mnt/disk/backups` in `.env` takes a folder of the host, which user 1000 must own.
+      - ${RAFT_P2P_BACKUPS:-backups}:/backups
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     read_only: true
@@ -60,4 +64,5 @@ services:
 # One volume for all: each container takes a slot of its own in it, and takes it again after `down` and `up`.
 volumes:
   data:
+  backups:
   files:

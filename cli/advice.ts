@@ -6,7 +6,7 @@
 import { render } from '../base/pure/advice.ts'
 import { pastable } from '../options/data-flag.ts'
 import { type Invocation, type Io, textFlag } from './command.ts'
-import { archiveCommand, commandElsewhere } from './installation.ts'
+import { commandAt } from './installation.ts'
 import type { Aim } from './output/types.ts'
 
 const SHOWN = ['context', 'connect', 'data', 'topic-file', 'config', 'bootstrap', 'tls-ca']
@@ -14,8 +14,6 @@ const SHOWN = ['context', 'connect', 'data', 'topic-file', 'config', 'bootstrap'
 const SECRET = ['topic', 'token']
 /** With one of these, the caller may have only a token, and no topic. */
 const AWAY = ['context', 'token']
-/** sudo replaces the PATH, on RHEL by one without /usr/local/bin. */
-const SUDO_PATH = '/usr/bin'
 
 /** Returns the words of a command line for another machine, where its cluster flags are wrong. */
 export function wordsElsewhere(argv: readonly string[]): string {
@@ -37,11 +35,9 @@ export function aimOf(invocation: Pick<Invocation, 'flags'>, env: Io['env']): Ai
   })
   const mayBeAway = AWAY.some((name) => textFlag(invocation, name) !== null)
   return (text) =>
-    render(text, ({ words, on }) => {
-      // An archive's command needs its path where the shell or sudo would not find it.
-      const here = archiveCommand(on === 'sudo' ? { ...env, PATH: SUDO_PATH } : env) ?? 'raft-p2p'
-      const program = on === 'machine' ? commandElsewhere(here) : here
+    render(text, (command) => {
+      const { words, on } = command
       const hasFlags = on === 'cluster' || (on === 'member' && !mayBeAway)
-      return `${program} ${words}${hasFlags ? flags.join('') : ''}`
+      return `${commandAt(command, env)} ${words}${hasFlags ? flags.join('') : ''}`
     })
 }

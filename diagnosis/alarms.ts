@@ -1,4 +1,5 @@
 /** Findings from the alarms of all members. An alarm of an unknown kind is shown as it is. */
+
 import { advice, locally, onCluster, onMachine, onMember, type Text } from '../base/pure/advice.ts'
 import { receivedText } from '../protocol/advice.ts'
 import type { Alarm, NodeStatus } from '../protocol/status.ts'
@@ -27,6 +28,7 @@ import {
   unreachedOf,
   unreachedProblem,
 } from './reach.ts'
+import { knownStartSteps } from './starting.ts'
 
 /**
  * The alarm kinds that are left out when members' reports are available, because links.ts then
@@ -354,10 +356,13 @@ function quorumLost(status: NodeStatus): Advised {
       'the survivor with the longest log. Writes that only the others had are lost',
     locally(`recover ${lost?.survivor ? nodeWords(status, lost.survivor) : '<name>'}`),
   )
-  const back = step(`Bring ${names} back. Then writes work again, and none is lost`)
+  const back = [
+    step(`Bring ${names} back. Then writes work again, and none is lost`),
+    ...knownStartSteps(status, missing),
+  ]
   const dials = new Set(missing.map((to) => missingLink(status, { from: status, to })?.dial))
   if (dials.size === 1 && dials.has('refused'))
-    return { problem: `${problem} ${CAUSES.refused}`, steps: [back, recover] }
+    return { problem: `${problem} ${CAUSES.refused}`, steps: [...back, recover] }
   const areElsewhere = missing.every((member) => liesElsewhere(status, member))
   if (status.network?.isOffline) {
     // A restart forgets where the members are, and a cluster on one LAN needs no internet.
@@ -368,5 +373,5 @@ function quorumLost(status: NodeStatus): Advised {
     }
   }
   // The DHT answers, so this node is not the one that is cut off.
-  return { problem, steps: [back, ...(areElsewhere ? [] : [ask]), recover] }
+  return { problem, steps: [...back, ...(areElsewhere ? [] : [ask]), recover] }
 }

@@ -1,7 +1,14 @@
 /** What `status` says about restore points and backups. */
 import { advice, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
 import { receivedText } from '../protocol/advice.ts'
-import type { BackupStatus, NodeStatus, PointsStatus } from '../protocol/status.ts'
+import type {
+  BackupStatus,
+  FolderRisks,
+  MemberStatus,
+  NodeStatus,
+  PointsStatus,
+} from '../protocol/status.ts'
+import { scheduleStep } from './backup-places.ts'
 import {
   durationText,
   type Finding,
@@ -13,7 +20,6 @@ import {
 } from './finding.ts'
 import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
-import { BACKUP_KEY_FILE } from './outlook.ts'
 
 /** Writes a schedule in words. Without it, or if it returns null, the expression is shown. */
 type InWords = (schedule: string) => string | null
@@ -32,9 +38,17 @@ export function pointsText(
 }
 
 export function backupText(
-  { ageMs, cron, target, isVersioned, others = [] }: BackupStatus,
+  backup: BackupStatus,
+  members: readonly MemberStatus[] = [],
   inWords?: InWords,
 ): string {
+  const { ageMs, cron, target, isVersioned, others = [] } = backup
+  const machineOf = ({ memberId, isOfRemovedMember }: FolderRisks): string => {
+    if (isOfRemovedMember) return ', on a removed machine'
+    const owner = members.find((one) => one.memberId === memberId)
+    if (owner === undefined || members.length === 1) return ''
+    return ` on ${owner.name}${owner.link === 'down' ? ', which is out of reach' : ''}`
+  }
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
   const ofOthers = others.map((one, at) => {
     // Disks that take turns at one mount point, or a folder that was begun anew, share a path.
@@ -42,13 +56,16 @@ export function backupText(
       one.target,
     )
     const where = isReplaced ? `another target that was at ${one.target}` : one.target
-    return `${durationText(one.ageMs)} old in ${where}${one.isOfRemovedMember ? ', on a removed machine' : ''}`
+    return `${durationText(one.ageMs)} old in ${where}${machineOf(one)}`
   })
   const room = isVersioned ? ['the bucket keeps old versions, so pruning frees no room'] : []
   if (cron !== undefined)
-    return [last, `${inWords?.(cron) ?? `at ${cron}`} to ${target}`, ...room, ...ofOthers].join(
-      '; ',
-    )
+    return [
+      last,
+      `${inWords?.(cron) ?? `at ${cron}`} to ${target}${machineOf(backup)}`,
+      ...room,
+      ...ofOthers,
+    ].join('; ')
   // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
   const isRepeated = others.some((one) => one.ageMs === ageMs)
   return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')
@@ -81,10 +98,7 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
             'If that folder still exists, copy or mount it to the same path on a member, and run there',
             there(AGAIN),
           ),
-          step(
-            'Otherwise begin anew, in a folder of this machine or in a bucket',
-            onCluster(`${AGAIN} <target> --key-file ${BACKUP_KEY_FILE} --new`),
-          ),
+          scheduleStep(status, 'Otherwise begin anew', ' --new'),
         ]
       : [step('Fix the cause. A failed run is repeated by itself'), again]
   if (failure)
@@ -94,6 +108,13 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
       ...(backup.isInherited
         ? [step(`If the old cluster is gone for good, run${where}`, there(`${AGAIN} --take-over`))]
         : remedies),
+    )
+  else if (backup.isLate && runner?.link === 'down')
+    add(
+      'backup-late',
+      `The backup to ${target} is late, because ${runner.name} has that folder, and is out of reach. ${last}`,
+      step(`Bring ${runner.name} back`),
+      scheduleStep(status, 'If it is gone for good, begin anew', ' --new'),
     )
   else if (backup.isLate)
     add(

@@ -34,7 +34,10 @@ export function withCauses(status: NodeStatus, findings: readonly Finding[]): Fi
   const works = isOutage ? withoutMajority(status) : withMajority(status, findings)
   return findings.map((one) => {
     if (one === cause)
-      return plainFields({ ...one, problem: joined([textIn(one, 'problem'), ...works], ' ') })
+      return plainFields({
+        ...one,
+        problem: joined([textIn(one, 'problem'), ...works, ...pausedBackups(status, one)], ' '),
+      })
     return effects.includes(one.kind) ? { ...one, causedBy: cause.kind } : one
   })
 }
@@ -55,6 +58,13 @@ export function withOtherWrites(findings: readonly Finding[], isWritable: boolea
 /** Returns the findings that are no effect of another one. */
 export function causesIn(findings: readonly Finding[]): Finding[] {
   return findings.filter(({ causedBy }) => causedBy === undefined)
+}
+
+function pausedBackups({ backup, members }: NodeStatus, cause: Finding): string[] {
+  const name = members.find(({ memberId }) => memberId === backup?.memberId)?.name
+  return name !== undefined && cause.kind === 'member-down' && cause.members.includes(name)
+    ? [`No backup is made, because ${name} has their folder.`]
+    : []
 }
 
 function withoutMajority(status: NodeStatus): string[] {

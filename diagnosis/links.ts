@@ -1,4 +1,5 @@
 /** Findings about members that are out of reach, and about links that fail between live members. */
+
 import { advice, locally, onCluster, onMachine } from '../base/pure/advice.ts'
 import type { DialFailure, MemberStatus, MissingLink, NodeStatus } from '../protocol/status.ts'
 import {
@@ -17,6 +18,7 @@ import { firewallStep } from './firewall.ts'
 import { hasFlappingLink } from './flapping.ts'
 import { successorsOf } from './lost-disks.ts'
 import { LINK_HAS_WORKED, liesElsewhere, offlineText, reconnectStep, unreachedOf } from './reach.ts'
+import { areInContainers, startSteps, withContainer } from './starting.ts'
 
 /** Members notice a lost link at different moments. Their reports agree after this time. */
 const SETTLED_MS = 4000
@@ -199,11 +201,9 @@ function outOfReach(
   const bound = status.uptimeMs - forMs < STARTING_MS ? 'at least ' : ''
   const time = forMs === 0 ? '' : ` for ${bound}${durationText(forMs)}`
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
-  const problem = `${names} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
-  const start = step(
-    advice`On ${names}, start the node as before: by \`${onMachine(names, 'service restart')}\`, by its \`join\` command, or with`,
-    onMachine(names, 'start'),
-  )
+  const known = listed(gone.map((one) => withContainer(status, one)))
+  const problem = `${known} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
+  const start = startSteps(status, gone)
   if (dial === 'silent') {
     // A certificate is too large for one small packet, so such a link never comes up to flap.
     const mtu = step(
@@ -213,7 +213,7 @@ function outOfReach(
       ...(gone.some(({ url }) => url?.startsWith('wss:')) ? [mtu] : []),
       step(`On ${names}, find the id of the process`, onMachine(names, 'doctor')),
       step('End it; no acknowledged write is lost', 'kill -9 <pid>'),
-      start,
+      ...start,
     ]
     return finding('member-stuck', { members, problem, steps })
   }
@@ -222,8 +222,8 @@ function outOfReach(
   const open =
     dial !== null && network?.lan?.firewall?.isActive ? [firewallStep(name, network)] : []
   const steps = [
-    start,
-    ...(dial === 'refused' ? [] : [check, ...open]),
+    ...start,
+    ...(dial === 'refused' || areInContainers(status, gone) ? [] : [check, ...open]),
     ...replacement(status, gone),
   ]
   return finding('member-down', { members, problem, steps })
@@ -263,10 +263,14 @@ function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Findi
     ...down,
     problem: `${down.problem} ${LINK_HAS_WORKED}`,
     steps: [
-      step(
-        `On ${names}, see whether the node runs. If not, it says how to start it`,
-        onMachine('a member', 'doctor'),
-      ),
+      ...(areInContainers(status, gone)
+        ? startSteps(status, gone)
+        : [
+            step(
+              `On ${names}, see whether the node runs. If not, it says how to start it`,
+              onMachine('a member', 'doctor'),
+            ),
+          ]),
       ...replacement(status, gone),
     ],
   }

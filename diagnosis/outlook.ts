@@ -2,6 +2,7 @@
 import { onCluster, onMember } from '../base/pure/advice.ts'
 import type { BackupStatus, FolderRisks, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER } from './alarms.ts'
+import { scheduleStep } from './backup-places.ts'
 import {
   durationText,
   type Finding,
@@ -29,9 +30,6 @@ export interface Outlook {
    */
   readonly backupRisk?: string
 }
-
-/** Every hint names this file, or a user who follows two of them would have two keys. */
-export const BACKUP_KEY_FILE = '~/raft-p2p-backup.key'
 
 export function outlookOf(status: NodeStatus, toleratedFailures: number): Outlook {
   if (status.memberId === null) return { loss: null, nextStep: null }
@@ -127,10 +125,7 @@ function nextStep(status: NodeStatus): Step | null {
   const { length } = steadyOf(status)
   const { cron, isBesideData } = status.backup ?? {}
   if (cron === undefined || (isBesideData && length === 1) || backupRiskOf(status))
-    return step(
-      'Back up daily, to a folder of another disk or to the URL of an S3 bucket',
-      onCluster(`backup schedule <target> --key-file ${BACKUP_KEY_FILE}`),
-    )
+    return scheduleStep(status, 'Back up daily')
   if (length === 1)
     return step(
       'Add a second machine, which keeps a copy of everything. On a member',

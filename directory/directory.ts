@@ -274,7 +274,7 @@ export function holdsNode(disk: HostDisk, directory: string): boolean {
 
 /** Names that may exist in the directory of a new node. */
 const HARMLESS =
-  /^(lock|topic|former-topics\.json|functions\.d|objects\.json|alerts\.json|endpoint\.json|archive-\d+|lost\+found)$/
+  /^(lock|topic|former-topics\.json|functions\.d|objects\.json|alerts\.json|endpoint\.json|launch\.json|archive-\d+|lost\+found)$/
 
 /**
  * Returns the entries that a new node could misread or destroy: all but harmless names, temporary

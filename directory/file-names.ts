@@ -27,4 +27,6 @@ export const FUNCTIONS_FOLDER = 'functions.d'
 export const INVITATION_FILE = 'cluster.invitation'
 /** Marks the directory that `backup restore --drill` has made. */
 export const DRILL_FILE = 'drill.txt'
+/** How the node was last run. It is never archived, since the next node is run the same way. */
+export const LAUNCH_FILE = 'launch.json'
 export const TOPIC_FILE = 'topic'

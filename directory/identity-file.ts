@@ -21,6 +21,17 @@ export function membershipIn(disk: Disk, directory: string): 'member' | 'left' |
   return typeof content.memberId === 'number' ? 'member' : 'none'
 }
 
+/**
+ * Returns `removed` for a node that its cluster has removed or replaced, and that did not ask to
+ * leave. A damaged file counts as `bound`, because the node's start then says what to do.
+ */
+export function standingIn(disk: Disk, directory: string): 'blank' | 'bound' | 'removed' {
+  const { checksum, ...content } = storedIn(disk, directory) ?? {}
+  if (checksum !== checksumOf(content)) return 'bound'
+  if (content.removed === true && content.leaving !== true) return 'removed'
+  return content.clusterId === null ? 'blank' : 'bound'
+}
+
 function storedIn(disk: Disk, directory: string): Record<string, unknown> | null {
   try {
     const bytes = disk.read(`${directory}/${IDENTITY_FILE}`)

@@ -21,6 +21,7 @@ import {
   type NodeDirectory,
 } from '../directory/directory.ts'
 import { membershipIn } from '../directory/identity-file.ts'
+import { revivalText } from '../directory/launch-file.ts'
 import { listNodes } from '../directory/local-nodes.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { parseNodeUrl } from '../options/addresses.ts'
@@ -415,7 +416,7 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     return new CommandError(
       'unreachable',
       `no node runs with the data directory ${data}`,
-      'Start it with the same start, join or service as before',
+      revivalText(nodeDisk, resolve(data)),
     )
   }
   const stopped = nodes.filter(({ path, left }) => !left && holdsNode(nodeDisk, path))
@@ -423,7 +424,12 @@ function noneRuns(nodes: readonly NodeDirectory[], data: string | null): Command
     'unreachable',
     'no node of this user runs on this machine',
     stopped.length > 0
-      ? `These nodes are stopped. Start them with the same start, join or service as before:\n  ${pathsOf(stopped)}`
+      ? joined(
+          stopped.map(
+            ({ path }) => advice`The node of ${path} is stopped.\n${revivalText(nodeDisk, path)}`,
+          ),
+          '\n',
+        )
       : joined([
           advice`Start one with: ${locally('start')}, or ${locally('join <topic>')}, or name a cluster with --connect URL or --topic T\n`,
           'For the node of another user run this as that user: sudo -u USER raft-p2p ...\n',

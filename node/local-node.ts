@@ -31,7 +31,9 @@ import {
   removeEndpoint,
   takeDirectory,
 } from '../directory/directory.ts'
+import { LAUNCH_FILE } from '../directory/file-names.ts'
 import { FreeSpace } from '../directory/free-space.ts'
+import { type StoredLaunch, writeLaunch } from '../directory/launch-file.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
 import { StorageError } from '../directory/storage-error.ts'
 import { openStretchCache } from '../directory/topic-cache.ts'
@@ -127,11 +129,14 @@ export async function startNode(
     machine,
     folders = [],
     whyStarting,
+    launchIn = () => ({ launch: { by: 'program' } }),
   }: {
     readonly log: Log
     readonly machine: StateMachine | null
     readonly folders?: readonly string[]
     readonly whyStarting?: () => string | null
+    /** It is called once, with the data directory that the node has taken. */
+    readonly launchIn?: (directory: string) => StoredLaunch
   },
 ): Promise<LocalNode> {
   const { s3, https, zone, capacity, objectsDir } = options
@@ -173,6 +178,7 @@ export async function startNode(
       machine,
       makeTraces,
       whyStarting,
+      launch: launchIn(directory.path),
     })
     await node.start()
     return node
@@ -198,6 +204,7 @@ interface NodeDependencies {
   readonly makeTraces: MakeTraces | null
   readonly machine: StateMachine | null
   readonly whyStarting: RuntimeParts['whyStarting']
+  readonly launch: StoredLaunch
 }
 
 /** A running node. Made by `createNode`. */
@@ -205,6 +212,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #options: NodeOptions
   readonly #derived: DerivedTopic
   readonly #directory: DataDirectory
+  readonly #launch: StoredLaunch
   readonly #log: Log
   readonly #memory: () => MachineMemory
   readonly #identity: Identity
@@ -265,8 +273,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     machine,
     makeTraces,
     whyStarting,
+    launch,
   }: NodeDependencies) {
     super()
+    this.#launch = launch
     this.#options = options
     this.#derived = derived
     this.#directory = directory
@@ -458,6 +468,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     }
     const { url } = this
     this.#writeEndpoint()
+    this.#runtime.sideFiles.write(LAUNCH_FILE, () =>
+      writeLaunch(nodeDisk, this.directory, this.#launch),
+    )
     this.#log('info', 'node.listening', {
       url,
       urls: this.#urls(),
@@ -756,6 +769,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         ...load.sample(performance.now()),
         ...this.#features.report(),
         directory: this.directory,
+        launch: this.#launch.launch,
         freeBytes: this.#freeBytes(),
         memoryBytes: this.#memory().bytes,
         routerAddress: routerOf(this.#discovery?.view().nat ?? UNKNOWN_NAT),

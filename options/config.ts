@@ -202,7 +202,7 @@ const OPTIONS = {
   stayLeft: {
     flag: 'stay-left',
     ...SWITCH,
-    help: 'after leave, idle and do not exit; later starts under this host name idle too',
+    help: 'after leave or a removal, idle and do not exit; later starts under this host name idle too',
   },
   /**
    * A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads

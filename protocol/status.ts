@@ -1,6 +1,8 @@
 /** What a node tells its clients: its status, its leader, and what a change did. Types only. */
+
 import type { CommandSpan } from './advice.ts'
 import type { Carrier } from './carriers.ts'
+import type { LastLaunch, Launch } from './launch.ts'
 
 export interface NodeStatus {
   /** The version of raft-p2p on this node. */
@@ -108,6 +110,11 @@ export interface NodeStatus {
    * The reports of this node and of each member that it has a link to. Absent on a simulated node.
    */
   readonly reports?: readonly MemberReport[]
+  /**
+   * How the members without a report were run when this node last heard them. Absent if it knows of
+   * none, and up to 0.6.0.
+   */
+  readonly lastLaunches?: readonly LastLaunch[]
   /**
    * The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and
    * older nodes.
@@ -229,15 +236,19 @@ export interface PointsStatus {
   readonly evictedMsAgo?: number
 }
 
-/** The last backup, and the schedule. */
-/** Why the folder of a backup would not outlast the members. Both are absent for S3. */
+/**
+ * Where the folder of a backup is, and why it would not outlast the members. S3 has none of this.
+ */
 export interface FolderRisks {
+  /** The member that has the folder. Absent on older nodes. */
+  readonly memberId?: number
   /** True if the folder is on the same file system as a member's data directory. */
   readonly isBesideData?: boolean
   /** True if the folder is on the machine of a removed member. Absent on older nodes. */
   readonly isOfRemovedMember?: boolean
 }
 
+/** The last backup, and the schedule. */
 export interface BackupStatus extends FolderRisks {
   /**
    * The age of the data in the last whole backup on the scheduled target, or without a schedule on
@@ -258,8 +269,6 @@ export interface BackupStatus extends FolderRisks {
   readonly isLate?: boolean
   /** Why the last scheduled backup failed, if it did. */
   readonly failure?: string
-  /** The member that has the folder, if the target is one. Absent on older nodes. */
-  readonly memberId?: number
   /** True with `--prune off`. */
   readonly isAppendOnly?: boolean
   /** True if the schedule is from before a restore or recovery, and waits for `--take-over`. */
@@ -498,6 +507,8 @@ export interface MemberReport extends Load {
   readonly alarms: readonly Alarm[]
   /** Its data directory. */
   readonly directory: string
+  /** How it is run. Absent up to 0.6.0. */
+  readonly launch?: Launch | undefined
   /** Free space in that directory; null when the system does not tell. */
   readonly freeBytes: number | null
   /** What chunks may still take of their disk. Absent without buckets, and on older nodes. */

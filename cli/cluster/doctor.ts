@@ -7,6 +7,7 @@ import type { NodeStatus } from '../../client/client.ts'
 import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
 import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
+import { revival } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import {
   findCluster,
@@ -17,20 +18,12 @@ import {
 } from '../../locate/find-cluster.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { runtimeName } from '../../options/version.ts'
-import {
-  CommandError,
-  dataFlag,
-  EXIT,
-  failureOf,
-  type Invocation,
-  type Run,
-  report,
-} from '../command.ts'
+import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from '../command.ts'
 import { openNode, timeoutOf, viewOf, withClientAt } from '../connect/with-client.ts'
 import { identityOf } from '../data/local-data.ts'
-import { hasKeptFlags } from '../node/kept-flags.ts'
+import { launchIn } from '../node/launch.ts'
 import { missingFile } from '../service/startable.ts'
-import { commandFor, installedServices, serviceCommand } from '../service/systemd.ts'
+import { commandFor, installedServices, lingerCommand } from '../service/systemd.ts'
 import type { Unit } from '../service/unit.ts'
 import { accessChecks } from './access-checks.ts'
 import {
@@ -106,6 +99,11 @@ function checkService(unit: Unit): Check {
     )
     return check('service', 'warning', `the service will not start again: ${missing}`, renew)
   }
+  const linger = unit.isSystem ? null : lingerCommand(unit.user)
+  if (linger !== null) {
+    const detail = `the service ends when ${unit.user} logs out, and does not start at boot`
+    return check('service', 'warning', detail, step('Let it run without a login', linger))
+  }
   return authorities && !existsSync(authorities)
     ? check('service', 'warning', `the service's NODE_EXTRA_CA_CERTS ${authorities} does not exist`)
     : check('service', 'ok', 'the files that its unit names exist')
@@ -154,12 +152,8 @@ async function askOwnNode(invocation: Invocation, node: NodeDirectory): Promise<
     const detail = `${name} has data of the preview, which this version must import`
     return { check: check('node', 'failed', detail, ...steps), status: null }
   }
-  const service = serviceCommand(invocation.io.env, path)
-  // `join` keeps no flags, so only the user has the command of such a node.
-  const byHand = hasKeptFlags(dataRoot(invocation.io.env), path)
-    ? step('Start it as before', locally(`start ${dataFlag(path)}`))
-    : step('Start it as before, with the same `join` command')
-  const start = service ? step('Start it as before', advice`${service} restart`) : byHand
+  const { text, command } = revival(nodeDisk, path, launchIn(invocation.io.env, path))
+  const start = step(text, command)
   if (!live) return { check: check('node', 'warning', `${name} is stopped`, start), status: null }
   try {
     const client = await openNode(node, timeoutOf(invocation))

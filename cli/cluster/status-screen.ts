@@ -155,7 +155,7 @@ function facts(status: NodeStatus, look: Look): string[] {
       ...(room !== null && { room }),
     }),
     ...(status.points && { undo: pointsText(status.points) }),
-    ...(status.backup && { backup: backupText(status.backup) }),
+    ...(status.backup && { backup: backupText(status.backup, status.members) }),
     ...(status.alerts && { alerts: `to ${status.alerts}` }),
     ...(version !== null && { version }),
   }

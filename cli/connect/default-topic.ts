@@ -9,9 +9,9 @@ import { randomTopic } from '../../options/topic.ts'
 import { CommandError } from '../command.ts'
 
 /** Throws CommandError. */
-export function ensureTopicFile(path: string): void {
+export function ensureTopicFile(path: string, topic = randomTopic()): void {
   try {
-    if (nodeDisk.stat(path) === null) makeTopic(path)
+    if (nodeDisk.stat(path) === null) makeTopic(path, topic)
     // Sync even if another node has just created the file: the topic must be durable before any
     // data of the cluster is.
     nodeDisk.syncDirectory(dirname(path))
@@ -22,9 +22,9 @@ export function ensureTopicFile(path: string): void {
 }
 
 /** Creates the file atomically. If another node was faster, its file is kept. */
-function makeTopic(path: string): void {
+function makeTopic(path: string, topic: string): void {
   try {
-    writeWhole(path, `${randomTopic()}\n`, { isExclusive: true })
+    writeWhole(path, `${topic}\n`, { isExclusive: true })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
   }

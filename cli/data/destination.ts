@@ -43,6 +43,8 @@ import {
   UsageError,
   warn,
 } from '../command.ts'
+import { ensureTopicFile } from '../connect/default-topic.ts'
+import { composeCommand } from '../container.ts'
 import { installedServices, serviceCommand } from '../service/systemd.ts'
 import { joinFlagsOf, type Unit } from '../service/unit.ts'
 
@@ -214,7 +216,11 @@ export async function settle(
   } catch {
     // Without a home folder `service install` needs --data, which the printed command has.
   }
-  return writeInvitation(nodeDisk, path, inviteOf(topic, clusterId, key))
+  const invitation = inviteOf(topic, clusterId, key)
+  // Without this file, the next start would make a new topic, and with it an empty cluster.
+  const shared = io.env.RAFT_P2P_DEFAULT_TOPIC_FILE
+  if (shared && !isDrill) ensureTopicFile(shared, invitation)
+  return writeInvitation(nodeDisk, path, invitation)
 }
 
 /** Says how to start the restored node, and those of the other machines. */
@@ -244,6 +250,8 @@ export function startLines(invocation: Invocation, destination: Destination): Te
       advice`On other machines, paste the line that \`${onMachine('a member', 'invite')}\` then prints on this one.`,
       oldData,
     ]
+  if (composeCommand(env) !== null && destination.isSlot)
+    return ['Start the containers:', '  docker compose up --wait']
   // sudo drops the variable, without which the nodes would not trust the target.
   const authorities = env.NODE_EXTRA_CA_CERTS
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { advice, locally, plainFields } from '../../base/pure/advice.ts'
 import { dataRoot } from '../../directory/directory.ts'
+import type { StoredLaunch } from '../../directory/launch-file.ts'
 import { logReading, type SettledTopic, settleTopic } from '../../directory/settle-topic.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
 import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
@@ -42,10 +43,11 @@ import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
 import { JoinStory } from './join-story.ts'
-import { lastingWords } from './kept-flags.ts'
+import { flagsForStart, lastingWords } from './kept-flags.ts'
+import { ownLaunch } from './launch.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
-import { idleIfLeft, markWhenLeft } from './stay-left.ts'
+import { idleIfLeft, markIfOut, markWhenLeft } from './stay-left.ts'
 import { tuneV8 } from './v8-flags.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
@@ -60,10 +62,15 @@ export const join: Run = async (invocation) => {
       advice`join needs a topic: ${locally('join <topic>')}, RAFT_P2P_TOPIC or --topic-file. Make a random one with: ${locally('topic')}`,
     )
   }
-  return launch(invocation, { options: optionsOf(invocation, given, settled.topic), settled })
+  return launch(invocation, {
+    command: 'join',
+    options: optionsOf(invocation, given, settled.topic),
+    settled,
+  })
 }
 
 interface Launch {
+  readonly command: 'join' | 'start'
   readonly options: NodeOptions
   readonly settled: SettledTopic
   /** It is called when the node listens. */
@@ -184,13 +191,25 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   let isOpening = Boolean(options.functions)
   const whyStarting = (): string | null =>
     isOpening ? 'this node is still opening the port of its apps' : null
+  const launchOf = await ownLaunch(prepared.command, invocation.io.env)
+  let taken = ''
+  const launchIn = (directory: string): StoredLaunch => {
+    taken = directory
+    const flags = prepared.command === 'join' ? flagsForStart(givenOf(invocation)) : undefined
+    return { launch: launchOf(directory), flags }
+  }
   const starting = ownMachine(options, log).then((machine) =>
-    whenDiskHasSpace(log, () => startNode(options, { log, machine, whyStarting })),
+    whenDiskHasSpace(log, () => startNode(options, { log, machine, whyStarting, launchIn })),
   )
   // A signal does not cancel the start, because only a started node can release the lock on its
   // data directory: `attach` stops it afterwards. `ending.ended` wins this race only if the start
   // outlasts the shutdown deadline.
-  const node = await Promise.race([starting, ending.ended])
+  const node = await Promise.race([starting, ending.ended]).catch(async (error) => {
+    if (!options.stayLeft || error?.code !== 'removed') throw error
+    markIfOut(taken, log)
+    if (!(await idleIfLeft(taken, log))) throw error
+    return { code: EXIT.ok }
+  })
   if (!('stop' in node)) {
     starting.catch(() => {})
     return node.code
@@ -223,7 +242,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
-  if (options.stayLeft) await idleIfLeft(node.directory, log)
+  if (options.stayLeft && (await idleIfLeft(node.directory, log))) return EXIT.ok
   await endIfDiskHangs(code)
   return code
 }

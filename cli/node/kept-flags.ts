@@ -1,10 +1,12 @@
 /**
  * The flags that `start` and `service install` keep for each data directory. Without them a bare
  * `start` would turn the public DHT on again, and a bare `service install` would turn apps off.
+ * `join` leaves its flags in the data directory instead, since many may start at the same moment.
  */
 import { join } from 'node:path'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import { APPLICATION_FOLDER } from '../../directory/directory.ts'
+import { storedLaunch } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { type GivenOptions, JOIN_FLAGS } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
@@ -14,6 +16,9 @@ import { wordsOf } from '../service/kept.ts'
 const FILE = 'start-flags.json'
 /** These describe one run, or only the founding. */
 const PASSING = ['log', 'log-level', 'expect', 'founders']
+
+/** `start` turns these on, and `join` does not. */
+export const SERVED = ['s3', 'functions']
 
 function storedIn(root: string): Record<string, unknown> {
   const path = join(root, APPLICATION_FOLDER, FILE)
@@ -42,7 +47,7 @@ export function keptFlags(root: string, data: string | null, without: string | n
   if (unknown !== undefined)
     throw new UsageError(`--without must name flags of start, but "${unknown}" is none`)
   const stored = storedIn(root)
-  const words = data === null ? Object.values(stored).at(-1) : stored[data]
+  const words = data === null ? Object.values(stored).at(-1) : (flagsOfJoin(data) ?? stored[data])
   return new Map(
     (Array.isArray(words) ? words : []).flatMap((word) => {
       const [, flag, text = 'true'] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? []
@@ -55,7 +60,7 @@ export function keptFlags(root: string, data: string | null, without: string | n
 /** Whether `start` knows the flags of this directory's node. */
 export function hasKeptFlags(root: string, data: string): boolean {
   try {
-    return Object.hasOwn(storedIn(root), data)
+    return flagsOfJoin(data) !== undefined || Object.hasOwn(storedIn(root), data)
   } catch {
     // `start` itself reports a damaged file.
     return false
@@ -64,6 +69,18 @@ export function hasKeptFlags(root: string, data: string): boolean {
 
 export function lastingWords(given: GivenOptions): string[] {
   return wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
+}
+
+/** Returns the flags with which `start` runs the same node as this `join`. */
+export function flagsForStart(given: GivenOptions): string[] {
+  const off = SERVED.filter((flag) => !given.has(flag)).map((flag) => `--${flag}=false`)
+  return [...lastingWords(given), ...off]
+}
+
+/** The `join` of a service is left out, because `service install` has kept its flags. */
+function flagsOfJoin(data: string): readonly string[] | undefined {
+  const { launch, flags } = storedLaunch(nodeDisk, data) ?? {}
+  return launch?.by.endsWith('-service') && launch.name === undefined ? undefined : flags
 }
 
 export function keepFlags(root: string, data: string, given: GivenOptions): void {

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { makeInvitation } from '../../client/admin/members.ts'
-import { BACKUP_KEY_FILE } from '../../diagnosis/outlook.ts'
+import { backupPlaces } from '../../diagnosis/backup-places.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { listNodes } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -17,6 +17,7 @@ import type { GivenOptions, NodeOptions } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { sharedFlags } from '../../options/shared-flags.ts'
 import { inviteOf } from '../../options/topic.ts'
+import { runsInContainer } from '../../protocol/launch.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { dataFlag, type Invocation, type Io, report } from '../command.ts'
 import {
@@ -26,6 +27,8 @@ import {
   pastablePath,
   typedCommand,
 } from '../installation.ts'
+import { liesInCache } from '../package-runner.ts'
+import { launchIn } from './launch.ts'
 
 interface Started {
   readonly node: LocalNode
@@ -45,7 +48,9 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
   const { node, options, given } = started
   const json = given.get('log')?.text === 'json'
   const invitation = io.stdout.isTTY && !json ? await invitationOf(started).catch(() => null) : null
-  const program = typedCommand(io.env)
+  const launch = launchIn(io.env, node.directory) ?? { by: 'start' }
+  const program = launch.program ?? typedCommand(io.env)
+  const { folder, keyFile } = backupPlaces(launch, node.directory)
   const data = (await needsData(started, io)) ? ` ${dataFlag(node.directory)}` : ''
   const example = examplePath()
   const steps: Step[] = []
@@ -61,7 +66,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
     add(
       'Back up daily. Better name a folder on another disk, or an S3 bucket',
       program,
-      `backup schedule ~/raft-p2p-backups --key-file ${BACKUP_KEY_FILE}${data}`,
+      `backup schedule ${folder ?? '~/raft-p2p-backups'} --key-file ${keyFile}${data}`,
     )
   if (node.status().access?.open.length)
     add(
@@ -69,10 +74,11 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
       program,
       `config set access=strict${data}`,
     )
-  if (process.platform === 'linux')
+  const isFetched = liesInCache(process.argv[1] ?? '')
+  if (process.platform === 'linux' && !runsInContainer(launch))
     add(
-      'Run it as a service, from boot on',
-      program,
+      `${isFetched ? 'Install raft-p2p with npm install -g, and run' : 'Run'} it as a service, from boot on`,
+      isFetched ? 'raft-p2p' : program,
       `service install${data}`,
       ...started.serviceFlags,
     )

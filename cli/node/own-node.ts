@@ -14,6 +14,7 @@ import {
   type NodeDirectory,
   takeDirectory,
 } from '../../directory/directory.ts'
+import { standingIn } from '../../directory/identity-file.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -24,6 +25,7 @@ import { importCommand, isPreviewDirectory } from '../../node/preview/directory.
 import { majority } from '../../node/raft/quorum.ts'
 import { dataFlag, pastable } from '../../options/data-flag.ts'
 import { dutyLosses } from '../../protocol/admin/plans.ts'
+import { startAdvice } from '../../protocol/launch.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { withHint } from '../cluster/changes.ts'
 import {
@@ -42,8 +44,10 @@ import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { isAsked, mayProceed } from '../output/confirm.ts'
 import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
 import { hasKeptFlags, keptFlags, lastingWords } from './kept-flags.ts'
+import { launchIn } from './launch.ts'
 import { votesAfterLeaving } from './one-voter.ts'
 import { whatStays } from './remains.ts'
+import { removeMarks } from './stay-left.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
@@ -319,7 +323,9 @@ function mayRejoin(invocation: Invocation, path: string, notes: string[]): Promi
 function archiveForRejoin(invocation: Invocation, path: string): ReturnType<typeof report> {
   const [clusterId, isLastCopy] = [identityOf(path)?.clusterId ?? null, hasLastCopy(path)]
   const isPreview = isPreviewDirectory(nodeDisk, path)
+  const wasRemoved = standingIn(nodeDisk, path) === 'removed'
   const archived = archive(nodeDisk, path)
+  if (wasRemoved) removeMarks(path)
   if (isPreview) {
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path}, written by the preview, now lies in ${archived}.`,
@@ -359,12 +365,19 @@ function inviteAgain(
   }
   if (file === null) return [advice`To enter a cluster, ${pasteInvitation(path)}`]
   const flag = `--topic-file ${pastable(file)}`
+  const launch = launchIn(io.env, path)
+  const { how = '', command = null } = launch ? startAdvice(launch, dataFlag(path), true) : {}
   // `start` finds the invitation by itself, and applies its kept flags only if it is given none.
-  const byHand = hasKeptFlags(dataRoot(io.env), path)
-    ? advice`Start it with: ${locally(`start ${dataFlag(path)}`)}`
-    : `Start the node with its usual flags, and in place of its topic: ${flag}`
+  const byHand = [
+    ...(command === null ? [] : [advice`Start it${how} with: ${command}`]),
+    ...(command === null || launch?.by === 'join'
+      ? [
+          `${command ? 'Or start' : 'Start'} the node with its usual flags, and in place of its topic: ${flag}`,
+        ]
+      : []),
+  ]
   return [
-    service === null ? byHand : advice`Start it with: ${service} install ${flag}`,
+    ...(service === null ? byHand : [advice`Start it with: ${service} install ${flag}`]),
     'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
     advice`In the same cluster the old member stays, as down. \`${onMachine('a member', 'status')}\` then gives the commands that pass its vote and zone on.`,
     advice`For another cluster or topic, or if the secret was rotated, use what \`${onMachine('a member', 'invite')}\` prints on a member.`,

@@ -20,12 +20,10 @@ import { inviteOf, parseTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { typedFlags, wordsOf } from '../service/kept.ts'
 import { givenOf, givenTopic, launch, optionsOf } from './join.ts'
-import { keepFlags, keptFlags } from './kept-flags.ts'
+import { keepFlags, keptFlags, SERVED } from './kept-flags.ts'
 import { keepInvitation } from './kept-invitation.ts'
 import { printNextSteps } from './next-steps.ts'
 import { anewHint, type Choice, chooseNode, type Wish } from './start-choice.ts'
-
-const SERVED = ['s3', 'functions']
 
 export const start: Run = async (invocation) => {
   const { env } = invocation.io
@@ -87,6 +85,7 @@ export const start: Run = async (invocation) => {
     }
   }
   return launch(invocation, {
+    command: 'start',
     options,
     settled: named ?? { topic, reading: 'plain' },
     onStarted(node, log) {

@@ -2,12 +2,14 @@
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { writeWhole } from '../../base/files/atomic-file.ts'
 import { advice, afterSudo, joined, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { holdsNode } from '../../directory/directory.ts'
+import { LAUNCH_FILE } from '../../directory/file-names.ts'
+import { standingIn } from '../../directory/identity-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
 import { pastable } from '../../options/data-flag.ts'
@@ -29,9 +31,17 @@ import { markIn } from '../node/stay-left.ts'
 import { mayProceed, reportsDryRun } from '../output/confirm.ts'
 import { droppedFrom, OWN_FLAGS, settingsOf, typedFlags } from './kept.ts'
 import { lowestPortOf, type Plan, planOf } from './plan.ts'
-import { Service } from './restart.ts'
+import { refuseRemoved, Service } from './restart.ts'
 import { missingFile } from './startable.ts'
-import { editedTextAt, runProgram, SYSTEM_UNIT, Systemd, textAt, UNIT } from './systemd.ts'
+import {
+  editedTextAt,
+  lingerCommand,
+  runProgram,
+  SYSTEM_UNIT,
+  Systemd,
+  textAt,
+  UNIT,
+} from './systemd.ts'
 import { installedIn, type Unit, unitIn, unitText } from './unit.ts'
 
 export const install: Run = async (invocation) => {
@@ -43,6 +53,7 @@ export const install: Run = async (invocation) => {
     return report(invocation, { unit }, [unit.trimEnd()])
   }
   systemd.find()
+  refuseRemoved(data)
   if (systemd.isSystem) checkAccount(plan)
   else checkRights(invocation, plan)
   const missing = missingFile(plan.unit, systemd.topicPath)
@@ -136,7 +147,9 @@ export const uninstall: Run = async (invocation) => {
   ]
   if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
   systemd.remove()
-  if (existsSync(markIn(data)))
+  // Hints must no longer name the service.
+  rmSync(join(data, LAUNCH_FILE), { force: true })
+  if (existsSync(markIn(data)) || standingIn(nodeDisk, data) === 'removed')
     return report(invocation, { data }, [
       'The service is removed. Its node had left the cluster.',
       ...remains,
@@ -233,14 +246,11 @@ function remember({ io }: Invocation, { unit, given }: Plan): void {
 }
 
 function enableLinger({ io }: Invocation, { account }: Plan): void {
+  const command = lingerCommand(account.name)
   try {
-    if (!existsSync(`/var/lib/systemd/linger/${account.name}`))
-      runProgram('loginctl', '--no-ask-password', 'enable-linger', account.name)
+    if (command !== null) runProgram('loginctl', '--no-ask-password', 'enable-linger', account.name)
   } catch {
-    warn(
-      io,
-      `the node runs only while you are logged in, until you run: sudo loginctl enable-linger ${account.name}`,
-    )
+    warn(io, `the node runs only while you are logged in, until you run: ${command}`)
   }
 }
 

@@ -24,10 +24,11 @@ import type { WrittenTopic } from '../../protocol/secure/written-topic.ts'
 import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
 import { lasting } from '../installation.ts'
-import { keptFlags } from '../node/kept-flags.ts'
+import { keptFlags, SERVED } from '../node/kept-flags.ts'
 import { storedTopic } from '../node/kept-invitation.ts'
 import { serveFlags } from '../node/serve-beside.ts'
 import { ownCommand } from '../own-command.ts'
+import { liesInCache } from '../package-runner.ts'
 import { keptOf, type Settings, wordsOf } from './kept.ts'
 import { runProgram, Systemd, textAt, unitAt } from './systemd.ts'
 import { type Installed, installedIn, joinFlagsOf, programOf, type Unit, unitIn } from './unit.ts'
@@ -127,7 +128,10 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
 }
 
 function rememberedOf(root: string, data: string): Settings {
-  const flags = [...keptFlags(root, data, null)].map(([flag, { text }]) => [flag, text])
+  const flags = [...keptFlags(root, data, null)]
+    // A unit runs `join`, which serves these only when asked.
+    .filter(([flag, { text }]) => !SERVED.includes(flag) || text !== 'false')
+    .map(([flag, { text }]) => [flag, text])
   return { flags: Object.fromEntries(flags), env: {} }
 }
 
@@ -273,7 +277,7 @@ function isJustRestored(path: string): boolean {
 function program(before: Unit | null): string[] {
   const [runtime, args] = ownCommand()
   const script = resolve(process.argv[1] ?? '')
-  if (/\/(_npx|dlx|bunx-[^/]*)\//.test(script))
+  if (liesInCache(script))
     throw new UsageError(
       `a service needs an installed raft-p2p, but this one is in a cache: ${script}`,
       'Install it with npm install -g',

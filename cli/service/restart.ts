@@ -8,6 +8,8 @@ import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
 import { diagnose } from '../../diagnosis/diagnosis.ts'
 import { directoryAt, type NodeDirectory } from '../../directory/directory.ts'
+import { standingIn } from '../../directory/identity-file.ts'
+import { revivalText } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { VERSION } from '../../options/version.ts'
 import { NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
@@ -32,6 +34,7 @@ const CLAIM_MS_MAX = 30_000
 export const restart: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
   const { data } = systemd.require()
+  refuseRemoved(data)
   if (existsSync(markIn(data)))
     throw new CommandError(
       'service',
@@ -58,6 +61,12 @@ export const restart: Run = async (invocation) => {
   return report(invocation, { name, version }, [
     `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`,
   ])
+}
+
+export function refuseRemoved(data: string): void {
+  if (standingIn(nodeDisk, data) !== 'removed') return
+  const what = `the service cannot run the node of ${data}`
+  throw new CommandError('service', what, revivalText(nodeDisk, data))
 }
 
 /**
@@ -142,6 +151,7 @@ export class Service {
     const [pid, endMs] = [systemd.pid(), performance.now() + LISTEN_MS_MAX]
     for (let node = await this.node(); node.endpoint === null; node = await this.node()) {
       await pause(POLL_MS)
+      refuseRemoved(this.#data)
       if (
         pid === 0 ||
         systemd.pid() !== pid ||

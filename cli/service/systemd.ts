@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { homeFolder } from '../../base/files/home.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { CommandError, type Io } from '../command.ts'
 import { type Installed, installedIn, type Unit, unitIn } from './unit.ts'
 
@@ -55,6 +56,13 @@ export function commandFor({ isSystem }: Pick<Unit, 'isSystem'>): Text {
 export function serviceCommand(env: Io['env'], data: string): Text | null {
   const unit = installedServices(env).find((one) => one.data === data)
   return unit === undefined ? null : commandFor(unit)
+}
+
+/** Returns the command that lets a user's services outlast the login, or null if they do. */
+export function lingerCommand(user: string): string | null {
+  return existsSync(`/var/lib/systemd/linger/${user}`)
+    ? null
+    : `sudo loginctl enable-linger ${pastable(user)}`
 }
 
 /** Returns the copy of the secret that the service of this data directory has, or null. */

@@ -122,8 +122,8 @@ export class NodeBackups implements Feature {
         ...(schedule.bytesPerSecond && { bytesPerSecond: schedule.bytesPerSecond }),
         isLate,
         ...(failure && { failure }),
-        ...(!isShared(schedule) && owner && { memberId: owner.memberId }),
         ...this.#risksOf(schedule, isShared(schedule) ? undefined : schedule.member),
+        ...(!isShared(schedule) && owner && { memberId: owner.memberId }),
         ...(schedule.isAppendOnly && { isAppendOnly: true }),
         ...(isInherited
           ? { isInherited }
@@ -212,7 +212,9 @@ export class NodeBackups implements Feature {
       this.#places.find((one) => isSameTarget(one, target)) ?? {}
     if (member !== undefined && !this.#memberIds.includes(member))
       return { isOfRemovedMember: true }
-    return isBesideData ? { isBesideData } : {}
+    // The schedule names its own member, and none once that is removed.
+    const isNamed = member !== undefined && runner === undefined
+    return { ...(isNamed && { memberId: member }), ...(isBesideData && { isBesideData }) }
   }
 
   #look(): Promise<void> {

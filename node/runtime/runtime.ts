@@ -643,6 +643,8 @@ export class Runtime implements Service, TransportEvents {
     const { networkUsers = [] } = this.#parts
     if (networkUsers.length > 0) Object.assign(status, { networkUsers })
     if (this.#reports !== null) Object.assign(status, { reports: this.#reports.list })
+    const lastLaunches = this.#reports?.lastLaunches ?? []
+    if (lastLaunches.length > 0) Object.assign(status, { lastLaunches })
     return Object.assign(status, this.#parts.features?.status(status))
   }
 

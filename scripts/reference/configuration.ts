@@ -51,6 +51,9 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_DEMO_FOLDER: null,
   NODE_EXTRA_CA_CERTS:
     "Node's file of further certificate authorities. `service install` keeps it in the unit.",
+  SYSTEMD_EXEC_PID: null,
+  RAFT_P2P_COMPOSE_SERVICE:
+    'The name of the Compose service that the node runs in. Hints are then [commands for the host](../guide/docker.md#settings-and-upkeep).',
   SUDO_USER: 'The default of `service install --run-as`.',
   XDG_CONFIG_HOME:
     "The folder for the unit and the topic of a user's service. Default: `~/.config`.",

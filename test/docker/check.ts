@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import type { NodeStatus } from '../../node/service.ts'
 import { deriveTopic, randomTopic } from '../../options/topic.ts'
+import { printed, type Seen } from '../stage/operator.ts'
 import { CERTIFICATE, CERTIFICATE_KEY } from '../support/network/certificate.ts'
 import { patience } from '../support/patience.ts'
 import { eventually } from '../support/wait.ts'
@@ -21,6 +22,7 @@ const PROJECT = `raft-p2p-test-${process.pid}`
 /** compose.yml names it after the project. */
 const IMAGE = PROJECT
 const SECRET_FILE = join(tmpdir(), `${PROJECT}-topic`)
+const KEY_FILE = join(tmpdir(), `${PROJECT}-key`)
 const PEM_FILE = join(tmpdir(), `${PROJECT}-pem`)
 /** The name of a container beside those of the compose file. */
 const SINGLE = `${PROJECT}-single`
@@ -55,6 +57,7 @@ function enterProject(): void {
     COMPOSE_PROJECT_NAME: PROJECT,
     COMPOSE_FILE: files.join(delimiter),
     COMPOSE_PROFILES: '',
+    RAFT_P2P_BACKUPS: '',
     RAFT_P2P_FUNCTIONS: '',
     RAFT_P2P_NODES: '',
     RAFT_P2P_TOPIC: '',
@@ -66,7 +69,7 @@ function enterProject(): void {
     spawnSync('docker', ['compose', 'down', '--volumes', '-t', '2'])
     spawnSync('docker', ['rm', '--force', '--volumes', SINGLE])
     spawnSync('docker', ['image', 'rm', IMAGE])
-    for (const file of [SECRET_FILE, PEM_FILE]) rmSync(file, { force: true })
+    for (const file of [SECRET_FILE, KEY_FILE, PEM_FILE]) rmSync(file, { force: true })
   })
 }
 
@@ -75,10 +78,10 @@ function running(): string[] {
 }
 
 /** Null while the node has no answer, or has lost its leader: the command fails then. */
-function statusIn(container: string): NodeStatus | null {
+function statusIn(container: string): Seen | null {
   const command = ['exec', container, 'raft-p2p', 'status', '--json', '--connect', NODE]
   const { status, stdout } = spawnSync('docker', command, { encoding: 'utf8' })
-  return status === 0 ? (JSON.parse(stdout) as NodeStatus) : null
+  return status === 0 ? (JSON.parse(stdout) as Seen) : null
 }
 
 /**
@@ -155,9 +158,49 @@ async function assertAppSurvives(all: readonly string[]): Promise<void> {
     for (const other of all.filter((one) => one !== victim)) {
       assert.equal(await askApp(other, `d1-read/${victim}`), 'kept', `without ${victim}`)
     }
-    docker('start', victim)
+    const witness = all.find((one) => one !== victim) ?? ''
+    const { problem, steps } = await eventually('the finding of the killed container', () =>
+      statusIn(witness)?.findings.find(
+        ({ kind, problem }) => kind === 'member-down' && problem.includes('container'),
+      ),
+    )
+    assert.ok(problem.includes(`(container ${victim})`), problem)
+    paste(steps[0]?.command)
     await agreed(all)
+    await eventually('its report', () =>
+      all.every((one) => statusIn(one)?.reports?.length === all.length),
+    )
   }
+}
+
+/** Runs a hint in a shell of the host. */
+function paste(line: string | null | undefined): string {
+  console.log(`$ ${line}`)
+  return execFileSync('sh', ['-c', `${line}`], { encoding: 'utf8', timeout: 150_000 })
+}
+
+/** Follows the hint of `status`, and then the lines of docs/guide/docker.md. */
+async function assertBackup(): Promise<void> {
+  const status = (): Seen => JSON.parse(paste('docker compose exec node raft-p2p status --json'))
+  paste(status().nextStep?.command)
+  await eventually('a backup', () => status().backup?.ageMs != null)
+  paste(`docker compose cp node:/data/backup.key ${KEY_FILE} && chmod 644 ${KEY_FILE}`)
+  paste('docker compose exec node raft-p2p backup verify')
+}
+
+/** The data volume is lost, and the backup and the copy of its key are left. */
+async function assertRestore(all: readonly string[]): Promise<void> {
+  paste(`docker compose cp node:/data/topic ${SECRET_FILE} && chmod 644 ${SECRET_FILE}`)
+  paste(`docker compose down && docker volume rm ${PROJECT}_data`)
+  const mounts = `-v ${KEY_FILE}:/key:ro -v ${SECRET_FILE}:/topic:ro`
+  const restore = 'backup restore /backups --key-file /key --topic-file /topic --take-over'
+  const start = printed(
+    paste(`docker compose run --rm ${mounts} node ${restore}`),
+    'docker compose',
+  )
+  paste(`RAFT_P2P_NODES=${all.length} ${start}`)
+  await agreed(all)
+  assert.equal(paste('docker compose exec node raft-p2p get pizzatoppings'), 'pepperoni cheddar')
 }
 
 /**
@@ -323,11 +366,16 @@ assert.equal(value, 'pepperoni cheddar', 'the data is still there')
 for (const name of containers) assert.equal(await askApp(first, `d1-read/${name}`), 'kept')
 console.log('identities and data survived down and a plain up')
 
+await assertBackup()
+await assertRestore(containers)
+const restoredId = statusIn(first)?.clusterId
+console.log('the advised backup brings the data back after the loss of its volume')
+
 const more = { RAFT_P2P_NODES: String(COUNT + 1) }
 up(more)
 up(more)
 assert.deepEqual(running(), names(COUNT + 1), 'a number in the environment is kept by each up')
-assert.equal((await agreed(names(COUNT + 1)))[0]?.clusterId, before[0]?.clusterId)
+assert.equal((await agreed(names(COUNT + 1)))[0]?.clusterId, restoredId)
 console.log('a cluster that has grown keeps its size')
 
 await assertLeaveLasts(names(COUNT + 1))

@@ -16,7 +16,7 @@ export function Upkeep({ status }: { status: NodeStatus }) {
     ['Room', roomText(status)],
     ...zones.map((one) => ['Zone', zoneText(status, one)]),
     ['Undo', points && plain(pointsText(points, retentionWords))],
-    ['Backups', backup ? backupText(backup, cronWords) : 'none'],
+    ['Backups', backup ? backupText(backup, status.members, cronWords) : 'none'],
     ['Alerts', alerts ? `to ${alerts}` : 'no webhook is set'],
     ...domains.map((one) => ['Domain', domainText(one, status.reports)]),
   ]

@@ -19,6 +19,7 @@ import {
 } from '../../../base/pure/shapes.ts'
 import type { CommandSpan } from '../../../protocol/advice.ts'
 import { REPORTED_FUNCTIONS_MAX, REPORTED_URL_CHARS_MAX } from '../../../protocol/host-ports.ts'
+import { isLaunch, type LastLaunch } from '../../../protocol/launch.ts'
 import type {
   Alarm,
   Durations,
@@ -110,6 +111,7 @@ const isSentReport = objectOf<SentReport>({
   missingLinks: listOf(isMissingLink, MEMBERS_MAX),
   alarms: listOf(isAlarm, ALARMS_MAX),
   directory: text(TEXT_CHARS_MAX),
+  launch: optional(isLaunch),
   freeBytes: orNull(amount),
   chunkRoomBytes: optional(amount),
   routerAddress: optional(text(64)),
@@ -137,6 +139,7 @@ export function decodeReport(body: Uint8Array): SentReport | null {
   return {
     ...isSentReport.pick(report),
     ...(report.lastEntry && { lastEntry: isEntryId.pick(report.lastEntry) }),
+    ...(isLaunch(report.launch) && { launch: isLaunch.pick(report.launch) }),
     ...(report.behind && { behind: report.behind.map(isBehind.pick) }),
     ...(report.functions && { functions: report.functions.map(isFunctionLoad.pick) }),
     missingLinks: report.missingLinks.map(isMissingLink.pick),
@@ -197,6 +200,8 @@ export class MemberReports {
   readonly #catchUp: CatchUp
   /** The newest report of each member, this node included. */
   readonly #heard = new Map<MemberId, Heard>()
+  /** This outlasts a member's report, because it says how to start that member again. */
+  readonly #launches = new Map<MemberId, LastLaunch>()
   #unlinkedSinceMs: ReadonlyMap<MemberId, number> = new Map()
   /** How far this node had come when it last made progress or had nothing to do. */
   #progress = { appliedIndex: -1, snapshotBytes: 0, parts: 0, atMs: 0 }
@@ -217,6 +222,10 @@ export class MemberReports {
       return { memberId, clockOffsetMs, ...shown }
     })
     return reports.sort((a, b) => a.memberId - b.memberId)
+  }
+
+  get lastLaunches(): readonly LastLaunch[] {
+    return [...this.#launches.values()].filter(({ memberId }) => !this.#heard.has(memberId))
   }
 
   /** Sends this node's report when it is due, and returns whether it was. */
@@ -264,6 +273,9 @@ export class MemberReports {
     const earlier = this.#heard.get(from.memberId)?.offsetsMs ?? []
     const offsetsMs = [...earlier, offsetMs].slice(-CLOCK_SAMPLES)
     this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
+    const [{ memberId }, { launch, directory }] = [from, report]
+    if (launch === undefined) this.#launches.delete(memberId)
+    else this.#launches.set(memberId, { ...launch, memberId, directory })
   }
 
   /**
@@ -279,6 +291,8 @@ export class MemberReports {
       const isOld = nowMs - atMs > MISSED_MAX * this.#pauseMs
       if (isOld || this.#unlinkedSinceMs.has(memberId)) this.#heard.delete(memberId)
     }
+    for (const id of this.#launches.keys())
+      if (!others.some(({ memberId }) => memberId === id)) this.#launches.delete(id)
   }
 
   #ownReport(replica: Replica, others: readonly Member[], nowMs: number): SentReport {

@@ -111,6 +111,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'backup/run.ts': 'a name that has matched a pattern',
   'backup/targets/s3.ts': 'a URL that the command has checked',
   'backup/schedule.ts#isOutcome': 'a shape of base/pure/shapes.ts',
+  'protocol/launch.ts#isLaunch': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isSchedule': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isSettings': 'a shape of base/pure/shapes.ts',
   'backup/schedule.ts#isVerified': 'a shape of base/pure/shapes.ts',

@@ -84,7 +84,7 @@ local('every command finds a node with --data DIR, which guards loopback too', a
   assert.is(stopped.code, 4)
   assert.match(
     stopped.stderr,
-    `These nodes are stopped. Start them with the same start, join or service as before:\n  ${data}`,
+    `The node of ${data} is stopped.\n  Start it as before: raft-p2p start --data ${data}`,
   )
   const archived = await raft(['rejoin'], { env })
   assert.match(
@@ -93,7 +93,7 @@ local('every command finds a node with --data DIR, which guards loopback too', a
     'a stopped node is found as well',
   )
   // Without the directory, the command that is advised would start another node in a slot.
-  assert.match(archived.stdout, new RegExp(`raft-p2p start --new --data ${data}\n`))
+  assert.match(archived.stdout, new RegExp(`raft-p2p start --new --data ${data} .*--s3=false`))
 })
 
 local('a node in its slot, on an address of its own that is not loopback', async () => {

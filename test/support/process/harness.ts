@@ -23,6 +23,9 @@ const PACKAGE = INSTALLED === undefined ? ROOT : join(INSTALLED, 'node_modules/r
 export const CLI = join(PACKAGE, 'dist/node/raft-p2p.cjs')
 export const LIBRARY = join(PACKAGE, 'dist/client/node.js')
 
+// Where no `raft-p2p` is on the PATH, each hint begins with the program's path instead.
+process.env.PATH += `:${join(ROOT, 'test/support/process/bin')}`
+
 export { DEADLINE_MS, eventually }
 
 /**

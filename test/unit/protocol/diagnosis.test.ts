@@ -20,6 +20,7 @@ import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
 import { dutyLosses } from '../../../protocol/admin/plans.ts'
+import type { Launch } from '../../../protocol/launch.ts'
 import { ERROR_CODES } from '../../../protocol/protocol.ts'
 import type {
   DialFailure,
@@ -466,6 +467,42 @@ diagnosis('each backup stands once in the status, and no two targets look alike'
   assert.is(
     backupText({ ...BACKUP, others: [older] }),
     '9 s old; at 0 3 * * * to /backups; 20 s old in another target that was at /backups',
+  )
+})
+
+diagnosis('a member that is down is started in the way in which it was run', () => {
+  const n3 = { link: 'down' } as const
+  const downWith = (launch: Launch, directory = '/srv/my data') => {
+    const lastLaunches = [{ ...launch, memberId: 3, directory }]
+    return diagnose(statusOf({ n3, lastLaunches })).findings.find(
+      ({ kind }) => kind === 'member-down',
+    )
+  }
+  const rows: readonly (readonly [Launch, string | null])[] = [
+    [{ by: 'join', program: 'npx raft-p2p' }, "npx raft-p2p start --data '/srv/my data'"],
+    [{ by: 'start', program: 'rm -r ~; raft-p2p' }, "raft-p2p start --data '/srv/my data'"],
+    [{ by: 'system-service', program: '/opt/raft-p2p' }, 'sudo /opt/raft-p2p service restart'],
+    [{ by: 'user-service', name: 'kv.service' }, 'systemctl --user restart kv.service'],
+    [{ by: 'compose', name: 'shop-node-2' }, 'docker restart shop-node-2'],
+    [{ by: 'compose', name: '$(id)' }, 'docker compose start'],
+    [{ by: 'podman', name: 'a3e02f42a986' }, 'podman restart a3e02f42a986'],
+    [{ by: 'container' }, null],
+    [{ by: 'program' }, null],
+    [{ by: 'what a later version adds' }, null],
+  ]
+  for (const [launch, command] of rows) assert.is(downWith(launch)?.steps[0]?.command, command)
+  assert.match(
+    `${downWith({ by: 'compose', name: 'shop-node-2' })?.problem}`,
+    'n3 (container shop-node-2)',
+  )
+  assert.match(`${downWith({ by: 'join' }, '/a;b')?.steps[0]?.command}`, '--data <data directory>')
+})
+
+diagnosis('under Compose, the hint for backups names only volumes', () => {
+  const launch = { by: 'compose', program: 'docker compose exec node raft-p2p' }
+  assert.is(
+    diagnose(statusOf({ n2: { launch, directory: '/data/raft-p2p/0/1' } })).nextStep?.command,
+    'docker compose exec node raft-p2p backup schedule /backups --key-file /data/backup.key',
   )
 })
 

@@ -57,6 +57,7 @@ const ITEM = object({ revision: COUNT }, { ...bytes('key'), ...bytes('value') })
 const ALARMS = list(object({ kind: TEXT, detail: TEXT, since: TEXT }))
 const DURATIONS = object({ count: COUNT, meanMs: { type: 'number' }, p99Ms: { type: 'number' } })
 const NAT = oneOfWords('open', 'keeps-ports', 'random-ports', 'unknown')
+const LAUNCH = { program: TEXT, name: TEXT, user: TEXT }
 const CARRIED = { carrier: orNull(oneOfWords(...CARRIERS)), relay: orNull(TEXT) }
 const STATE_HASH = object({ index: WHOLE, hash: TEXT })
 
@@ -165,6 +166,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'behind'
         | 'chunkRoomBytes'
         | 'routerAddress'
+        | 'launch'
         | 'servesHttps'
         | 'httpsPort'
         | 'hasDnsHook'
@@ -179,6 +181,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       lastEntry: object({ term: WHOLE, index: WHOLE }),
       isLogFull: FLAG,
       routerAddress: TEXT,
+      launch: object({ by: TEXT }, LAUNCH),
       servesHttps: FLAG,
       httpsPort: WHOLE,
       hasDnsHook: FLAG,
@@ -252,6 +255,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         keyof NodeStatus,
         | 'keys'
         | 'logTimeMs'
+        | 'lastLaunches'
         | 'network'
         | 'networkUsers'
         | 'access'
@@ -273,6 +277,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
     {
       keys: WHOLE,
       logTimeMs: WHOLE,
+      lastLaunches: list(object({ memberId: COUNT, directory: TEXT, by: TEXT }, LAUNCH)),
       network: ref('Network'),
       networkUsers: list(TEXT),
       access: object({ setting: TEXT, open: list(TEXT) }),

@@ -291,6 +291,7 @@ function withoutCounts({
   keys: _,
   networkUsers: __,
   access: ___,
+  lastLaunches: ____,
   ...status
 }: NodeStatus): NodeStatus {
   const ports = status.reports?.flatMap(({ httpsPort }) => httpsPort ?? []) ?? []

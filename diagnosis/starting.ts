@@ -1,0 +1,48 @@
+/** The steps that start members which are down, each in the way in which it was last run. */
+import { onMachine } from '../base/pure/advice.ts'
+import { type LastLaunch, runsInContainer, startAdvice } from '../protocol/launch.ts'
+import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
+import { listed, type Step, shellWord, step } from './finding.ts'
+
+function lastLaunchOf(
+  { lastLaunches }: NodeStatus,
+  { memberId }: MemberStatus,
+): LastLaunch | undefined {
+  return lastLaunches?.find((one) => one.memberId === memberId)
+}
+
+/** `doctor` cannot run in a container that has stopped. */
+export function areInContainers(status: NodeStatus, down: readonly MemberStatus[]): boolean {
+  return down.every((member) => runsInContainer(lastLaunchOf(status, member) ?? { by: '' }))
+}
+
+/** A container's default name has only its id, which `docker compose ps` does not show. */
+export function withContainer(status: NodeStatus, member: MemberStatus): string {
+  const launch = lastLaunchOf(status, member)
+  const container = launch && runsInContainer(launch) ? launch.name : undefined
+  return container === undefined || member.name.startsWith(container)
+    ? member.name
+    : `${member.name} (container ${container})`
+}
+
+/** Returns the steps for those members whose launch this node has heard of. */
+export function knownStartSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
+  return down.flatMap((member) => {
+    const launch = lastLaunchOf(status, member)
+    if (launch === undefined) return []
+    const data = `--data ${shellWord(launch.directory, '<data directory>')}`
+    const { how, command } = startAdvice(launch, data)
+    const place = runsInContainer(launch) ? `the host of ${member.name}` : member.name
+    return step(`On ${place}, start the node as before${how}`, command)
+  })
+}
+
+/** A member up to 0.6.0 reports no launch, and this node forgets them all when it restarts. */
+export function startSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
+  const names = listed(down.filter((one) => !lastLaunchOf(status, one)).map(({ name }) => name))
+  const text = `On ${names}, start the node as before. Unless it runs in a container, this says how`
+  return [
+    ...knownStartSteps(status, down),
+    ...(names === '' ? [] : [step(text, onMachine(names, 'doctor'))]),
+  ]
+}

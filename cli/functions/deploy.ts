@@ -9,7 +9,7 @@ import { checkCron } from '../../functions/build/project/cron.ts'
 import { namesModule } from '../../functions/build/project/entry.ts'
 import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
-import { unclaimedPort } from '../../functions/deploy/addresses.ts'
+import { rootUrls, unclaimedPort } from '../../functions/deploy/addresses.ts'
 import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
@@ -111,12 +111,17 @@ export const deploy: Run = async (invocation) => {
       throw error
     })
     const { hosts: nodes, warnings, hasFailed } = started
-    const urls = workingUrls(
+    const reported = workingUrls(
       plan,
       nodes.flatMap((one) => one.urls),
     )
-    const needsAddress =
-      (plan.recognised || needsRoot(record)) && record.port === null && record.hosts.length === 0
+    // The hosts' outcomes lack these for a plain module, whose scripts expect only that of /fn/.
+    const urls =
+      planned.hasRoutes && !hasFailed && !plan.recognised
+        ? await rootUrls(access, record.name).catch(() => reported)
+        : reported
+    const isAtRoot = plan.recognised || planned.hasRoutes || needsRoot(record)
+    const needsAddress = isAtRoot && record.port === null && record.hosts.length === 0
     const lines = [
       `${hasFailed ? 'stored' : 'deployed'} ${record.name}, version ${record.version}`,
       ...(nodes.length === 0

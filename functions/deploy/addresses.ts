@@ -1,6 +1,7 @@
 /** The ports and host names that functions have claimed. */
 import { UsageError } from '../../base/command-error.ts'
 import type { Access } from '../host/access.ts'
+import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { functionNames, recordAt } from '../store/versions.ts'
 
@@ -20,11 +21,21 @@ export async function checkAddressesAreFree(
   }
 }
 
-/** Returns a port that no function has. */
+/** Returns a port that no function has, and that no host shares among all. */
 export async function unclaimedPort(access: Access): Promise<number> {
-  const names = await functionNames(access)
+  const [names, hosts] = await Promise.all([functionNames(access), hostsOf(access)])
   const records = await Promise.all(names.map((name) => recordAt(access, name)))
+  const taken = [
+    ...records.map((one) => one?.port),
+    ...hosts.map(({ url }) => Number(/:(\d+)$/.exec(url)?.[1])),
+  ]
   let port = FIRST_OWN_PORT
-  while (records.some((one) => one?.port === port)) port++
+  while (taken.includes(port)) port++
   return port
+}
+
+/** Returns the addresses at which a function sees its paths without a prefix. */
+export async function rootUrls(access: Access, name: string): Promise<string[]> {
+  const urls = (await hostsOf(access)).flatMap(({ functions }) => functions?.[name]?.urls ?? [])
+  return [...new Set(urls)].filter((url) => !url.includes('/fn/'))
 }

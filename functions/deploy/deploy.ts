@@ -20,6 +20,7 @@ import { chooseEngine, destinationOf, localDestination } from './engine.ts'
 import { keepClasses, keptClasses } from './kept-classes.ts'
 import { deletedClasses, droppedSettings } from './losses.ts'
 import { withoutOwnSecrets } from './own-secrets.ts'
+import { routesByPath } from './path-routes.ts'
 import { type Choices, checkRelease, type Released, release } from './release.ts'
 
 export interface AppSource {
@@ -55,6 +56,8 @@ export interface DeployPlan {
   readonly losses: readonly Loss[]
   /** Whether a new app would get all keys, as on the built-in engine without strict access. */
   readonly isUnconfined: boolean
+  /** Whether its code has routes that the prefix `/fn/NAME` would miss. */
+  readonly hasRoutes: boolean
   /** Runs the checks of `apply`, and changes nothing. */
   check(): Promise<void>
   /** `takesPoint` asks for a restore point before a loss. */
@@ -117,6 +120,7 @@ export async function planDeploy(
       text: `The app loses the Durable Objects of the class ${one}.`,
     })),
     isUnconfined: present.version === 0 && engine === 'built-in' && !access.confinesApps,
+    hasRoutes: routesByPath(code.source),
     check: async () => warn((await checkRelease(access, project, choices)).warnings),
     async apply(takesPoint) {
       const released = await release(access, project, choices, present.bindings, takesPoint)

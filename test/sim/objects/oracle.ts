@@ -157,6 +157,12 @@ export class Oracle {
     }
   }
 
+  /** A member whose removal has failed gets no copies until its mark has ended. */
+  get stillLeaving(): string | null {
+    const leaving = this.members.find((one) => this.catalog?.store?.leaving.includes(one.memberId))
+    return leaving === undefined ? null : `${leaving.name} is marked as leaving`
+  }
+
   /** Names a chunk that a file or a point needs, and whose file is on too few disks. */
   get underReplicated(): string | null {
     const steady = this.#steady

@@ -22,6 +22,8 @@ export const TROUBLES = {
  * again after at most 30 s.
  */
 const HEAL_MS_MAX = 300_000
+/** Once all members and disks are back, a chunk that is needed waits at most for one such retry. */
+const REPAIR_MS_MAX = 45_000
 
 export async function faultPhase(
   site: Site,
@@ -60,10 +62,8 @@ export async function faultPhase(
 }
 
 export async function recoveryPhase(site: Site, workload: Workload): Promise<void> {
-  await site.expect('healing', HEAL_MS_MAX, () => unready(site))
-  const t0 = site.world.timeline.nowMs
-  await site.expect('repair', HEAL_MS_MAX, () => site.oracle.underReplicated)
-  ;(globalThis as any).took?.push(site.world.timeline.nowMs - t0)
+  await site.expect('healing', HEAL_MS_MAX, () => unready(site) ?? site.oracle.stillLeaving)
+  await site.expect('repair', REPAIR_MS_MAX, () => site.oracle.underReplicated)
   await site.expect(
     'healing',
     HEAL_MS_MAX,

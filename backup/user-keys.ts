@@ -1,5 +1,7 @@
 /** Which keys are data: `undo` brings only these back, and only their changes cause a point. */
+
 import type { Client } from '../client/client.ts'
+import { FUNCTIONS_PREFIX } from '../protocol/app-storage.ts'
 import { isSharedLease, type KvItem } from '../protocol/protocol.ts'
 
 /** A key of a client's lease, such as a lock, ends with its owner. One with a TTL is data. */
@@ -24,4 +26,13 @@ export async function keysFingerprint(client: Client): Promise<string> {
     revision = Math.max(revision, item.revision)
   }
   return count === 0 ? '' : `${count} ${revision}`
+}
+
+/**
+ * An undo of keys leaves those of jobs and functions alone, unless its prefix lies within theirs.
+ */
+export function isSpared(key: Uint8Array, prefix: string): boolean {
+  return [...JOB_PREFIXES, FUNCTIONS_PREFIX].some(
+    (one) => !prefix.startsWith(one) && keyText(key).startsWith(one),
+  )
 }

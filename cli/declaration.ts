@@ -119,6 +119,8 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly read: (invocation: Invocation) => Given | Promise<Given>
   readonly shell: Omit<ShellSpec, 'load'> & { readonly read: (line: LineReader) => Given }
   readonly run: Action<Given>
+  /** See `ClientChoices`. */
+  readonly prefersAdmin?: (given: Given) => boolean
   /** Says what `run` would destroy. It gives the command `--dry-run`, `--yes` and the question. */
   readonly plan?: (client: ShellClient, given: Given, view: View) => Promise<ClientPlan>
 }
@@ -130,7 +132,7 @@ export interface ClientPlan extends Omit<Plan, 'losses'> {
 
 /** Builds the declaration of a command whose `run` is shared by the command line and the shell. */
 export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec {
-  const { role, read, run, plan, shell, flags, ...described } = command
+  const { role, prefersAdmin, read, run, plan, shell, flags, ...described } = command
   function inShell(given: Given): Work {
     return async (client, view) => {
       if (plan && (given as { readonly isDryRun?: boolean }).isDryRun) {
@@ -154,11 +156,16 @@ export function clientCommand<Given>(command: ClientCommand<Given>): CommandSpec
       const { mayProceed, needsPlan } = await import('./output/confirm.ts')
       const onCommandLine: Run = async (invocation) => {
         const given = await read(invocation)
-        return withClient(invocation, role, async (client, view) => {
-          const planned = needsPlan(invocation) ? await plan?.(client, given, view) : undefined
-          if (planned && !(await mayProceed(invocation, planned))) return EXIT.ok
-          return planned?.run ? planned.run(client, view) : run(client, given, view)
-        })
+        return withClient(
+          invocation,
+          role,
+          async (client, view) => {
+            const planned = needsPlan(invocation) ? await plan?.(client, given, view) : undefined
+            if (planned && !(await mayProceed(invocation, planned))) return EXIT.ok
+            return planned?.run ? planned.run(client, view) : run(client, given, view)
+          },
+          { prefersAdmin: prefersAdmin?.(given) },
+        )
       }
       if (flags?.stale === undefined) return onCommandLine
       return (await import('./connect/stale-hint.ts')).suggestingStale(onCommandLine)

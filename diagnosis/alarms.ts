@@ -132,7 +132,7 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
         ),
         step(
           'Stop the clients of the other one. Then back it up, on one of its members',
-          onCluster('snapshot save <file>'),
+          locally('snapshot save <file> --data <its directory>'),
         ),
         step('On a member of the cluster to keep', onMachine('a member', 'invite')),
         step(

@@ -37,6 +37,8 @@ export interface DeletePoint {
   readonly obstacle: 'off' | 'full' | 'frequent' | null
   /** The number of the new point. It is null in a dry run too. */
   readonly point: number | null
+  /** Whether the caller is a named user without the admin role, which an undo needs. */
+  readonly isOfUser?: boolean
 }
 
 export function kindOfPoint(reason: string): 'scheduled' | 'requested' | DeleteKind {

@@ -2,12 +2,11 @@
 
 import type { Step } from '../../client/client.ts'
 import { itemBytes } from '../../node/state/kv/key-operations.ts'
-import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
 import { persistently } from '../cluster-calls.ts'
-import { isLasting, JOB_PREFIXES, keyText } from '../user-keys.ts'
+import { isLasting, isSpared } from '../user-keys.ts'
 import { below, merged, type Pass } from './differences.ts'
 import { ABSENT } from './planned.ts'
 
@@ -20,7 +19,6 @@ const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
 export async function restoreKeys(pass: Pass, from: string, to: string): Promise<void> {
   const { client, source, tally, planned, isMissingOnly, signal } = pass
   const logTimeMs = await source.logTimeMs()
-  const spared = [...JOB_PREFIXES, FUNCTIONS_PREFIX].filter((one) => !to.startsWith(one))
   const ttlOf = ({ lease }: KvItem): number =>
     Math.min(KEY_TTL_MS_MAX, Math.floor(deadlineOf(lease) - logTimeMs))
   let writes: (() => Promise<unknown>)[] = []
@@ -40,7 +38,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
   )) {
     if (pass.isExact && rest.length > 0) break
     const key = Buffer.concat([Buffer.from(to), rest])
-    if (spared.some((one) => keyText(key).startsWith(one)) || (now && !isLasting(now))) continue
+    if (isSpared(key, to) || (now && !isLasting(now))) continue
     const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null
     if (old === null && (now === null || isMissingOnly)) continue
     if (old && now && (isMissingOnly || isEqual(old, now))) {

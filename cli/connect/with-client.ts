@@ -117,6 +117,13 @@ export async function askLocalNode<T>(
   return null
 }
 
+export interface ClientChoices extends Pick<ClientTarget, 'followLeader' | 'operator'> {
+  /**
+   * The work changes what apps are stored in, which needs the admin role only with strict access.
+   */
+  readonly prefersAdmin?: boolean | undefined
+}
+
 /**
  * Finds the cluster, connects and runs `work`. `role` is the least privileged role that `work`
  * needs.
@@ -125,8 +132,20 @@ export async function withClient<T>(
   invocation: Invocation,
   role: ClientRole,
   work: (client: Client, view: View, target: Target) => Promise<T>,
-  options: Pick<ClientTarget, 'followLeader' | 'operator'> = {},
+  { prefersAdmin, ...options }: ClientChoices = {},
 ): Promise<T> {
+  if (prefersAdmin) {
+    let hasBegun = false
+    const begin: typeof work = (...given) => {
+      hasBegun = true
+      return work(...given)
+    }
+    return withClient(invocation, 'admin', begin, options).catch((error) =>
+      hasBegun || error?.code !== 'unauthorised'
+        ? Promise.reject(error)
+        : withClient(invocation, role, work, options),
+    )
+  }
   const timeoutMs = timeoutOf(invocation)
   const target = await findCluster(invocation)
   return withClientAt({ ...target, role, timeoutMs, ...options }, (client) =>

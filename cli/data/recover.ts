@@ -90,7 +90,11 @@ export const recover: Run = (invocation) =>
     const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
     const isFormer = identity.removed && identity.successor === undefined
-    const what = [summary(clusterId, old), ...loss, isFormer ? FORMER_MEMBER : REPLACES]
+    const what = [
+      summary(clusterId, old),
+      ...(isFormer && loss === WARNING ? [] : loss),
+      isFormer ? FORMER_MEMBER : REPLACES,
+    ]
     const next = successorId(clusterId, randomId())
     if (reportsDryRun(invocation, { what, value: { data: path, clusterId, ...old.last } }))
       return EXIT.ok

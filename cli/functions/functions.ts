@@ -290,12 +290,13 @@ async function removeFunction(
     ]
     if (!(await mayProceed(invocation, { what, value: { name, losses } }))) return EXIT.ok
   }
-  await guard.takePoint(access.client, view)
-  await removeApp(access, name, {
-    planned,
-    warn: (text) => warn(invocation.io, text),
-    onStopped: () => markDone(invocation, `${name} no longer runs`),
-  })
+  await guard.run(access.client, view, () =>
+    removeApp(access, name, {
+      planned,
+      warn: (text) => warn(invocation.io, text),
+      onStopped: () => markDone(invocation, `${name} no longer runs`),
+    }),
+  )
   return report(invocation, { name }, [`removed ${name}`])
 }
 

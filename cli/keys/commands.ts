@@ -3,7 +3,9 @@
  * an entry in KEY_COMMANDS. A short `run` can be written inline; a longer one is imported when it
  * runs.
  */
+
 import type { FlagSpec } from '../../options/config.ts'
+import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { KV_OPERATION_TYPES, parsePosition } from '../../protocol/protocol.ts'
 import { switchFlag, textFlag, UsageError } from '../command.ts'
 import { type ClientCommand, type CommandSpec, clientCommand, type Entry } from '../declaration.ts'
@@ -331,6 +333,7 @@ function writeCommand(command: WriteCommand): CommandSpec {
     ...(takesBytes && { forms }),
     flags: takesBytes ? { 'file FILE': 'read the value from this file', ...flags } : flags,
     role: 'write',
+    prefersAdmin: ({ key }) => `${key}`.startsWith(FUNCTIONS_PREFIX),
     async read(invocation) {
       const [key = '', ...words] = invocation.args
       const lease = numberOf(invocation, 'lease') ?? undefined

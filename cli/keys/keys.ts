@@ -28,6 +28,8 @@ import type { DeleteGuard } from '../undo/before-delete.ts'
  */
 const ECHO_BYTES_MAX = 200
 const EXAMPLES_MAX = 5
+/** So many of the deleted keys are examined for one that no undo brings back. */
+const LOOKED_AT_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
 
@@ -131,24 +133,24 @@ export async function planDeletion(
   }
   checkPrefix(key)
   const examples: string[] = []
+  const first: KvItem[] = []
   // Most commands of this file need no plan, and start faster without the module.
   const planned = new (await import('../../backup/undo/planned.ts')).PlannedVersions()
   for await (const item of client.listBytes(key, { keysOnly: true })) {
     planned.set(item.key, item.revision)
+    if (first.length < LOOKED_AT_MAX) first.push(item)
     if (planned.size <= EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)
   }
   const deleted = planned.size
   if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
-  const guard = deleted === 0 ? null : await guardOf(key, isWithoutPoint)
+  const guard = deleted === 0 ? null : await guardOf({ key, isWithoutPoint }, first)
   const what = [
     `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
     ...examples,
     ...(guard ? [await guard.preview(client, view)] : []),
   ]
-  const run: Work = async () => {
-    await guard?.takePoint(client, view)
-    return deletePlanned(client, key, planned, view)
-  }
+  const remove = (): Promise<number> => deletePlanned(client, key, planned, view)
+  const run: Work = () => guard?.run(client, view, remove) ?? remove()
   return { what, value: { deleted }, isMinor: deleted === 0, run }
 }
 
@@ -196,30 +198,42 @@ function checkPrefix(prefix: BytesLike): void {
     throw new UsageError('--prefix needs a prefix that is not empty, or it would delete every key')
 }
 
-/** Most commands of this file take no point, and start faster without the module. */
-async function guardOf(prefix: BytesLike, isWithoutPoint?: boolean): Promise<DeleteGuard> {
-  const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
-  return new DeleteGuard(keysUnder(prefix), isWithoutPoint)
+type DoomedKeys = Pick<WriteArguments, 'key'> & {
+  readonly isWithoutPoint?: boolean | undefined
+  /** Whether only some of the keys with the prefix are deleted. */
+  readonly isWider?: boolean
 }
 
-/** Takes the point before a script deletes keys with this prefix, unless there are none. */
-export async function pointBeforeKeys(
+/** Most commands of this file take no point, and start faster without the module. */
+async function guardOf(
+  { key, isWithoutPoint, isWider = false }: DoomedKeys,
+  items: readonly KvItem[],
+): Promise<DeleteGuard> {
+  const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
+  return new DeleteGuard({ ...keysUnder(key, isWider ? [] : items), isWider }, isWithoutPoint)
+}
+
+/** Runs a script's delete of keys with this prefix, after a point unless there are no such keys. */
+export async function afterPoint<T>(
   client: ShellClient,
-  { key, isWithoutPoint }: Pick<WriteArguments, 'key' | 'isWithoutPoint'>,
+  doomed: DoomedKeys,
   view: View,
-): Promise<void> {
+  remove: () => Promise<T>,
+): Promise<T> {
   const page = await client
-    .listBytes(key, { keysOnly: true, limit: 1, signal: view.signal })
+    .listBytes(doomed.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
     // A user may have the right to write keys, but not to read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
-  if (page?.items.length !== 0) await (await guardOf(key, isWithoutPoint)).takePoint(client, view)
+  if (page?.items.length === 0) return remove()
+  return (await guardOf(doomed, page?.items ?? [])).run(client, view, remove)
 }
 
 const deletePrefix: Action<WriteArguments> = async (client, given, view) => {
   const prefix = given.key
   checkPrefix(prefix)
-  await pointBeforeKeys(client, given, view)
-  const { deleted, revision } = await client.deleteRange({ prefix }, { signal: view.signal })
+  const { deleted, revision } = await afterPoint(client, given, view, () =>
+    client.deleteRange({ prefix }, { signal: view.signal }),
+  )
   await printDeleted({ deleted, revision }, view)
   return EXIT.ok
 }

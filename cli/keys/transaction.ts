@@ -3,18 +3,23 @@
 import { EXIT, UsageError } from '../../base/command-error.ts'
 import { advice, locally } from '../../base/pure/advice.ts'
 import { parseJsonText } from '../../base/text/json-text.ts'
-import type { Step } from '../../client/client.ts'
+import type { RangeLike } from '../../client/client.ts'
 import { MalformedError } from '../../protocol/bytes.ts'
 import { outcomeJson, parseTransaction } from '../../protocol/kv/kv-json.ts'
 import type { ShellClient, View } from '../output/types.ts'
-import { jsonLine, linesOf, pointBeforeKeys } from './keys.ts'
+import { afterPoint, jsonLine, linesOf } from './keys.ts'
 
 /** `text` is JSON, in the format that `raft-p2p txn --help` shows. */
 export async function txn(client: ShellClient, text: string, view: View): Promise<number> {
   const transaction = transactionIn(text)
-  const key = deletedPrefixOf([...(transaction.do ?? []), ...(transaction.else ?? [])])
-  if (key !== null) await pointBeforeKeys(client, { key }, view)
-  const outcome = await client.txn(transaction, { signal: view.signal })
+  const ranges = [...(transaction.do ?? []), ...(transaction.else ?? [])].flatMap(
+    ([name, range]) => (name === 'deleteRange' ? [range] : []),
+  )
+  const run = () => client.txn(transaction, { signal: view.signal })
+  const isWider = ranges.length > 1 || ranges.some((one) => !('prefix' in one))
+  const outcome = await (ranges.length === 0
+    ? run()
+    : afterPoint(client, { key: commonPrefixOf(ranges), isWider }, view, run))
   const { succeeded, revision, results } = outcome
   if (view.json) await view.print(jsonLine(outcomeJson(outcome)))
   else {
@@ -29,15 +34,11 @@ export async function txn(client: ShellClient, text: string, view: View): Promis
   return succeeded ? EXIT.ok : EXIT.absent
 }
 
-/** Returns the longest prefix that covers all deleted ranges, or null if there is none of those. */
-function deletedPrefixOf(steps: readonly Step[]): Uint8Array | null {
-  const ends = steps.flatMap(([name, range]) => {
-    if (name !== 'deleteRange') return []
-    return 'prefix' in range ? [range.prefix] : [range.from, range.to ?? '']
-  })
-  const [first, ...others] = ends.map((end = '') => Buffer.from(end))
-  const length = first?.findIndex((byte, at) => others.some((one) => one[at] !== byte)) ?? -1
-  return length < 0 ? (first ?? null) : (first as Buffer).subarray(0, length)
+function commonPrefixOf(ranges: readonly RangeLike[]): Uint8Array {
+  const ends = ranges.flatMap((one) => ('prefix' in one ? [one.prefix] : [one.from, one.to]))
+  const [first = Buffer.alloc(0), ...others] = ends.map((end) => Buffer.from(end ?? ''))
+  const length = first.findIndex((byte, at) => others.some((one) => one[at] !== byte))
+  return length < 0 ? first : first.subarray(0, length)
 }
 
 function transactionIn(text: string): ReturnType<typeof parseTransaction> {

@@ -76,20 +76,25 @@ export const ls: Run = suggestingStale(async (invocation) => {
 export const rm: Run = async (invocation) => {
   if (switchFlag(invocation, 'recursive')) return removeFolder(invocation)
   const path = objectOf(invocation.args[0], RECURSIVE)
-  return withFiles(invocation, 'write', async (client) => {
-    // The node accepts the removal of an absent key, which would hide a misspelt one.
-    await ask(client, 'files.where', path).catch((error) => {
-      if (error?.code !== 'not-found' || !isFolder(path)) throw error
-      throw new CommandError(error.code, messageIn(error), RECURSIVE)
-    })
-    const value = { ...path, removed: 1 }
-    const ofApp = await appWarningAt(client, path)
-    if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`, ...ofApp], value }))
-      return EXIT.ok
-    for (const line of ofApp) warn(invocation.io, line)
-    await callAdmin(client, 'files.remove', { bucket: path.bucket, keys: [path.key] })
-    return report(invocation, value, [`Removed ${pathText(path)}`])
-  })
+  return withFiles(
+    invocation,
+    'write',
+    async (client) => {
+      // The node accepts the removal of an absent key, which would hide a misspelt one.
+      await ask(client, 'files.where', path).catch((error) => {
+        if (error?.code !== 'not-found' || !isFolder(path)) throw error
+        throw new CommandError(error.code, messageIn(error), RECURSIVE)
+      })
+      const value = { ...path, removed: 1 }
+      const ofApp = await appWarningAt(client, path)
+      if (reportsDryRun(invocation, { what: [`This removes ${pathText(path)}`, ...ofApp], value }))
+        return EXIT.ok
+      for (const line of ofApp) warn(invocation.io, line)
+      await callAdmin(client, 'files.remove', { bucket: path.bucket, keys: [path.key] })
+      return report(invocation, value, [`Removed ${pathText(path)}`])
+    },
+    mayBeOfApp(path),
+  )
 }
 
 const removeFolder: Run = async (invocation) => {
@@ -117,40 +122,53 @@ const removeFolder: Run = async (invocation) => {
   if (plan && !(await mayProceed(invocation, plan))) return EXIT.ok
   const outcome = planned ?? new PlannedVersions()
   let removed = 0
-  await withFiles(invocation, 'write', async (client, view) => {
-    const first = await pagesOf(client, path, '/').next()
-    if (first.value?.files.length || first.value?.prefixes.length)
-      await guard.takePoint(client, view)
-    return withProgress(
-      invocation,
-      { label: 'removing', unit: 'files', total: null },
-      async (advance) => {
-        for await (const page of pagesOf(client, path, '', true)) {
-          const files = page.files.filter((one) => planned?.admits(one.key, versionOf(one)) ?? true)
-          if (files.length === 0) continue
-          // The versions also keep a repeated or delayed request from removing a newer upload.
-          const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
-          const request = { bucket: path.bucket, keys, versions }
-          const kept =
-            (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
-          for (const key of kept) outcome.keep(key)
-          removed += files.length - kept.length
-          advance(files.length)
-        }
-      },
-    ).catch((error) => {
-      if (removed > 0) markDone(invocation, `${removed} objects were removed`)
-      throw error
-    })
-  })
+  await withFiles(
+    invocation,
+    'write',
+    async (client, view) => {
+      const first = await pagesOf(client, path, '/').next()
+      if (!first.value?.files.length && !first.value?.prefixes.length) return
+      const removeAll = (): Promise<void> =>
+        withProgress(
+          invocation,
+          { label: 'removing', unit: 'files', total: null },
+          async (advance) => {
+            for await (const page of pagesOf(client, path, '', true)) {
+              const files = page.files.filter(
+                (one) => planned?.admits(one.key, versionOf(one)) ?? true,
+              )
+              if (files.length === 0) continue
+              // The versions also keep a repeated or delayed request from removing a newer upload.
+              const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
+              const request = { bucket: path.bucket, keys, versions }
+              const kept =
+                (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
+              for (const key of kept) outcome.keep(key)
+              removed += files.length - kept.length
+              advance(files.length)
+            }
+          },
+        ).catch((error) => {
+          if (removed > 0) markDone(invocation, `${removed} objects were removed`)
+          throw error
+        })
+      return guard.run(client, view, removeAll)
+    },
+    mayBeOfApp(path),
+  )
   return report(invocation, { bucket: path.bucket, prefix: path.key, removed, ...outcome.json }, [
     `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
     ...outcome.lines,
   ])
 }
 
-async function appWarningAt(client: Client, { bucket, key }: ObjectPath): Promise<string[]> {
-  if (!bucket.startsWith(APP_BUCKETS_START)) return []
+function mayBeOfApp({ bucket }: ObjectPath): boolean {
+  return bucket.startsWith(APP_BUCKETS_START)
+}
+
+async function appWarningAt(client: Client, path: ObjectPath): Promise<string[]> {
+  if (!mayBeOfApp(path)) return []
+  const { bucket, key } = path
   const info = (await ask(client, 'buckets.list', {})).find(({ name }) => name === bucket)
   const warning = info && appWarningOf(info, key)
   return warning ? [warning] : []

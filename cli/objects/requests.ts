@@ -18,12 +18,13 @@ export function withFiles<T>(
   invocation: Invocation,
   role: ClientRole,
   work: (client: Client, view: View, target: Target) => Promise<T>,
+  prefersAdmin = false,
 ): Promise<T> {
   return withClient(
     invocation,
     role,
     (client, view, target) => work(obeyingStale(invocation, client), view, target),
-    { followLeader: false, operator: role === 'admin' },
+    { followLeader: false, operator: role === 'admin', prefersAdmin },
   )
 }
 

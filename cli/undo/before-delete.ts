@@ -1,11 +1,14 @@
 /**
  * Takes the restore point before a command deletes many keys or files, and says how to undo that.
  */
+
 import { commandAt, type UndoKind } from '../../backup/undo/wanted.ts'
-import { CommandError } from '../../base/command-error.ts'
-import { advice } from '../../base/pure/advice.ts'
-import { type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
-import type { Client } from '../../client/client.ts'
+import { isLasting, isSpared } from '../../backup/user-keys.ts'
+import { CommandError, failureOf } from '../../base/command-error.ts'
+import { advice, plain, type Text } from '../../base/pure/advice.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
+import type { Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
@@ -13,6 +16,10 @@ import type { ShellClient, View } from '../output/types.ts'
 export interface Doomed {
   readonly kind: UndoKind
   readonly name: string
+  /** Whether the name covers more than is deleted. */
+  readonly isWider?: boolean
+  /** They say what the undo does not bring back. */
+  readonly notes?: readonly string[]
 }
 
 export class DeleteGuard {
@@ -21,36 +28,51 @@ export class DeleteGuard {
   /** What the user has read before confirming. It is null in a script. */
   #preview: WayBack | null = null
 
-  constructor({ kind, name }: Doomed, isWithoutPoint = false) {
-    // The printed command must be plain text. A shorter prefix does too, since it only brings back.
-    this.#doomed = { kind, name: name.replace(/[\p{C}\ufffd].*/su, '') }
+  constructor(doomed: Doomed, isWithoutPoint = false) {
+    this.#doomed = doomed
     this.#isWithoutPoint = isWithoutPoint
   }
 
   /** Returns the line of the plan that says what can bring the data back. */
   async preview(client: ShellClient, view: Pick<View, 'confirm' | 'signal'>): Promise<string> {
     this.#preview = await this.#ask(client, view, view.confirm !== null, true)
-    return this.#preview.text
+    const { text, hasPoint } = this.#preview
+    return [text, ...((hasPoint && this.#doomed.notes) || [])].join(' ')
   }
 
-  /**
-   * Call it right before the first delete. It prints now, because the command may be interrupted.
-   */
-  async takePoint(
+  /** Takes the point, and runs `remove`. The undo line follows unless that has been refused. */
+  async run<T>(
     client: ShellClient,
     view: Pick<View, 'confirm' | 'signal' | 'remark'>,
-  ): Promise<void> {
+    remove: () => Promise<T>,
+  ): Promise<T> {
     const preview = this.#preview
-    if (preview?.hasPoint === false) return
-    const { point, isOff, text } = await this.#ask(client, view, preview !== null, false)
-    const { kind, name } = this.#doomed
-    if (point !== null) {
-      const wanted = { kind, from: name, to: name, isMissingOnly: kind !== 'app' }
-      view.remark(advice`To undo this: ${commandAt(wanted, point)}`)
-    } else if (preview === null) {
-      if (!isOff) view.remark(text)
-    } else if ((await view.confirm?.([text])) === false)
+    if (preview?.hasPoint === false) return remove()
+    const taken = await this.#ask(client, view, preview !== null, false)
+    if (!taken.hasPoint && preview !== null && (await view.confirm?.([taken.text])) === false)
       throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')
+    const isTold = preview !== null || taken.isOff
+    const lines = taken.hasPoint ? this.#undoLines(taken) : isTold ? [] : [taken.text]
+    try {
+      return await remove()
+    } catch (error) {
+      if (failureOf(error).code === 'unauthorised') lines.length = 0
+      throw error
+    } finally {
+      for (const line of lines) view.remark(line)
+    }
+  }
+
+  #undoLines({ point, isOfUser }: WayBack): Text[] {
+    const { kind, name, isWider, notes = [] } = this.#doomed
+    const from = undoPrefixOf(name)
+    const command = commandAt({ kind, from, to: from, isMissingOnly: kind !== 'app' }, point)
+    const what = isWider || from !== name ? 'this, and later deletes under a wider prefix' : 'this'
+    // The flags that lead to the cluster would name the user's own credentials.
+    const line = isOfUser
+      ? `An administrator can undo ${what}: ${plain(command)}`
+      : advice`To undo ${what}: ${command}`
+    return [line, ...notes]
   }
 
   #ask(
@@ -67,8 +89,12 @@ export class DeleteGuard {
   }
 }
 
-export function keysUnder(prefix: string | Uint8Array): Doomed {
+/** `items` are the keys with the prefix, or the first of them. */
+export function keysUnder(prefix: string | Uint8Array, items: Iterable<KvItem>): Doomed {
   const name = typeof prefix === 'string' ? prefix : new TextDecoder().decode(prefix)
-  if (!name.startsWith(FUNCTIONS_PREFIX)) return { kind: 'keys', name }
-  return { kind: 'app', name: name.split('/')[1] || 'NAME' }
+  if (name.startsWith(FUNCTIONS_PREFIX)) return { kind: 'app', name: name.split('/')[1] || 'NAME' }
+  const [lost] = [...items].filter((item) => !isLasting(item) || isSpared(item.key, name))
+  const example = lost && escapeControls(new TextDecoder().decode(lost.key))
+  const note = `That leaves out the keys of leases, jobs and apps, such as ${example}`
+  return { kind: 'keys', name, notes: lost ? [note] : [] }
 }

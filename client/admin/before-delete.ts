@@ -1,6 +1,7 @@
 /** The restore point before a bulk delete, and what the commands and the dashboard say of it. */
 import { failureOf } from '../../base/command-error.ts'
 import { durationText } from '../../base/pure/amounts.ts'
+import { escapeControls } from '../../base/text/escape.ts'
 import {
   type DeleteKind,
   type DeletePoint,
@@ -18,6 +19,8 @@ export interface WayBack {
   readonly hasPoint: boolean
   /** Whether no point was expected, because they are off or unwanted. */
   readonly isOff: boolean
+  /** Whether the caller is a named user who may not undo. */
+  readonly isOfUser?: boolean | undefined
   /** It says what can bring the data back. */
   readonly text: string
 }
@@ -28,6 +31,16 @@ export interface BulkDelete {
   readonly kind: DeleteKind
   readonly isDryRun: boolean
   readonly isWithoutPoint?: boolean | undefined
+}
+
+/**
+ * Returns the start of a name that a printed command can hold. A shorter prefix does too, since
+ * that undo only brings back.
+ */
+export function undoPrefixOf(name: string): string {
+  const chars = [...name]
+  const end = chars.findIndex((one) => one === '\ufffd' || escapeControls(one) !== one)
+  return end < 0 ? name : chars.slice(0, end).join('')
 }
 
 const OBSTACLES: Readonly<Record<NonNullable<DeletePoint['obstacle']>, string>> = {
@@ -51,9 +64,14 @@ export async function wayBackFrom(
   else if (!isOff) {
     const request = { what: what.slice(0, WHAT_CHARS_MAX), kind, isDryRun }
     try {
-      const { obstacle, point } = await callAdmin(client, 'points.before-delete', request, options)
+      const { obstacle, point, isOfUser } = await callAdmin(
+        client,
+        'points.before-delete',
+        request,
+        options,
+      )
       const text = 'A restore point is taken first, from which an administrator can undo this.'
-      if (obstacle === null) return { point, hasPoint: true, isOff, text }
+      if (obstacle === null) return { point, isOfUser, hasPoint: true, isOff, text }
       reason = OBSTACLES[obstacle]
     } catch (error) {
       const { code, message } = failureOf(error)

@@ -250,13 +250,14 @@ export class WorkerdProcess implements Running {
     const log = new StartLog()
     this.#startLog = log
     await this.#held
-    const report = await this.#ask(this.#withLease('/start'), '').catch(() => null)
+    const asked = this.#ask(this.#withLease('/start'), '').catch(() => null)
+    const report = await Promise.race([asked, log.hopeless])
     const { isListening, serverEnds } = (report && decodeJsonObject(report)) ?? {}
     const reason = isListening ? '' : await Promise.race([this.ended, pause(OUTPUT_MS, '')])
     this.#startLog = null
     if (isListening) return { isListening: true, error: null }
     if (reason !== '' && reason !== LEASE_ENDED) log.add(`the process ended: ${reason}`)
-    else if (!serverEnds) return { isListening: false, error: null }
+    else if (!serverEnds && report !== undefined) return { isListening: false, error: null }
     return { isListening: false, error: log.text }
   }
 

@@ -2,11 +2,19 @@
 
 const OWN_FRAME = /^\s+at .*(\/bundle\/adapter\.js|raft-p2p-server\.js|<anonymous>\))/
 const LINES_MAX = 20
+/** On Node such an error ends the program. One that listens within this time has got over it. */
+const UNCAUGHT_MS = 3000
 
 export class StartLog {
   readonly #lines: string[] = []
+  #giveUp = (): void => {}
+  /** Resolves a little after the first uncaught error. */
+  readonly hopeless = new Promise<void>((resolve) => {
+    this.#giveUp = resolve
+  })
 
   add(line: string): void {
+    if (line.startsWith('Uncaught')) setTimeout(this.#giveUp, UNCAUGHT_MS).unref()
     if (!OWN_FRAME.test(line) && this.#lines.push(line) > LINES_MAX) this.#lines.shift()
   }
 

@@ -248,7 +248,10 @@ export class FileSession {
       case 'pointBeforeDelete':
         await host.catchUp()
         if (!this.#parts.mayWrite()) throw errorOfOutcome('AccessDenied')
-        return pointBeforeDelete(store, request)
+        return {
+          ...(await pointBeforeDelete(store, request)),
+          isOfUser: caller.name !== undefined && !caller.isAdmin?.(),
+        }
       case 'resumeCollection':
         return void (await propose(host, { type: 'resumeCollection' }))
       case 'disks':

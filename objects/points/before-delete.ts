@@ -15,15 +15,23 @@ import type { ObjectStore } from '../store.ts'
 import { shortagesOf } from './shortages.ts'
 import { storedPoints, takePoint } from './taking.ts'
 
+interface Budget {
+  readonly burst: number
+  readonly everyMs: number
+}
+
 /**
  * A point reads the whole state, and only the newest 50 of a kind are kept. So after a burst,
- * scripts get one every half hour, and each of those lasts for at least 20 hours.
+ * scripts get one every half hour, and each of those lasts for at least 12 hours.
  */
-const BUDGETS: Readonly<Record<DeleteKind, { readonly burst: number; readonly everyMs: number }>> =
-  {
-    confirmed: { burst: 30, everyMs: 5000 },
-    script: { burst: 10, everyMs: 1_800_000 },
-  }
+const BUDGETS: Readonly<Record<DeleteKind, Budget>> = {
+  confirmed: { burst: 30, everyMs: 5000 },
+  script: { burst: 25, everyMs: 1_800_000 },
+}
+/**
+ * A script that deletes in one bucket, or under one first part of a key, leaves some for others.
+ */
+const SCOPE_BUDGET: Budget = { ...BUDGETS.script, burst: 10 }
 
 /** Parallel requests take turns, or each would find the whole budget. */
 const TURNS = new WeakMap<ObjectStore, Semaphore>()
@@ -33,29 +41,35 @@ export function pointBeforeDelete(
   { what, kind, isDryRun }: FileRequests['pointBeforeDelete'][0],
 ): Promise<DeletePoint> {
   const { host } = store
+  const reason = DELETE_REASONS[kind] + what
   const turns = TURNS.get(store) ?? new Semaphore(1)
   TURNS.set(store, turns)
   return turns.run(async () => {
-    const obstacle = await host.read((catalog) => obstacleOf(host, catalog, kind))
-    const taken = obstacle || isDryRun ? null : await takePoint(store, DELETE_REASONS[kind] + what)
+    const obstacle = await host.read((catalog) => obstacleOf(host, catalog, reason))
+    const taken = obstacle || isDryRun ? null : await takePoint(store, reason)
     return { obstacle, point: taken?.id ?? null }
   })
 }
 
-function obstacleOf(host: Host, catalog: Catalog, kind: DeleteKind): DeletePoint['obstacle'] {
+function obstacleOf(host: Host, catalog: Catalog, reason: string): DeletePoint['obstacle'] {
   const { restorePoints, featureLevel } = host.settings()
   if (featureLevel < POINTS_LEVEL || parseRetention(restorePoints ?? '') === null) return 'off'
   // The delete is the way out of a shortage, and a point would keep what it frees.
   if (host.stateRoom().freeBytes <= 0 || shortagesOf(host, catalog, new Map(), 0).length > 0)
     return 'full'
-  const ages = storedPoints(catalog)
-    .filter(({ reason }) => kindOfPoint(reason) === kind)
-    .map(({ atMs }) => Math.abs(host.wallClockMs() - atMs))
-  return isWithinBudget(ages, kind) ? null : 'frequent'
+  const kind = kindOfPoint(reason) as DeleteKind
+  const points = storedPoints(catalog).filter((one) => kindOfPoint(one.reason) === kind)
+  const alike = points.filter((one) => scopeOf(one.reason) === scopeOf(reason))
+  const fits = (some: typeof points, { burst, everyMs }: Budget): boolean =>
+    some.every(
+      ({ atMs }, at) =>
+        Math.abs(host.wallClockMs() - atMs) >= (some.length - at + 1 - burst) * everyMs,
+    )
+  const isAllowed = fits(points, BUDGETS[kind]) && (kind !== 'script' || fits(alike, SCOPE_BUDGET))
+  return isAllowed ? null : 'frequent'
 }
 
-/** `ages` has the age of each point of this kind, the oldest first. */
-function isWithinBudget(ages: readonly number[], kind: DeleteKind): boolean {
-  const { burst, everyMs } = BUDGETS[kind]
-  return ages.every((ageMs, at) => ageMs >= (ages.length - at + 1 - burst) * everyMs)
+/** The keys of one script often differ only in a number, as `job-1/` and `job-2/` do. */
+function scopeOf(reason: string): string {
+  return reason.replace(/[/\d].*/s, '')
 }

@@ -132,7 +132,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
       )}
       {undo !== null && (
         <p role="status">
-          To undo the delete: <Command text={undo} />
+          To undo the deletes under that path: <Command text={undo} />
         </p>
       )}
       {doomed !== null && (

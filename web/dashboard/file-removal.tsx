@@ -1,12 +1,12 @@
 /** Asks before it deletes a file or a folder. It deletes only the versions that it has counted. */
 
 import { useEffect, useState } from 'preact/hooks'
-import { type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
+import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { listPages } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
-import { shellWord } from '../../diagnosis/finding.ts'
+import { pastable } from '../../options/data-flag.ts'
 import { appPartAt, appWarningOf } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX, type BucketInfo, type FileInfo } from '../../protocol/objects.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
@@ -17,7 +17,7 @@ const KEYS_AT_ONCE = 1000
 export function undoCommand({ name, appPart }: BucketInfo, prefix: string, point: number): string {
   return appPart && appPartAt(name, prefix) === 'state'
     ? `raft-p2p undo app ${name.slice(APP_BUCKET_PREFIX.length)} --at ${point}`
-    : `raft-p2p undo files ${shellWord(`${name}/${prefix}`, name)} --at ${point} --missing-only`
+    : `raft-p2p undo files ${pastable(undoPrefixOf(`${name}/${prefix}`))} --at ${point} --missing-only`
 }
 
 export function FileRemoval(props: {

@@ -1,6 +1,6 @@
 /** The patterns of `--exclude`, which have the syntax of `.gitignore`. */
 import { existsSync, realpathSync } from 'node:fs'
-import { relative, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
 import { expandHome } from '../../../base/text/read.ts'
 import { type Invocation, UsageError } from '../../command.ts'
@@ -57,14 +57,21 @@ function asPathsIn(folder: string, pattern: string): string[] {
   const [, not = '', given = ''] = /^(!?)(.*)$/s.exec(pattern) ?? []
   if (!given.replace(/\/$/, '').includes('/')) return []
   const path = resolve(expandHome(given))
-  const roots = [resolve(folder), ...(existsSync(folder) ? [realpathSync(folder)] : [])]
-  const inner = roots
-    .map((root) => relative(root, path))
+  // The path itself may be a link within the folder, or lead there through one.
+  const paths = [path, join(realOf(dirname(path)), basename(path)), realOf(path)]
+  const inner = [resolve(folder), realOf(resolve(folder))]
+    .flatMap((root) => paths.map((one) => relative(root.normalize(), one.normalize())))
     .find((one) => !/^(\.\.(\/|$)|$)/.test(one))
   if (inner === undefined) return []
-  // The name of an existing file may have characters that are special in a pattern.
-  const literal = existsSync(path) ? inner.replaceAll(/[\\*?[\] ]/g, '\\$&') : inner
-  return [`${not}/${literal}${given.endsWith('/') ? '/' : ''}`]
+  // The name of a file may have characters that are special in a pattern.
+  const literal = inner.replaceAll(/[\\*?[\] ]/g, '\\$&')
+  const forms = existsSync(path) ? [literal] : [literal, inner]
+  return forms.map((one) => `${not}/${one}${given.endsWith('/') ? '/' : ''}`)
+}
+
+/** Follows the links in that part of an absolute path which exists. */
+function realOf(path: string): string {
+  return existsSync(path) ? realpathSync(path) : join(realOf(dirname(path)), basename(path))
 }
 
 /** Throws UsageError if the command has a flag that only a folder can obey. */

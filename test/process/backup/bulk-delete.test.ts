@@ -8,7 +8,7 @@ import { callAdmin } from '../../../client/admin/call.ts'
 import { type Client, connect } from '../../../client/node.ts'
 import { Operator } from '../../stage/operator.ts'
 import { freePort } from '../../support/free-port.ts'
-import { cleanUp, raft, temporaryDirectory } from '../../support/process/harness.ts'
+import { cleanUp, raft, TOPIC, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { onTerminal } from '../cli/terminal.ts'
@@ -29,9 +29,9 @@ async function undone(args: readonly string[], token?: string, input = ''): Prom
     ? await raft([...args, '--connect', url, '--token', token])
     : await n1.attempt(args, input)
   assert.is(code, 0, stderr)
-  const line = /^To undo this: (.*)$/m.exec(stderr)?.[1]
+  const line = /^(?:To|An administrator can) undo this.*?: (.*)$/m.exec(stderr)?.[1]
   assert.ok(line, `no undo line in: ${stderr}`)
-  await new Operator().run(token ? `${line.replace(/ --connect .*/, '')} --data ${data}` : line)
+  await new Operator().run(token ? `${line} --data ${data}` : line)
   return stderr
 }
 
@@ -67,7 +67,15 @@ test('the printed line undoes a delete of files or keys, also that of a narrow u
   await undone(['del', '--prefix', 'team/'], await said('user add ada --write team/'))
   await said('put team/b 2')
   const range = { op: 'deleteRange', from: 'team/a', to: 'team/z' }
-  await undone(['txn'], undefined, `{"then":[${JSON.stringify(range)}]}`)
+  assert.match(
+    await undone(['txn'], undefined, `{"then":[${JSON.stringify(range)}]}`),
+    'wider prefix',
+  )
+  await said('put once/a 1')
+  assert.match(
+    await said('del --prefix on --dry-run'),
+    'leaves out the keys of leases, jobs and apps, such as once/a',
+  )
   assert.is(await said('list team/'), 'team/a\t1\nteam/b\t2')
 
   const before = await reasons()
@@ -114,6 +122,21 @@ test("an app's storage is named, set apart and undone, and strict access guards 
     await db.files.put('fn.assets', 'notes.txt', 'a')
     await db.files.put('fn-docs', 'notes.txt', 'a')
   })
+  const refused = await raft([
+    'files',
+    'rm',
+    '--recursive',
+    'fn-shop',
+    '--connect',
+    url,
+    '--token',
+    writer,
+  ])
+  assert.equal([refused.code, refused.stderr.includes('undo')], [5, false], refused.stderr)
+  for (const line of [`files rm fn.assets/${asset}`, 'del functions/shop/missed']) {
+    const { code, stderr } = await raft([...line.split(' '), '--connect', url, '--topic', TOPIC])
+    assert.is(code, 0, stderr)
+  }
   await withToken(wide, (db) => db.files.put('fn-docs', 'more.txt', 'a'))
   await sql('INSERT INTO t VALUES (8)')
   await said('config set access=open')
@@ -132,14 +155,16 @@ test('scripts get a few points, and a person still gets one', async () => {
     Promise.all(
       Array.from({ length: 25 }, (_, at) =>
         callAdmin(admin, 'points.before-delete', {
-          what: `${at}`,
+          what: `keys jobs/${at}`,
           kind: 'script',
           isDryRun: false,
         }),
       ),
     ),
   )
-  assert.is((await reasons()).filter((one) => one.includes('script')).length, 10)
+  assert.is((await reasons()).filter((one) => one.includes('keys jobs/')).length, 10)
+  await said('put other/a 1')
+  await undone(['del', '--prefix', 'other/'])
   await said('put jobs/1 done')
   const refusal = /No restore point is taken, because many.*Only what existed at the last/
   assert.match(await said('del --prefix jobs/ --dry-run'), refusal)

@@ -144,7 +144,7 @@ test('a dropped folder with odd names comes back, and is deleted after a questio
   await page.getByText('A restore point is taken first').waitFor()
   await button('Delete').click()
   await shows(page, 'Buckets', 'odd16 B')
-  const line = await page.getByText('To undo the delete').locator('code').textContent()
+  const line = await page.getByText('To undo the deletes').locator('code').textContent()
   assert.match(await app.raft(...`${line}`.split(' ').slice(1)), '103 to bring back')
 })
 

@@ -69,7 +69,7 @@ for (const [name, start, expected, ...flags] of [
   [
     'rejects',
     `env.KV.get('a').then(() => { throw new Error('boom') }).then(listen)`,
-    /boom.*within 30 s/s,
+    /boom(?!.*within 30 s)/s,
   ],
 ] as const) {
   test(`the old version answers every visit if the new one ${name}`, async () => {

@@ -72,9 +72,14 @@ export async function planPrune(
   const files = await repository.filesAfter(isAlone ? planning.listing : undefined)
   for (const [path, size] of files)
     if (size === UNKNOWN_SIZE) throw new CommandError('io', `the size of ${path} cannot be read`)
-  for (const path of damaged)
-    if (files.has(path) && (await repository.damageOf(path))?.fault === 'damaged')
-      files.set(path, 0)
+  // An unreadable file may be intact, so its backup stays, but it displaces no other.
+  const doubtful = new Set<string | undefined>()
+  for (const path of damaged.filter((one) => files.has(one))) {
+    const fault = (await repository.damageOf(path))?.fault
+    if (fault === 'damaged') files.set(path, 0)
+    if (fault === 'unreadable') doubtful.add(ownerOf(path))
+  }
+  const readable: StoredBackup[] = []
   const names = await repository.names()
   const all = await repository.backups(names)
   const keptOf = (some: readonly Dated[]): Set<Dated> =>
@@ -105,9 +110,10 @@ export async function planPrune(
     if (kept.has(backup) && !remnants.includes(backup)) need(backup.name, segments, blobs)
     if (!isStored || !blobs.every(hasChunks)) continue
     whole.push(backup)
+    if (!blobs.some(({ blob }) => doubtful.has(blob))) readable.push(backup)
     for (const one of remnants.splice(0)) kept.delete(one)
   }
-  for (const one of keptOf(whole)) kept.add(one)
+  for (const one of [...keptOf(whole), ...keptOf(readable)]) kept.add(one)
   const removed = all.filter((one) => !kept.has(one) && (only?.includes(one.name) ?? true))
   const gone = new Set(removed.map(({ name }) => name))
   for (const name of names) {

@@ -25,6 +25,15 @@ export function appPartAt(bucket: string, key: string): AppPart | null {
   return bucket.startsWith(APP_BUCKET_PREFIX) && !key.startsWith(R2_PREFIX) ? 'state' : null
 }
 
+/**
+ * Whether a prefix in an app's bucket covers files that its engine has written, other than R2
+ * objects. A user may keep further folders there.
+ */
+export function coversAppState(prefix: string): boolean {
+  const overlaps = (own: string): boolean => own.startsWith(prefix) || prefix.startsWith(own)
+  return ['v1/', 'classes.json'].some(overlaps) && !prefix.startsWith(R2_PREFIX)
+}
+
 /** Returns what a user must know before removing the keys with this prefix from such a bucket. */
 export function appWarningOf(
   { name, appPart }: { readonly name: string; readonly appPart?: AppPart | undefined },
@@ -32,7 +41,7 @@ export function appWarningOf(
 ): string | null {
   if (appPart === 'assets')
     return `The bucket ${name} holds the assets of deployed apps, which cannot serve them until they are deployed again.`
-  return appPart && appPartAt(name, prefix)
+  return appPart && coversAppState(prefix)
     ? `The bucket ${name} holds the databases and Durable Objects of the app ${name.slice(APP_BUCKET_PREFIX.length)}, which loses that data.`
     : null
 }

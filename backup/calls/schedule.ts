@@ -44,7 +44,8 @@ export async function plannedSchedule(
   const found = await findTarget(client, named, 'schedule')
   const { location, repository, schedule: old } = found
   const status = await currentStatus(client, named)
-  const before = repository && (await settingsOf(repository, old, { ...status, ...given }))
+  const before =
+    repository && (await settingsOf(repository.forPrune(), old, { ...status, ...given }))
   // The schedule takes its settings along to a new target, but its retention not to older backups.
   const hasBackups = repository !== null && (await repository.names()).length > 0
   const moved = {

@@ -10,14 +10,15 @@ import { stoppedText } from '../../functions/store/record.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { pathOf } from '../../options/object-paths.ts'
-import { appPartAt } from '../../protocol/app-storage.ts'
+import { coversAppState } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { BEFORE_UNDO, type UndoResult } from '../../protocol/undo.ts'
+import type { UndoResult } from '../../protocol/undo.ts'
 import { backupAt } from '../calls/list.ts'
 import { persistently, whileRenewing } from '../cluster-calls.ts'
 import type { Repository } from '../repository.ts'
 import { type Choices, choicesOf, earlierLines } from './choices.ts'
+import { defaultPoint, isBeforeDeleteIn } from './default-point.ts'
 import type { Counts } from './differences.ts'
 import type { FrontEnd } from './front-end.ts'
 import { ifKnown, insist } from './requests.ts'
@@ -50,16 +51,23 @@ export async function runUndo(
   if (wanted.kind === 'files')
     await persistently(() => refuseAppState(access, wanted.to), { signal })
   if (openTarget) return undoFrom(job, await chooseBackup(client, wanted, openTarget))
+  const from = (point: PointInfo): Promise<Outcome> =>
+    whileRenewing(client, point.blob, () =>
+      undoFrom(job, pointSource(client, points, point, signal)),
+    )
   const point = await persistently(() => choosePoint(access, points, wanted), { signal })
-  return whileRenewing(client, point.blob, () =>
-    undoFrom(job, pointSource(client, points, point, signal)),
-  )
+  return from(point).catch((error) => {
+    // What was made after that point, and then deleted, is only in the point of the delete.
+    const later = wanted.when === null && points.findLast((one) => isBeforeDeleteIn(one, wanted))
+    if (failureOf(error).code !== 'not-found' || !later || later.id <= point.id) throw error
+    return from(later)
+  })
 }
 
 async function refuseAppState(access: Access, path: string): Promise<void> {
   const { bucket, key } = pathOf(path)
   const name = (await functionNames(access)).find((one) => bucketOf(one) === bucket)
-  if (name === undefined || appPartAt(bucket, key) === null) return
+  if (name === undefined || !coversAppState(key)) return
   throw new CommandError(
     'unsafe',
     `${bucket} holds the state of the function ${name}, which must be restored whole`,
@@ -83,9 +91,6 @@ async function chooseBackup(
   return backupSource(client, repository, await backupAt(repository, when))
 }
 
-/**
- * The default skips the points of earlier undos, so that a second run does not reverse the first.
- */
 async function choosePoint(
   access: Access,
   all: readonly PointInfo[],
@@ -96,9 +101,7 @@ async function choosePoint(
   if (stopped?.is === 'restoring' && stopped.point === NO_POINT)
     throw new CommandError('unsafe', stoppedText(to, stopped))
   const meant = stopped?.is === 'restoring' ? { id: stopped.point } : when
-  const point = all.findLast((one) =>
-    meant ? isMeant(meant, one) : !one.reason.startsWith(BEFORE_UNDO),
-  )
+  const point = meant ? all.findLast((one) => isMeant(meant, one)) : defaultPoint(all, wanted)
   if (point !== undefined) return point
   const which =
     meant === null ? '' : 'id' in meant ? ` ${meant.id}` : ` up to ${timeText(meant.untilMs)}`

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { nullIfDamaged } from '../../backup/damage.ts'
 import { refillChunks } from '../../backup/refill.ts'
-import { type Repository, SALVAGED, type StoredBackup } from '../../backup/repository.ts'
+import { PATHS, type Repository, SALVAGED, type StoredBackup } from '../../backup/repository.ts'
 import { inheritOwner } from '../../base/files/owner.ts'
 import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { runWhole } from '../../base/pure/slices.ts'
@@ -47,6 +47,7 @@ const ALL = Number.POSITIVE_INFINITY
  */
 export const restore: Run = async (given) => {
   let lostCount = 0
+  const unreadable: string[] = []
   const lost: Text[] = []
   const code = await restoreFrom(given, async (invocation, destination) => {
     const [repository, backup] = await openBackup(invocation)
@@ -86,7 +87,11 @@ export const restore: Run = async (given) => {
         const featureLevel = featureLevelOf(old.record)
         const source = {
           chunks: catalog.chunks('', '', ALL),
-          read: ({ name }: Chunk) => repository.chunkOrNull(name),
+          read: ({ name }: Chunk) =>
+            repository.read(PATHS.chunk(name)).catch((error) => {
+              if (error.fault === 'unreadable') unreadable.push(error.message)
+              return nullIfDamaged(error)
+            }),
         }
         const chunks = await withProgress(
           invocation,
@@ -109,7 +114,9 @@ export const restore: Run = async (given) => {
         )
       if (resumesCollection && !isDrill && catalog?.store) lines.push(OLD_DISKS)
       const left = [
-        ...(isStateOnly ? [`backup refill ${targetWords(invocation)}`] : []),
+        ...(isStateOnly || unreadable.length > 0
+          ? [`backup refill ${targetWords(invocation)}`]
+          : []),
         ...(resumesCollection ? [] : ['files check', 'files resume-collection']),
       ]
       if (catalog?.store && left.length > 0)
@@ -134,10 +141,15 @@ export const restore: Run = async (given) => {
   })
   if (switchFlag(given, 'dry-run')) return code
   for (const line of lost) warn(given.io, line)
-  if (lostCount > 0)
+  if (unreadable.length > 0)
     warn(
       given.io,
-      advice`the backup has lost ${counted(lostCount, 'chunk')}. All else is restored; \`${onCluster(`backup verify ${targetWords(given)}`)}\` names the files`,
+      `${counted(unreadable.length, 'chunk')} could not be read, and may be intact: ${unreadable[0]}. Once the target can read them, \`backup refill\` adds them`,
+    )
+  if (lostCount > unreadable.length)
+    warn(
+      given.io,
+      advice`the backup has lost ${counted(lostCount - unreadable.length, 'chunk')}. All else is restored; \`${onCluster(`backup verify ${targetWords(given)}`)}\` names the files`,
     )
   return lostCount > 0 || lost.length > 0 ? EXIT.error : code
 }

@@ -16,6 +16,7 @@ import {
   rolledBack,
   startApp,
 } from '../../functions/deploy/changes.ts'
+import { requireAsPlanned } from '../../functions/deploy/losses.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import {
   changeVariables,
@@ -46,6 +47,7 @@ import {
   warn,
 } from '../command.ts'
 import { viewOf, withClient } from '../connect/with-client.ts'
+import { whilePaused } from '../d1/pause.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { wholeNumber } from '../output/words.ts'
 import { DeleteGuard } from '../undo/before-delete.ts'
@@ -290,13 +292,27 @@ async function removeFunction(
     ]
     if (!(await mayProceed(invocation, { what, value: { name, losses } }))) return EXIT.ok
   }
-  await guard.run(access.client, view, () =>
-    removeApp(access, name, {
-      planned,
-      warn: (text) => warn(invocation.io, text),
-      onStopped: () => markDone(invocation, `${name} no longer runs`),
-    }),
-  )
+  let hasBegun = false
+  const removeAs = (seen: FunctionRecord | null): Promise<void> => {
+    hasBegun = true
+    return guard.run(access.client, view, () =>
+      removeApp(access, name, {
+        planned: seen,
+        warn: (text) => warn(invocation.io, text),
+        onStopped: () => markDone(invocation, `${name} no longer runs`),
+      }),
+    )
+  }
+  if (planned) requireAsPlanned(planned, await presentOf(access, name))
+  // The undo takes the data back to the point, so that must have the last acknowledged write.
+  if (present.version > 0 && (await guard.expectsPoint(access.client, view)))
+    await whilePaused(invocation.io, access, name, (_, paused) =>
+      removeAs(planned && paused),
+    ).catch(
+      // An app that cannot be paused, as in a full cluster, must still go.
+      (error) => (hasBegun ? Promise.reject(error) : removeAs(null)),
+    )
+  else await removeAs(planned)
   return report(invocation, { name }, [`removed ${name}`])
 }
 

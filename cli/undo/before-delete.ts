@@ -12,6 +12,9 @@ import type { Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
+const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
+const APP_KEY = new RegExp(`^${FUNCTIONS_PREFIX}([a-z\\d-]+)(/|$)`)
+
 /** What is deleted, as `undo` names it. */
 export interface Doomed {
   readonly kind: UndoKind
@@ -40,6 +43,10 @@ export class DeleteGuard {
     return [text, ...((hasPoint && this.#doomed.notes) || [])].join(' ')
   }
 
+  async expectsPoint(client: ShellClient, view: Pick<View, 'signal'>): Promise<boolean> {
+    return (this.#preview ?? (await this.#ask(client, view, false, true))).hasPoint
+  }
+
   /** Takes the point, and runs `remove`. The undo line follows unless that has been refused. */
   async run<T>(
     client: ShellClient,
@@ -56,7 +63,7 @@ export class DeleteGuard {
     try {
       return await remove()
     } catch (error) {
-      if (failureOf(error).code === 'unauthorised') lines.length = 0
+      if (REFUSALS.includes(failureOf(error).code)) lines.length = 0
       throw error
     } finally {
       for (const line of lines) view.remark(line)
@@ -67,7 +74,8 @@ export class DeleteGuard {
     const { kind, name, isWider, notes = [] } = this.#doomed
     const from = undoPrefixOf(name)
     const command = commandAt({ kind, from, to: from, isMissingOnly: kind !== 'app' }, point)
-    const what = isWider || from !== name ? 'this, and later deletes under a wider prefix' : 'this'
+    const more = isWider || from !== name ? ', and later deletes under a wider prefix' : ''
+    const what = `this${kind === 'app' ? ", and all later changes of the app's data" : more}`
     // The flags that lead to the cluster would name the user's own credentials.
     const line = isOfUser
       ? `An administrator can undo ${what}: ${plain(command)}`
@@ -90,10 +98,15 @@ export class DeleteGuard {
 }
 
 /** `items` are the keys with the prefix, or the first of them. */
-export function keysUnder(prefix: string | Uint8Array, items: Iterable<KvItem>): Doomed {
+export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[]): Doomed {
   const name = typeof prefix === 'string' ? prefix : new TextDecoder().decode(prefix)
-  if (name.startsWith(FUNCTIONS_PREFIX)) return { kind: 'app', name: name.split('/')[1] || 'NAME' }
-  const [lost] = [...items].filter((item) => !isLasting(item) || isSpared(item.key, name))
+  const keys = items.map(({ key }) => new TextDecoder().decode(key))
+  const [app, ...others] = new Set(keys.flatMap((key) => APP_KEY.exec(key)?.[1] ?? []))
+  if (name.startsWith(FUNCTIONS_PREFIX)) {
+    const notes = others.length > 0 ? [`Repeat that for each other app, such as ${others[0]}`] : []
+    return { kind: 'app', name: app ?? name.split('/')[1] ?? '', notes }
+  }
+  const [lost] = items.filter((item) => !isLasting(item) || isSpared(item.key, name))
   const example = lost && escapeControls(new TextDecoder().decode(lost.key))
   const note = `That leaves out the keys of leases, jobs and apps, such as ${example}`
   return { kind: 'keys', name, notes: lost ? [note] : [] }

@@ -45,7 +45,7 @@ export function undoPrefixOf(name: string): string {
 
 const OBSTACLES: Readonly<Record<NonNullable<DeletePoint['obstacle']>, string>> = {
   off: 'restore points are off',
-  full: 'the disks or the state are full',
+  full: 'the state is full, or too many disks are full or unavailable',
   frequent: 'many deletes have just had one',
 }
 

@@ -26,7 +26,6 @@ export interface Started {
 }
 
 const POLL_MS = 50
-const SQL_ERROR = /\b(D1_\w*ERROR|SQLITE_ERROR)\b/
 
 /** Like `rollout`, for new code. Throws `not-started` if the earlier code is deployed again. */
 export async function rolloutOfCode(
@@ -41,7 +40,7 @@ export async function rolloutOfCode(
   if (!failure) return { hosts, warnings: [], hasFailed: false }
   const { node, error } = failure
   // The usual order is `deploy`, then `d1 migrate`, and a new database allows no other.
-  if (SQL_ERROR.test(error) && (await lacksMigrations(access, plan, record))) {
+  if (await lacksMigrations(access, plan, record)) {
     const warning = `the server does not start before its migrations are applied:\n${error}`
     return { hosts, warnings: [warning], hasFailed: false }
   }
@@ -63,6 +62,11 @@ export async function rolloutOfCode(
   // The earlier code is stored by now, and the server's error matters more than that of this wait.
   await rollout(access, back, signal).catch(() => {})
   const { name, version } = record
+  if (await failureIn(access, back, signal)) {
+    // Neither starts, so the newer code stays for the setting that both may lack.
+    const again = await takeBack(access, { record: back, replaced: record })
+    return { hosts: await rollout(access, again, signal), warnings: [reason], hasFailed: true }
+  }
   throw new CommandError(
     'not-started',
     `version ${version} of ${name} does not start, so the code of version ${back.codeOf} goes on, as version ${back.version}:\n${error}`,
@@ -80,9 +84,10 @@ async function failureIn(
   for (let isPending = true; isPending && performance.now() < endMs; ) {
     isPending = false
     for (const { node, functions } of await hostsOf(access)) {
-      const start = functions?.[name]?.version === version ? functions[name].start : undefined
+      const own = functions?.[name]
+      const start = Number(own?.version) >= version ? own?.start : undefined
       if (start === 'pending') isPending = true
-      else if (start !== undefined) return { node, error: start.error }
+      else if (start !== undefined) return { node, ...start }
     }
     if (isPending) await pause(POLL_MS, null, { signal })
   }
@@ -90,7 +95,10 @@ async function failureIn(
 }
 
 /** Unlike a rollback, it also takes back the flags of the deploy, such as `--port`. */
-function takeBack(access: Access, { record, replaced }: Released): Promise<FunctionRecord> {
+function takeBack(
+  access: Access,
+  { record, replaced }: Pick<Released, 'record' | 'replaced'>,
+): Promise<FunctionRecord> {
   return addVersion(access, record.name, async (present) => {
     requireVersion(present, record.version)
     const { bindings, stopped } = replaced

@@ -342,10 +342,13 @@ export class DeployedFunction {
 
   #checkStart(version: Version, process: Running): void {
     const { bindings, codeOf, version: number } = version.record
-    if (!isServer(bindings.workerd) || codeOf !== number || this.#parts.isDrill) return
+    const isNew = codeOf === number
+    // Neither a new setting nor the earlier code may hide that the server still does not start.
+    const isInDoubt = isNew || this.startCheck?.hasListened === false
+    if (!isServer(bindings.workerd) || !isInDoubt || this.#parts.isDrill) return
     const start = process.startServer?.()
-    if (start)
-      version.startCheck = new StartCheck(start, this.#served !== null, this.#parts.changed)
+    const hasPredecessor = isNew && this.#served !== null
+    if (start) version.startCheck = new StartCheck(start, hasPredecessor, this.#parts.changed)
   }
 
   async #restart(version: Version): Promise<void> {

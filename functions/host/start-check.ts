@@ -17,6 +17,8 @@ const UNKNOWN: ServerStart = { isListening: false, error: null }
 
 export class StartCheck {
   status: FunctionStatus['start'] = 'pending'
+  /** Only the host on which the program ran gets its error, but every host learns this. */
+  hasListened = false
   /** Lets the visitors go on, as when another version is served. */
   release = (): void => {}
   readonly released = new Promise<void>((resolve) => {
@@ -27,6 +29,7 @@ export class StartCheck {
     const late = pause(START_CHECK_MS_MAX, UNKNOWN, { ref: false })
     void Promise.race([start, late]).then(({ isListening, error }) => {
       this.status = error === null ? undefined : { error: error.slice(-ERROR_CHARS_MAX) }
+      this.hasListened = isListening
       changed()
       if (isListening || !hasPredecessor) this.release()
       else setTimeout(this.release, RETURN_MS_MAX).unref()

@@ -91,7 +91,7 @@ export function isPaused(stopped: Stopped | undefined): boolean {
 
 export function stoppedText(name: string, stopped: Stopped): Text {
   if (isPaused(stopped))
-    return advice`${name} is stopped for a vacuum or an import. If that was interrupted: ${onCluster(`functions start ${name}`)}`
+    return advice`${name} is stopped for a vacuum, an import or its removal. If that was interrupted: ${onCluster(`functions start ${name}`)}`
   return stopped.is === 'copy'
     ? advice`${name} is a copy, which runs after: ${onCluster(`functions start ${name}`)}`
     : advice`${name} is being restored. If that was interrupted, finish it with: ${storedCommand(stopped.command)}`

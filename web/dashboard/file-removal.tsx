@@ -7,7 +7,7 @@ import type { Client } from '../../client/client.ts'
 import { listPages } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { pastable } from '../../options/data-flag.ts'
-import { appPartAt, appWarningOf } from '../../protocol/app-storage.ts'
+import { appWarningOf, coversAppState } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX, type BucketInfo, type FileInfo } from '../../protocol/objects.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
 import { problemOf } from './hooks.ts'
@@ -15,7 +15,7 @@ import { problemOf } from './hooks.ts'
 const KEYS_AT_ONCE = 1000
 
 export function undoCommand({ name, appPart }: BucketInfo, prefix: string, point: number): string {
-  return appPart && appPartAt(name, prefix) === 'state'
+  return appPart === 'state' && coversAppState(prefix)
     ? `raft-p2p undo app ${name.slice(APP_BUCKET_PREFIX.length)} --at ${point}`
     : `raft-p2p undo files ${pastable(undoPrefixOf(`${name}/${prefix}`))} --at ${point} --missing-only`
 }

@@ -44,6 +44,8 @@ export class OwnSuccessor {
   readonly #parts: OwnSuccessorParts
   /** The successors that nodes have shown, by node key, and when each was first judged. */
   readonly #sightings = new Map<string, Sighting>()
+  /** The clusters of former members, who have no say even if they never heard of their removal. */
+  readonly #copies = new Set<string>()
   #lookingSinceMs: number | null = null
   #hasLooked = false
   #isReplaced = false
@@ -75,11 +77,13 @@ export class OwnSuccessor {
       this.#sightings.clear()
       return true
     }
+    const removed = replica.raft.log.configuration?.record.removed ?? []
+    for (const { clusterId, storageId } of this.#sightings.values())
+      if (removed.includes(storageId) && this.#copies.size < SIGHTINGS_MAX)
+        this.#copies.add(clusterId)
     for (const [nodeKey, sighting] of this.#sightings) {
       sighting.judgedMs ??= nowMs
-      // A former member has no say any more, even if it has never heard of its removal.
-      if (replica.raft.log.configuration?.record.removed?.includes(sighting.storageId))
-        this.#sightings.delete(nodeKey)
+      if (this.#copies.has(sighting.clusterId)) this.#sightings.delete(nodeKey)
       else if (this.#believes(replica, nodeKey)) return this.#stop(sighting.clusterId)
       if (nowMs > sighting.judgedMs + SIGHTING_MS) this.#sightings.delete(nodeKey)
     }

@@ -146,8 +146,33 @@ test("an app's storage is named, set apart and undone, and strict access guards 
     /of the app shop.*undo app/s,
   )
   assert.equal(await sql('SELECT n FROM t'), [[7], [8]])
-  await undone(['functions', 'remove', 'shop'])
-  assert.equal(await sql('SELECT n FROM t'), [[7], [8]])
+  await n1.raft('files', 'put', album, 'fn-shop/exports/')
+  assert.not.match(await undone(['files', 'rm', '--recursive', 'fn-shop/exports/']), 'app')
+
+  let [acknowledged, isRemoved] = [2, false]
+  const inserting = (async () => {
+    while (!isRemoved)
+      if ((await n1.send(call('sql', 'INSERT INTO t VALUES (9)'), 'shop')).status === 200)
+        acknowledged++
+  })()
+  const { stderr } = await n1.attempt(['functions', 'remove', 'shop'])
+  isRemoved = true
+  await inserting
+  await new Operator().run(`${/raft-p2p undo .*/.exec(stderr)}`)
+  const [[rows]] = await sql('SELECT count(*) FROM t')
+  assert.ok(acknowledged > 2 && rows >= acknowledged, `${rows} of ${acknowledged}`)
+})
+
+test('without --at, the point of a delete hides no other, and has what no other has', async () => {
+  await said('put cfg/a good')
+  for (const year of [2023, 2024]) await said(`files put ${album} family/${year}/`)
+  await said('points take')
+  await said('put cfg/a bad')
+  await said(`files put ${album} family/later/`)
+  for (const name of [2023, 2024, 'later']) await said(`files rm --recursive family/${name}/`)
+  assert.match(await said('undo keys cfg/'), '1 to change')
+  assert.match(await said('undo files family --missing-only'), '4 to bring back')
+  assert.match(await said('undo files family/later/'), '2 to bring back')
 })
 
 test('scripts get a few points, and a person still gets one', async () => {

@@ -52,7 +52,7 @@ for (const [name, damage] of Object.entries(DAMAGES))
     for (const flag of ['', ' --salvage'])
       assert.match(
         await outputOf(`backup restore ${lab.target}${flag} --data ${fresh()}`, 1),
-        /Damaged: photos\/bad\n.*lost 1 chunk/s,
+        /Damaged: photos\/bad\n.*(lost 1 chunk|1 chunk could not be read)/s,
       )
     const [got, exported] = [fresh(), fresh()]
     assert.match(await lab.raft(`backup get T photos/ ${got}`, 1), `photos/bad: ${chunk} is `)
@@ -130,6 +130,25 @@ test('the last whole backup stays, although a read-back could not read its chunk
     [1],
   )
   await lab.raft('files rm photos/lost')
+})
+
+test('a backup with an unreadable chunk displaces no readable one', async () => {
+  await lab.put('photos/new', randomBytes(20_000))
+  await lab.raft('backup run T')
+  const damaged = filesIn(lab.folder).filter(
+    (one) => /^chunks/.test(one) && !filesIn(whole).includes(one),
+  )
+  for (const path of damaged) READ_ERRORS.EIO(join(lab.folder, path))
+  const repository = await Repository.open({ location: lab.folder, key: null })
+  const { removed } = await planPrune(repository, tiersOf('1d:1d'), { isAlone: true, damaged })
+  assert.equal(
+    removed.map(({ id }) => id),
+    [1],
+  )
+  const restored = await outputOf(`backup restore ${lab.target} --data ${fresh()}`, 1)
+  assert.match(restored, /1 chunk could not be read, and may be intact: .*EIO.*backup refill/)
+  assert.not.match(restored, 'has lost')
+  await lab.raft('files rm photos/new')
 })
 
 test('an object that always gives 500 is damaged, but a bucket that does is waited for', async () => {

@@ -1,10 +1,12 @@
 /** The points before deletes push out no others, neither by their number nor by their size. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { defaultPoint } from '../../../backup/undo/default-point.ts'
 import type { Point } from '../../../objects/catalog/records.ts'
 import { fewestOf, type Holding } from '../../../objects/points/holdings.ts'
 import { wantedOf } from '../../../objects/points/retention.ts'
-import { DELETE_REASONS } from '../../../protocol/points.ts'
+import { DELETE_REASONS, type PointInfo } from '../../../protocol/points.ts'
 
 const pointsOf = (...reasons: string[]) =>
   reasons.map((reason, from) => ({ from, stored: { reason, atMs: from } }) as unknown as Point)
@@ -30,6 +32,25 @@ test("a shortage takes the points of scripts' deletes first, except for the late
   const going = (count: number) =>
     fewestOf(points, holdings, ({ bytes }) => bytes >= count).map(({ from }) => from)
   assert.equal([going(1), going(3).sort()], [[1], [0, 1, 2]])
+})
+
+test("an undo defaults to a delete's point only if that has deleted its subject", () => {
+  const chosen = (from: string, ...reasons: string[]) =>
+    defaultPoint(
+      reasons.map((reason, id) => ({ id, reason }) as PointInfo),
+      { kind: 'keys', from },
+    )?.id
+  assert.equal(
+    [
+      chosen('a/b', '', SCRIPT, 'before undo'),
+      chosen('b/', '', SCRIPT),
+      chosen('', '', CONFIRMED),
+      chosen('a/', 'on request', SCRIPT),
+      chosen('', SCRIPT, CONFIRMED),
+      chosen('a/', SCRIPT, ''),
+    ],
+    [1, 0, 0, 0, 0, 1],
+  )
 })
 
 test.run()

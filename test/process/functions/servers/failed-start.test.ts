@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
-import { cleanUp, ROOT } from '../../../support/process/harness.ts'
+import { cleanUp, eventually, ROOT } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import type { ProjectFiles } from '../../../support/project-files.ts'
 import { startNodes } from '../databases/sql-app.ts'
@@ -101,8 +101,9 @@ test('a first deploy that does not start says so, and stays for the setting that
   const { code, stdout, stderr } = await app.attempt(['deploy', server('first', 'up', start)])
   assert.equal([code, stdout.split('\n')[0]], [0, 'stored first, version 1'])
   assert.match(stderr, /the server does not start.*\n.*Error/)
+  await app.raft('deploy', server('first', 'second', start))
   await app.raft('functions', 'set', 'first', 'URL', 'a')
-  assert.is(await app.ask('', 'first'), 'up')
+  assert.is(await app.ask('', 'first'), 'second')
 })
 
 test('a server that needs its migrations is deployed before them', async () => {
@@ -114,6 +115,17 @@ test('a server that needs its migrations is deployed before them', async () => {
   assert.match(stderr, /before its migrations are applied.*no such table.*d1 migrate/s)
   await app.raft('d1', 'migrate', project)
   assert.is(await app.ask('', 'migrated'), 'up')
+})
+
+test('a setting that comes during the start does not hide its failure', async () => {
+  await app.raft('deploy', server('hidden', 'old'))
+  const start = `await env.KV.get('a'); console.log('starting'); await sleep(4000); throw new Error('boom')`
+  const deployed = app.attempt(['deploy', server('hidden', 'new', start)])
+  await eventually('the start', () => `${app.log}${other.log}`.includes('hidden: starting'))
+  await app.raft('functions', 'set', 'hidden', 'A', 'b')
+  const { stdout, stderr } = await deployed
+  assert.match(stderr, /does not start.*boom/s)
+  assert.not.match(stdout, 'deployed')
 })
 
 test('a slow server is deployed, and starts once', async () => {

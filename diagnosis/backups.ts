@@ -89,10 +89,12 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
     ageMs === null
       ? 'There is no whole backup yet.'
       : `The last whole one is ${durationText(ageMs)} old.`
+  // The folder may outlast the member that was to write to it, as a shared volume does. The oldest
+  // nodes tell neither `keep` nor that member, so their silence means nothing.
+  const isOrphaned =
+    where !== '' && runner === undefined && (backup.memberId ?? backup.keep) !== undefined
   const remedies =
-    // A node before 0.6.0 names the removed member instead.
-    backup.isOfRemovedMember ||
-    (where !== '' && backup.memberId !== undefined && runner === undefined)
+    backup.isOfRemovedMember || isOrphaned
       ? [
           step(
             'If that folder still exists, copy or mount it to the same path on a member, and run there',

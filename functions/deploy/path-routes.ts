@@ -2,7 +2,9 @@
 import type { Source } from '../store/source.ts'
 
 const READS_PATH = /\bpathname\b|\bURLPattern\b/
-/** As in `path === '/a'`, `case '/a'`, `app.get('/a', …)` and `new URLPattern({ pathname: '/a' })`. */
+/**
+ * As in `path === '/a'`, `case '/a'`, `app.get('/a', …)` and `new URLPattern({ pathname: '/a' })`.
+ */
 const NAMES_ROUTE =
   /(?:[=!]==?|\bcase|\bpathname:|\.(?:startsWith|get|post|all|route)\()\s*["'`]\/|["'`]\/[^"'`\s]{0,200}["'`]\s*[=!]==/
 

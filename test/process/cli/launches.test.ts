@@ -77,8 +77,9 @@ step('a laptop is told to schedule the new folder on a member', async () => {
   const { leaderUrl } = await site.until('attic', (one) => one.leaderId && !shedIn(one))
   const token = (await site.run('raft-p2p token --role admin --data attic')).trim()
   const screen = await site.run(`raft-p2p status --json --connect ${leaderUrl} --token ${token}`)
-  const anew = findingOf(JSON.parse(screen), 'backup-failed')?.steps.at(-1)
-  assert.match(`${anew?.text}`, 'On a member', screen)
+  const seen: Seen = JSON.parse(screen)
+  const anew = findingOf(seen, 'backup-failed')?.steps.at(-1)
+  assert.match(`${anew?.text}`, 'On a member', JSON.stringify([seen.backup, seen.findings]))
   // The test's members share a machine, so the shell of one of them has a variable.
   await site.run(`RAFT_P2P_DATA=attic HOME=. ${anew?.command?.replace('<target>', 'safe')} --yes`)
   await site.until('attic', (one) => one.backup?.ageMs != null && !findingOf(one, 'backup-failed'))

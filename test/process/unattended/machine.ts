@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
-import { chmodSync, chownSync, copyFileSync, mkdirSync, symlinkSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import * as assert from 'uvu/assert'
 import { Container } from '../../support/process/container.ts'
@@ -20,6 +20,9 @@ const AS = {
 export class Machine extends Container {
   constructor(name: string) {
     const binds = ['/usr', `${ROOT}:/opt/raft-p2p`, `${process.execPath}:/opt/bin/node`]
+    // The folder of a release may be a link to another checkout's.
+    const release = BUILD.cli && realpathSync(join(BUILD.cli, '../../..'))
+    if (release && !release.startsWith(ROOT)) binds.push(release)
     super(
       name,
       temporaryDirectory(),

@@ -41,6 +41,13 @@ async function started(hooks: NodeHooks = {}, data = temporaryDirectory()): Prom
   return node
 }
 
+embedded('it reports that a program runs it, so that no hint offers a command', async () => {
+  const node = await started()
+  assert.equal(await eventually('a report', () => node.status().reports?.[0]?.launch), {
+    by: 'program',
+  })
+})
+
 async function refusalOf(options: object): Promise<string> {
   try {
     nodes.push(await createNode({ ...OPTIONS, data: temporaryDirectory(), ...options }))

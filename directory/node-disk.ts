@@ -5,6 +5,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { AtomicFile } from '../base/files/atomic-file.ts'
+import { DURABLE_WRITES, type FileWriter, writerOf } from '../base/files/file-writer.ts'
 import { mayHashOnThread, sha256Of } from '../base/files/hash-thread.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
@@ -20,13 +21,7 @@ const DIRECTORY_MODE = 0o700
 /** How long to wait for a free file descriptor. Until then the log behaves as on a slow disk. */
 const DESCRIPTOR_MS_MAX = 60_000
 const DESCRIPTOR_PAUSE_MS = 50
-const { O_CREAT, O_DSYNC, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants
-/**
- * On Linux, O_DSYNC makes each write as durable as an fdatasync would, and saves one wake-up of a
- * pool thread and one of the main thread. On macOS the flag leaves the bytes in the drive's cache,
- * so it is not used there.
- */
-const DURABLE_WRITES = process.platform === 'linux' ? O_DSYNC : 0
+const { O_CREAT, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants
 
 type Cause = NodeJS.ErrnoException
 // On success, Node and Bun pass null as the error and Deno passes undefined, so the callbacks here
@@ -110,10 +105,8 @@ export const nodeDisk: HostDisk = {
   },
 
   open(target) {
-    return openFile(
-      guarded('open', target, () => fs.openSync(target, O_RDWR | DURABLE_WRITES)),
-      target,
-    )
+    const fd = guarded('open', target, () => fs.openSync(target, O_RDWR | DURABLE_WRITES))
+    return openFile({ fd, writer: writerOf(fd, target), target })
   },
 
   reader(target) {
@@ -202,14 +195,26 @@ export async function freeBytesAt(target: string): Promise<number | null> {
   }
 }
 
-function openFile(fd: number, target: string): DiskFile {
+/** A file that was opened with DURABLE_WRITES. */
+interface Opened {
+  readonly fd: number
+  readonly writer: FileWriter
+  readonly target: string
+}
+
+function closeFile({ fd, writer }: Opened, done: () => void): void {
+  writer.release()
+  fs.close(fd, () => done())
+}
+
+function openFile(file: Opened): DiskFile {
   return {
-    path: target,
+    path: file.target,
     write(buffers, position, done) {
-      writeDurably({ fd, target }, buffers, position, done)
+      writeDurably(file, buffers, position, done)
     },
     close(done) {
-      fs.close(fd, () => done())
+      closeFile(file, done)
     },
   }
 }
@@ -297,23 +302,24 @@ function allocate(
   const temporary = `${target}.tmp`
   openLater(temporary, O_CREAT | O_TRUNC | O_WRONLY | DURABLE_WRITES, (openFailure, fd) => {
     if (openFailure) return done(storageError('create', temporary, openFailure), null)
+    const draft = { fd, writer: writerOf(fd, temporary), target: temporary }
     const give = (error: StorageError) => {
-      fs.close(fd, () => fs.unlink(temporary, () => done(error, null)))
+      closeFile(draft, () => fs.unlink(temporary, () => done(error, null)))
     }
     try {
       inheritOwner(temporary, fd)
     } catch (cause) {
       return give(storageError('chown', temporary, cause as Cause))
     }
-    fillWithZeros(fd, temporary, content, (fillFailure) => {
+    fillWithZeros(draft, content, (fillFailure) => {
       if (fillFailure !== null) return give(fillFailure)
       fs.fsync(fd, (syncFailure) => {
         if (syncFailure) return give(storageError('fsync', temporary, syncFailure))
         fs.rename(temporary, target, (renameFailure) => {
           if (renameFailure) return give(storageError('rename', target, renameFailure))
           syncDirectoryLater(path.dirname(target), (failure) => {
-            if (failure) return fs.close(fd, () => done(failure, null))
-            done(null, openFile(fd, target))
+            if (failure) return closeFile(draft, () => done(failure, null))
+            done(null, openFile({ ...draft, target }))
           })
         })
       })
@@ -342,16 +348,16 @@ function openLater(
 }
 
 function fillWithZeros(
-  fd: number,
-  target: string,
+  file: Opened,
   { head, sizeBytes, mayFill }: Content,
   done: (error: StorageError | null) => void,
 ): void {
+  const { fd, target } = file
   const resized = (failure: Cause | null): void =>
     done(failure ? storageError('resize', target, failure) : null)
   const zeros = new Uint8Array(ZERO_CHUNK_BYTES)
   const step = (position: number, chunk: Uint8Array) => {
-    writeDurably({ fd, target }, [chunk], position, (error) => {
+    writeDurably(file, [chunk], position, (error) => {
       if (error !== null) return done(error)
       const next = position + chunk.length
       if (next >= sizeBytes) return done(null)
@@ -362,14 +368,13 @@ function fillWithZeros(
   step(0, head)
 }
 
-/** The file must have been opened with DURABLE_WRITES. */
 function writeDurably(
-  { fd, target }: { readonly fd: number; readonly target: string },
+  { fd, writer, target }: Opened,
   buffers: readonly Uint8Array[],
   position: number,
   done: (error: StorageError | null) => void,
 ): void {
-  writeAll(fd, buffers, position, (failure) => {
+  writeAll(writer, buffers, position, (failure) => {
     if (failure) return done(storageError('write', target, failure))
     if (DURABLE_WRITES !== 0) return done(null)
     fs.fdatasync(fd, (cause) => done(cause ? storageError('fdatasync', target, cause) : null))
@@ -381,7 +386,7 @@ function writeDurably(
  * ENOSPC, shows only on the retry.
  */
 function writeAll(
-  fd: number,
+  writer: FileWriter,
   buffers: readonly Uint8Array[],
   position: number,
   done: (failure: Cause | null) => void,
@@ -390,12 +395,10 @@ function writeAll(
     if (failure) return done(failure)
     const rest = without(buffers, count)
     if (rest.length === 0) return done(null)
-    writeAll(fd, rest, position + count, done)
+    writeAll(writer, rest, position + count, done)
   }
-  const [first] = buffers
-  if (first === undefined) setImmediate(done, null)
-  else if (buffers.length === 1) fs.write(fd, first, 0, first.length, position, written)
-  else fs.writev(fd, buffers, position, written)
+  if (buffers.length === 0) setImmediate(done, null)
+  else writer.write(buffers, position, written)
 }
 
 function without(buffers: readonly Uint8Array[], count: number): Uint8Array[] {

@@ -9,7 +9,7 @@ import { nullIfAbsent } from '../../base/files/absent.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
-import { writeAll } from '../../objects/chunks/file-parts.ts'
+import { writeTo } from '../../objects/chunks/file-parts.ts'
 import { CONFIG_FILE, CONFIG_FILES, type Target, UNKNOWN_SIZE } from '../target.ts'
 
 // A target may have many small files, for which `node:fs/promises` takes more CPU time than these.
@@ -55,7 +55,7 @@ export class FolderTarget implements Target {
         if (owner?.uid && process.geteuid?.() === 0)
           for (let one = temporary; one.length >= (made ?? temporary).length; one = dirname(one))
             await lchown(one, owner.uid, owner.gid).catch(() => {})
-        await writeAll(file, parts, 0)
+        await writeTo(file, temporary, [{ at: 0, pieces: parts }])
         await fsync(file).catch(unlessUnsupported)
         await rename(temporary, target).catch(async (error) => {
           if (error.code !== 'EISDIR') throw error

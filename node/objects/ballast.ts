@@ -3,9 +3,10 @@
  * free one, so on a disk that another program has filled, it begins with this room.
  */
 import { randomBytes } from 'node:crypto'
-import { rm, writeFile } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDiskFull } from '../../objects/chunks/chunk-files.ts'
+import { fillFile } from '../../objects/chunks/file-parts.ts'
 
 /** A new pack with the largest record takes about half of this. */
 const BALLAST_BYTES = 512 * 1024
@@ -23,7 +24,7 @@ export class Ballast {
     if (this.#isWritten || roomBytes < 2 * BALLAST_BYTES) return
     this.#isWritten = true
     // Zeros would take no room on a disk that compresses.
-    await writeFile(this.#path, randomBytes(BALLAST_BYTES), { mode: 0o600 }).catch((error) =>
+    await fillFile(this.#path, [randomBytes(BALLAST_BYTES)]).catch((error) =>
       isDiskFull(error) ? this.drop() : undefined,
     )
   }

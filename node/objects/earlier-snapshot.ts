@@ -88,7 +88,7 @@ async function stored(directory: string, source: Source, signal: AbortSignal): P
     signal.throwIfAborted()
     hash.update(batch.since(0))
     sizeBytes += batch.length
-    await file.writeFile(batch.since(0))
+    await file.append(batch.since(0))
     await file.datasync()
     batch = new ByteWriter(batch.room)
   }

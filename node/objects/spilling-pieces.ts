@@ -5,7 +5,9 @@
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { writerOf } from '../../base/files/file-writer.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { writeAll } from '../../objects/chunks/file-parts.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 
 /** The file is synced in steps, because one large writeback would delay the log's syncs. */
@@ -16,7 +18,7 @@ export class SpillingPieces {
   readonly #order = new Semaphore(1)
   /** The reader gets a copy, because a spill reuses the source's buffer at any time. */
   #buffer = new Uint8Array(0)
-  #spilled: { readonly file: FileHandle; readonly sizes: number[]; offset: number } | null = null
+  #spilled: { readonly file: NamelessFile; readonly sizes: number[]; offset: number } | null = null
   #failure: Error | null = null
 
   constructor(pieces: Iterator<Uint8Array>) {
@@ -62,11 +64,11 @@ export class SpillingPieces {
     for (let next = this.#pieces.next(); !next.done; next = this.#pieces.next()) {
       sizes.push(next.value.length)
       if (batch.raw(next.value).length < WRITE_BYTES) continue
-      await file.writeFile(batch.since(0))
+      await file.append(batch.since(0))
       await file.datasync()
       batch = new ByteWriter(batch.room)
     }
-    await file.writeFile(batch.since(0))
+    await file.append(batch.since(0))
   }
 
   #room(size: number): Uint8Array {
@@ -75,10 +77,32 @@ export class SpillingPieces {
   }
 }
 
+interface NamelessFile extends Pick<FileHandle, 'read' | 'datasync' | 'close'> {
+  append(bytes: Uint8Array): Promise<void>
+}
+
 /** The file loses its name before it gets data, so a crash leaves none behind. */
-export async function openNameless(directory: string): Promise<FileHandle> {
+export async function openNameless(directory: string): Promise<NamelessFile> {
   const path = join(directory, `state-${randomUUID()}.tmp`)
   const file = await open(path, 'wx+', 0o600)
-  await rm(path).catch((error) => file.close().then(() => Promise.reject(error)))
-  return file
+  const writer = writerOf(file.fd, path)
+  let [size, appended] = [0, Promise.resolve()]
+  let closed: Promise<void> | undefined
+  // Another file may get the descriptor's number, so no write may outlast it or follow its end.
+  const close = (): Promise<void> => {
+    closed ??= appended.catch(() => {}).then(() => file.close().finally(writer.release))
+    return closed
+  }
+  await rm(path).catch((error) => close().then(() => Promise.reject(error)))
+  return {
+    read: file.read.bind(file),
+    datasync: () => file.datasync(),
+    close,
+    async append(bytes) {
+      if (closed) throw new Error('the file is closed')
+      appended = writeAll(writer, [bytes], size)
+      size += bytes.length
+      await appended
+    },
+  }
 }

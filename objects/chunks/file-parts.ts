@@ -3,9 +3,10 @@
  * no write goes to a deleted file.
  */
 import fs from 'node:fs'
+import { DURABLE_WRITES, type FileWriter, writerOf } from '../../base/files/file-writer.ts'
 import type { ByteRange, FileEdit, Pieces } from '../host.ts'
 
-const { O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_WRONLY } = fs.constants
+const { O_CREAT, O_EXCL, O_RDONLY, O_TRUNC, O_WRONLY } = fs.constants
 /** This is within the system's limit on the pieces of one write. */
 const PIECES_MAX = 512
 
@@ -23,11 +24,10 @@ export function readPart(path: string, { start, end }: ByteRange): Promise<Buffe
 
 /** Resolves when the change is synced. */
 export function editFile(path: string, { length, writes }: FileEdit): Promise<void> {
-  // The flag saves a call, but on macOS it leaves the bytes in the drive's cache.
-  const syncsItself = process.platform === 'linux' && writes.length === 1 && length === undefined
-  return withFile(path, O_WRONLY | (syncsItself ? O_DSYNC : 0), async (file) => {
+  const syncsItself = DURABLE_WRITES !== 0 && writes.length === 1 && length === undefined
+  return withFile(path, O_WRONLY | (syncsItself ? DURABLE_WRITES : 0), async (file) => {
     if (length !== undefined) await call((done) => fs.ftruncate(file, length, done))
-    for (const { at, pieces } of writes) await writeAll(file, pieces, at)
+    await writeTo(file, path, writes)
     if (!syncsItself) await call((done) => fs.fdatasync(file, done))
   })
 }
@@ -35,20 +35,41 @@ export function editFile(path: string, { length, writes }: FileEdit): Promise<vo
 /** Resolves when the new file is synced, but not its name. */
 export function createFile(path: string, pieces: Pieces): Promise<void> {
   return withFile(path, O_WRONLY | O_CREAT | O_EXCL, async (file) => {
-    await writeAll(file, pieces, 0)
+    await writeTo(file, path, [{ at: 0, pieces }])
     await call((done) => fs.fsync(file, done))
   })
+}
+
+/** Creates or overwrites the file, and does not sync it. */
+export function fillFile(path: string, pieces: Pieces): Promise<void> {
+  return withFile(path, O_WRONLY | O_CREAT | O_TRUNC, (file) =>
+    writeTo(file, path, [{ at: 0, pieces }]),
+  )
 }
 
 export function sizeOf(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0)
 }
 
-export async function writeAll(file: number, pieces: Pieces, start: number): Promise<void> {
+/** `path` must still name the open `file`. */
+export async function writeTo(
+  file: number,
+  path: string,
+  writes: FileEdit['writes'],
+): Promise<void> {
+  const writer = writerOf(file, path)
+  try {
+    for (const { at, pieces } of writes) await writeAll(writer, pieces, at)
+  } finally {
+    writer.release()
+  }
+}
+
+export async function writeAll(writer: FileWriter, pieces: Pieces, start: number): Promise<void> {
   const left = pieces.filter(({ length }) => length > 0)
   for (let at = start; left.length > 0; ) {
     const some = left.splice(0, PIECES_MAX)
-    const count = await call<number>((done) => fs.writev(file, some, at, done))
+    const count = await call<number>((done) => writer.write(some, at, done))
     if (count === 0) throw new Error('ENOSPC: the disk has taken no byte of a write')
     if (count < sizeOf(some)) left.unshift(Buffer.concat(some).subarray(count))
     at += count

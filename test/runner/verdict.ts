@@ -14,11 +14,11 @@ import type { Finished } from './run-file.ts'
  */
 export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(network namespaces|namespaces of process ids): not permitted here$/,
-  /^(tmpfs mount|loop devices|memory cgroups): not permitted here$/,
+  /^(tmpfs mount|loop devices|memory cgroups|tracing): not permitted here$/,
   /^nftables with NAT is not available here$/,
   /^Prometheus is not installed here$/,
   /^python3 is not installed here$/,
-  /^ps is not installed here$/,
+  /^(ps|strace) is not installed here$/,
   /^wrk is not installed here$/,
   /^(zsh|fish) is not installed here$/,
   /^(nginx|caddy|javac) is not installed here$/,

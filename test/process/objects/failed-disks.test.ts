@@ -76,18 +76,19 @@ onLoops('a read-only and a dead disk are named, replaced by other copies, and us
   }),
 )
 
-test('downloads pass a read that hangs, and the node can be stopped', async () => {
-  const cluster = await DiskCluster.of([{}, {}, {}])
-  await cluster.putMany(10)
-  await cluster.settled()
-  for (const path of new Set(chunkFilesOf(cluster.n(1)).map(fileOf))) {
-    rmSync(path)
-    execFileSync('mkfifo', [path])
-  }
-  await cluster.readAll()
-  await showsFault(cluster, /objects-disk-failed: n1 .*has not answered/)
-  await cluster.n(1).stop()
-})
+for (const runtime of ['node', 'bun', 'deno'] as const)
+  test(`downloads pass a read that hangs, and the node can be stopped, on ${runtime}`, async () => {
+    const cluster = await DiskCluster.of([{ runtime }, {}, {}])
+    await cluster.putMany(10)
+    await cluster.settled()
+    for (const path of new Set(chunkFilesOf(cluster.n(1)).map(fileOf))) {
+      rmSync(path)
+      execFileSync('mkfifo', [path])
+    }
+    await cluster.readAll()
+    await showsFault(cluster, /objects-disk-failed: n1 .*has not answered/)
+    await cluster.n(1).stop()
+  })
 
 for (const [name, options] of Object.entries({
   node: {},

@@ -5,7 +5,6 @@
 import { delimiter, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HEAD_BYTES_MAX } from './http-server.ts'
-import { NOT_ON_BUN } from './store/record.ts'
 
 /**
  * The variables that name files of trusted certificate authorities. The runtime reads those files
@@ -14,6 +13,15 @@ import { NOT_ON_BUN } from './store/record.ts'
 const TRUST_PATHS = ['NODE_EXTRA_CA_CERTS', 'DENO_CERT', 'SSL_CERT_FILE']
 const TRUST_SETTINGS = ['NODE_USE_SYSTEM_CA', 'DENO_TLS_CA_STORE']
 const TRUST_FLAGS = ['--use-openssl-ca', '--use-system-ca']
+
+/** The refusal to run an app on the built-in engine on Bun. */
+export class CannotConfine extends Error {
+  constructor() {
+    super(
+      'the built-in engine must confine it, but Bun cannot. Add --engine workerd to deploy or dev, or use Node or Deno, or accept the risk with --functions-unconfined on the node (--unconfined for dev and serve)',
+    )
+  }
+}
 
 /**
  * Returns the command that starts the process. Throws on Bun, which has no permission model, unless
@@ -46,7 +54,7 @@ export function childEnvironment(): NodeJS.ProcessEnv {
 
 function runtimeFlags(child: string, unconfined: boolean, heapMb: number): string[] {
   if ('Bun' in globalThis) {
-    if (!unconfined) throw new Error(NOT_ON_BUN)
+    if (!unconfined) throw new CannotConfine()
     // Without `--no-install`, Bun would download a package that an import names.
     return ['--no-install', '--no-env-file']
   }

@@ -474,7 +474,7 @@ const OPTIONS = {
   functionsUnconfined: {
     flag: 'functions-unconfined',
     ...SWITCH,
-    help: 'run functions on Bun, where they can read and write files and start processes',
+    help: 'on Bun: run apps of the built-in engine, although they can read and write files and start processes',
   },
   topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
   /**

@@ -48,7 +48,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
     flags: {
       'port N': 'serve it at this port of 127.0.0.1; 0: any (default: 8787 or a free port)',
       ...PROJECT,
-      unconfined: 'on Bun: run it with access to files and processes',
+      unconfined: 'on Bun: let the built-in engine run it, with access to files and processes',
       'log-level LEVEL': COMMON['log-level LEVEL'] as string,
     },
     load: async () => (await import('./dev.ts')).dev,

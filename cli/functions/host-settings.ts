@@ -3,7 +3,6 @@
  */
 import { networkOf } from '../../functions/caller.ts'
 import type { FunctionSettings } from '../../functions/host/deployed-function.ts'
-import { NOT_ON_BUN } from '../../functions/store/record.ts'
 import { UsageError } from '../command.ts'
 
 interface Given {
@@ -20,9 +19,6 @@ export function hostSettings(
   { proxies, idleMs, unconfined }: Given,
   prefix: string,
 ): Pick<FunctionSettings, 'trustedProxies' | 'idleMs' | 'unconfined'> {
-  if ('Bun' in globalThis && !unconfined) {
-    throw new UsageError(`${NOT_ON_BUN}, or accept that with ${prefix}unconfined`)
-  }
   const trustedProxies = proxies.map((text) => {
     const network = networkOf(text)
     if (network !== null) return network

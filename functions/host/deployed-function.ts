@@ -12,6 +12,7 @@ import { plain } from '../../base/pure/advice.ts'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
 import { callerOf, peerOf, type Trust } from '../caller.ts'
+import { CannotConfine } from '../child-command.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { RequestMeter } from '../request-meter.ts'
 import { RestartDelay } from '../restart-delay.ts'
@@ -44,7 +45,10 @@ export interface FunctionSettings {
   readonly idleMs?: number
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies?: readonly string[]
-  /** Lets functions run on Bun, which cannot restrict their access to files and processes. */
+  /**
+   * Lets the built-in engine run apps on Bun, which cannot restrict their access to files and
+   * processes.
+   */
   readonly unconfined?: boolean
 }
 
@@ -111,7 +115,8 @@ const REASON_CHARS_MAX = 2000
 /** After the comma, a system error names its call and its path, which the status leaves out. */
 function machineFaultOf(error: Error): string | null {
   const [line = ''] = error.message.slice(0, REASON_CHARS_MAX).split('\n')
-  return error instanceof WorkingFilesError ? line : (/^E[A-Z]+: [^,]*/.exec(line)?.[0] ?? null)
+  if (error instanceof WorkingFilesError || error instanceof CannotConfine) return line
+  return /^E[A-Z]+: [^,]*/.exec(line)?.[0] ?? null
 }
 
 export class DeployedFunction {

@@ -139,13 +139,11 @@ export interface FunctionRecord {
   readonly stopped?: Stopped | undefined
 }
 
-/** The prefix of all keys that belong to functions. */
 /**
  * The most code that a record holds inline. It leaves room for the other fields in a value of 1
  * MiB.
  */
 export const CODE_BYTES_MAX = 900_000
-export const NOT_ON_BUN = 'Bun cannot limit what a function may do: use Node or Deno'
 export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
 /**
  * A host of 0.1.0 knows no bundles, bindings or multiple crons. For a function version that uses

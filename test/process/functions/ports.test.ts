@@ -319,14 +319,11 @@ ports('colours are left out of the log', async () => {
   await host.node.running.waitForEvent('functions', ({ text }) => text === 'loud: status 200')
 })
 
-ports('a node does not start with a malformed proxy, or on Bun without the flag', async () => {
+ports('a node does not start with a malformed proxy', async () => {
   const start = ['join', TOPIC, '--listen', '127.0.0.1:0', '--functions', '127.0.0.1:0']
   const proxy = await raft([...start, '--functions-trust-proxy', '10.0.0.0/33'])
   assert.is(proxy.code, 2)
   assert.match(proxy.stderr, /--functions-trust-proxy takes .+10.0.0.0\/33/)
-  const bun = await raft(start, { runtime: 'bun' })
-  assert.is(bun.code, 2)
-  assert.match(bun.stderr, '--functions-unconfined')
 })
 
 const onLinux = process.platform === 'linux' ? ports : ports.skip

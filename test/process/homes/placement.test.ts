@@ -74,9 +74,8 @@ type Started = Awaited<ReturnType<typeof start>>
 
 /** Only n2 trusts the headers of a proxy. */
 function startOn(runtime: RuntimeName): Promise<Started> {
-  const args = runtime === 'bun' ? ['--functions-unconfined'] : []
-  const trusting = { runtime, args: [...args, '--functions-trust-proxy', '127.0.0.1'] }
-  return start([{ runtime, args }, trusting, { runtime, args }])
+  const trusting = { runtime, args: ['--functions-trust-proxy', '127.0.0.1'] }
+  return start([{ runtime }, trusting, { runtime }])
 }
 
 /** Sends a request for each path, and returns the numbers of the nodes that have run them. */

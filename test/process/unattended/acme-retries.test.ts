@@ -56,7 +56,7 @@ async function start(rule: Rule, build: object = BUILD, env = {}) {
     {
       ...build,
       env: { ...pebble.env, ...env },
-      args: ['--https', '127.0.0.1:443', '--functions-unconfined'],
+      args: ['--https', '127.0.0.1:443'],
     },
   ])
   return { ...pebble, app: app as AppNode }

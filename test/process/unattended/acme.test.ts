@@ -28,7 +28,7 @@ async function start(count: number, validSeconds = 90 * 86_400, runtime: Runtime
     Array.from({ length: count }, (_, at) => ({
       runtime,
       env: pebble.env,
-      args: ['--https', `${addressOf(at)}:443`, '--functions-unconfined'],
+      args: ['--https', `${addressOf(at)}:443`],
     })),
   )
   const first = apps[0] as AppNode

@@ -33,7 +33,7 @@ async function start(count: number, validSeconds = 86_400, more: NodeOptions = {
       ...more,
       prefix: dns.prefix,
       env: { ...env, RAFT_P2P_DNS_HOOK: at === 0 ? dns.hook : '' },
-      args: `--name n${at + 1} --https 127.0.0.${at + 1}:8443 --http-port 0 --dns-timeout 8s --functions-unconfined`.split(
+      args: `--name n${at + 1} --https 127.0.0.${at + 1}:8443 --http-port 0 --dns-timeout 8s`.split(
         ' ',
       ),
     })),

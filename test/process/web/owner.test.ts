@@ -35,10 +35,7 @@ function deploy(word: string): Promise<string> {
 }
 
 test.before(async () => {
-  cluster = await startNamed(
-    ['--election', '3s'],
-    ['--functions', '127.0.0.1:0', '--functions-unconfined'],
-  )
+  cluster = await startNamed(['--election', '3s'], ['--functions', '127.0.0.1:0'])
   url = `${await cluster.nodes[0]?.url()}`
   const token = await cluster.run('token', '--role', 'admin')
   db = await connect(url, { token })

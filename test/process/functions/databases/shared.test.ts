@@ -24,11 +24,7 @@ const isApart = async (name: string) =>
   assert.match((await app.send(NOTES, name)).text, 'no such table')
 
 test.before(async () => {
-  apps = await startNodes(
-    {},
-    { runtime: 'bun', args: ['--functions-unconfined'] },
-    { runtime: 'deno' },
-  )
+  apps = await startNodes({}, { runtime: 'bun' }, { runtime: 'deno' })
   app = apps[0]
   await app.raft('deploy', site)
   await app.raft('d1', 'execute', 'main', 'CREATE TABLE notes (text)')

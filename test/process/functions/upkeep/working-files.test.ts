@@ -28,7 +28,7 @@ test.before(async () => {
   const start = async (runtime: 'node' | 'bun' | 'deno') => {
     // The path is too long for the address of a socket.
     const data = join(temporaryDirectory(), 'deep'.repeat(25))
-    const args = ['--functions-unconfined', '--functions-idle', '0']
+    const args = ['--functions-idle', '0']
     const env = { TMPDIR, RAFT_P2P_DHT: 'off', RAFT_P2P_BOOTSTRAP: undefined }
     const [app] = (await startApps([{ runtime, data, args, env }])) as [AppNode]
     await app.raft('deploy', STATEFUL_APP)

@@ -72,10 +72,7 @@ function placeOf({ etc, env }: Machine): { prefix: string[]; env: NodeJS.Process
 }
 
 async function answerOn(machine: Machine, runtime: RuntimeName = 'node'): Promise<string> {
-  const args = runtime === 'bun' ? ['--functions-unconfined'] : []
-  const [app] = (await startApps([{ machine: home, runtime, args, ...placeOf(machine) }])) as [
-    AppNode,
-  ]
+  const [app] = (await startApps([{ machine: home, runtime, ...placeOf(machine) }])) as [AppNode]
   try {
     await app.raft('deploy', projectOf('secure', CODE, D1))
     return await app.ask('', 'secure')

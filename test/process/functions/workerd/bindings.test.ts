@@ -159,9 +159,7 @@ const has = (key: string, value: string) =>
 test.before(async () => {
   const runtime = process.env.HOST_RUNTIME as 'bun' | 'deno' | undefined
   app = (
-    await startApps([
-      { runtime: runtime ?? 'node', args: [...QUICK_ELECTIONS, '--functions-unconfined'] },
-    ])
+    await startApps([{ runtime: runtime ?? 'node', args: [...QUICK_ELECTIONS] }])
   )[0] as AppNode
   url = await app.node.url()
   await app.attempt(['functions', 'secret', 'app', 'RAW', '--bytes'], RAW)

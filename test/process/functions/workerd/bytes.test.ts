@@ -63,7 +63,7 @@ test.after.each(cleanUp)
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   test(`on ${runtime}, concurrent answers of all sizes arrive whole, and odd ones do not disturb the next`, async () => {
-    const [app] = (await startApps([{ runtime, args: ['--functions-unconfined'] }])) as [AppNode]
+    const [app] = (await startApps([{ runtime }])) as [AppNode]
     await app.raft('deploy', projectOf('bytes', APP))
     const checkBody = async (asked: (typeof bodies)[0]) => {
       const expected = Buffer.alloc(asked.size).map((_, at) => (at + asked.size) % 251)

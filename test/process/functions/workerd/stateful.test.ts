@@ -29,7 +29,7 @@ test.before(async () => {
   const tls = ['--tls-cert', fileWith(cert), '--tls-key', fileWith(key)]
   apps = await startApps([
     { args: [...tls, '--s3', '127.0.0.1:0'] },
-    { runtime: 'bun', args: [...tls, '--functions-unconfined'] },
+    { runtime: 'bun', args: tls },
     { runtime: 'deno', args: tls },
   ])
   first = apps[0] as AppNode

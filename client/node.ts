@@ -3,6 +3,7 @@
  * credentials that a program omits come from the environment and from the user's local nodes, as on
  * the command line.
  */
+import './ws-on-deno.ts'
 import { checkOptions } from '../base/options/check.ts'
 import type { Client } from './client.ts'
 import { CONNECT_IN_NODE, type ConnectOptions, connectTo } from './connect-to.ts'

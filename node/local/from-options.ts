@@ -10,6 +10,7 @@ import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
 import type { Log } from '../../options/log.ts'
 import { bufferShareOf } from '../../options/memory.ts'
 import { parseTopic } from '../../options/topic.ts'
+import { whyRealWsIsMissing } from '../../protocol/secure/real-ws.ts'
 import { connectionSlots } from '../gateway/descriptors.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../gateway/limits.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
@@ -55,7 +56,8 @@ export function foundingOptions(
  */
 export function mayPunch(options: NodeOptions, log: Log): boolean {
   if (!options.punch || isLoopback(options.listen.host)) return false
-  const detail = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null
+  const refusal = parseTopic(options.topic).isPhrase ? whyPhraseMayNotPunch(options) : null
+  const detail = refusal ?? whyRealWsIsMissing()
   if (detail !== null) log('warn', 'discovery.warning', plainFields({ code: 'punch-off', detail }))
   return detail === null
 }

@@ -8,3 +8,9 @@ declare module 'dht-rpc'
 declare module 'hyperdht'
 declare module 'hyperswarm'
 declare module 'proxy-from-env'
+
+/** Bundlers take the package's name for its ES module, which has no default export. */
+declare module 'hash-wasm/dist/index.umd.js' {
+  import * as hashWasm from 'hash-wasm'
+  export default hashWasm
+}

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
-import hashWasm from 'hash-wasm'
+import hashWasm from 'hash-wasm/dist/index.umd.js'
 import type { Checksum, Part, UploadSummary } from '../catalog/records.ts'
 import { invalid } from '../errors.ts'
 import type { AnswerHeaders } from './request.ts'

@@ -107,7 +107,10 @@ export function libraryPage(source: Source): Page {
 function targetFiles(): string[] {
   const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
   const found = JSON.stringify(exports).matchAll(/\.\/dist\/(?:cjs\/)?([\w/-]+)\.js/g)
-  return [...new Set([...found].map(([, path]) => `${path}.ts`))]
+  // The entries for Bun only pass on those for Node.
+  return [...new Set([...found].map(([, path]) => `${path}.ts`))].filter(
+    (path) => !path.startsWith('bun/'),
+  )
 }
 
 function linkTo(heading: string): string {

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
+import { embedded } from '../../../base/embedded.ts'
 import type { Exchange } from './wire/exchange.ts'
 
 interface Page {
@@ -33,7 +34,9 @@ export async function sendDashboard(exchange: Exchange): Promise<void> {
 }
 
 async function readPage(): Promise<Page> {
-  const body = await readFile(new URL('../../../web/dashboard.html', import.meta.url))
+  const body = embedded.dashboard
+    ? Buffer.from(await embedded.dashboard())
+    : await readFile(new URL('../../../web/dashboard.html', import.meta.url))
   const headers = {
     'content-type': 'text/html; charset=utf-8',
     'content-security-policy': policyFor(body.toString()),

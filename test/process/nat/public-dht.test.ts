@@ -1,11 +1,6 @@
 // long
 // timeout: 400 s
-/**
- * The public settings against a large, slow DHT of our own (large-dht.cjs). A preloaded script puts
- * that DHT into HyperDHT's list of bootstrap nodes, and only then sets RAFT_P2P_DHT to public. So
- * no process learns a public address, and the lab has no route out either.
- */
-import { execFileSync } from 'node:child_process'
+/** The public settings against a DHT of our own that is in a bad state (large-dht.ts). */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -15,19 +10,10 @@ import {
   DEADLINE_MS,
   eventually,
   type NodeProcess,
-  ROOT,
-  Running,
-  runtimeCommand,
-  TOPIC,
 } from '../../support/process/harness.ts'
-import {
-  createNatLab,
-  type NatHost,
-  type NatLab,
-  natLabAllowed,
-} from '../../support/process/nat-lab.ts'
+import { type NatHost, natLabAllowed } from '../../support/process/nat-lab.ts'
 import { story } from '../../support/story.ts'
-import { TESTED_BUILD } from './traffic.ts'
+import { createLargeDht, type LargeDht } from './large-dht.ts'
 
 const step = story(natLabAllowed() ? test : test.skip)
 /** Lets dht-rpc count its 20 minutes of stability within one tick. */
@@ -38,37 +24,21 @@ const AGED = `const { prototype } = load('dht-rpc')
     if (this.bootstrapped) console.error('{"event":"dht.aged"}')
     tick.call(this)
   }`
-let lab: NatLab
-let dht: Running
-let bootstrap: string
+let dht: LargeDht
 let nodes: NodeProcess[]
 
 test.after(async () => {
-  await lab?.close()
+  await dht?.lab.close()
   await cleanUp()
 })
 
-function publicEnv(more = ''): NodeJS.ProcessEnv {
-  const script = `import { createRequire } from 'node:module'
-    const load = createRequire(process.argv[1])
-    load('hyperdht').BOOTSTRAP.splice(0, Infinity, ...${JSON.stringify(bootstrap.split(','))})
-    process.env.RAFT_P2P_DHT = 'public'
-    ${more}`
-  return { NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(script)}` }
-}
-
 function start(index: number, expect: number, script = ''): NodeProcess {
-  const args = ['--dht', 'public', '--no-lan', '--allow-phrase', '--expect', `${expect}`]
-  return (lab.hosts[index] as NatHost).start({ ...TESTED_BUILD, args, env: publicEnv(script) })
+  return dht.start(dht.lab.hosts[index] as NatHost, expect, script)
 }
 
 step('two homes form a cluster', async () => {
-  lab = await createNatLab(['keep', 'keep', 'keep', 'open'], 1)
-  const [ip = '', ...inside] = lab.internetPrefix
-  assert.match(String(execFileSync(ip, [...inside, 'ip', 'route'])), /^10\.78\.0\.0\/24 .*\n$/)
-  const command = [...lab.internetPrefix, process.execPath, 'test/process/nat/large-dht.cjs']
-  dht = new Running({ command, cwd: ROOT, stdin: true })
-  bootstrap = await eventually('the DHT', () => /^10\.78\S+(?=\n)/.exec(dht.stdout)?.[0])
+  const state = { size: 200, deadEach: 4, deadBootstrap: 2, loss: 0.05, rttMs: [100, 500] } as const
+  dht = await createLargeDht(['keep', 'keep', 'keep', 'open'], state)
   const startMs = performance.now()
   nodes = [start(0, 2), start(1, 2)]
   for (const { running } of nodes) await running.waitForEvent('link.up')
@@ -78,25 +48,20 @@ step('two homes form a cluster', async () => {
 
 step('a client in a third home finds it', async () => {
   const startMs = performance.now()
-  const cli =
-    TESTED_BUILD.cli === undefined ? runtimeCommand('node') : [process.execPath, TESTED_BUILD.cli]
-  const put = (lab.hosts[2] as NatHost).run(
-    [...cli, 'put', 'a', '1', '--topic', TOPIC],
-    publicEnv(),
-  )
+  const put = dht.command(dht.lab.hosts[2] as NatHost, ['put', 'a', '1'])
   assert.is((await put.ended()).code, 0, put.tail())
   console.log(`written after ${Math.round(performance.now() - startMs)} ms`)
 })
 
 step('a server with --expect 1 joins, although its lookup outlasts the wait of F9', async () => {
-  const server = lab.hosts[3] as NatHost
-  dht.write(`${server.address} 5500\n`)
+  const server = dht.lab.hosts[3] as NatHost
+  await dht.delay(server, 5500)
   const node = start(3, 1, AGED)
   nodes.push(node)
   // The slow phase is the fault, and ends after two hops of the lookup.
   await node.running.waitForEvent('node.listening')
   await sleep(13_000)
-  dht.write(`${server.address} 50\n`)
+  await dht.delay(server, 50)
   const { event } = await eventually(
     'a cluster',
     () => node.running.events.find(({ event }) => /^cluster\.(joined|founded)/.test(`${event}`)),
@@ -113,11 +78,11 @@ step('a reachable server does not become a storage node', async () => {
     'four ticks',
     () => node.running.events.filter(({ event }) => event === 'dht.aged').length >= 4,
   )
-  assert.not.match(dht.stdout, 'stores')
+  assert.not.ok((await dht.traffic(dht.lab.hosts[3] as NatHost)).isStoring)
 })
 
 step('an offline machine founds its cluster, and says that the DHT does not answer', async () => {
-  lab.hosts[2]?.cut()
+  dht.lab.hosts[2]?.cut()
   const { running } = start(2, 1)
   await running.waitForEvent('cluster.founded')
   const { detail } = await running.waitForEvent('discovery.warning')

@@ -129,13 +129,17 @@ export function natLabAllowed(): boolean {
 
 /**
  * At most 49 hosts and 9 DHT nodes. Hole punching needs three DHT nodes to tell the kind of a
- * router.
+ * router. `network` is the first three bytes of the internet's addresses.
  */
-export async function createNatLab(kinds: readonly NatKind[], dhtNodes = 5): Promise<NatLab> {
-  const site = new Site()
+export async function createNatLab(
+  kinds: readonly NatKind[],
+  dhtNodes = 5,
+  network = '10.78.0',
+): Promise<NatLab> {
+  const site = new Site(network)
   try {
     const internet = site.namespace('net')
-    const dhtHosts = Array.from({ length: dhtNodes }, (_, i) => `10.78.0.${i + 1}`)
+    const dhtHosts = Array.from({ length: dhtNodes }, (_, i) => `${network}.${i + 1}`)
     // A bridge otherwise takes the address of its lowest port, which changes when a line is added.
     ip(internet, 'link add br0 address 02:00:00:00:00:01 type bridge', 'link set br0 up')
     ip(internet, ...dhtHosts.map((host) => `addr add ${host}/24 dev br0`))
@@ -158,6 +162,7 @@ export async function createNatLab(kinds: readonly NatKind[], dhtNodes = 5): Pro
 /** All that one lab has made, so that it can be removed, also when a test fails. */
 class Site {
   readonly processes: (() => Running | ChildProcess)[] = []
+  readonly network: string
   bootstrap = ''
   readonly #name = `rp${process.pid}-nat${labs++}`
   readonly #namespaces: string[] = []
@@ -170,7 +175,8 @@ class Site {
     for (const name of this.#namespaces.splice(0)) spawnSync('ip', ['netns', 'del', name])
   }
 
-  constructor() {
+  constructor(network: string) {
+    this.network = network
     process.once('exit', this.#remove)
   }
 
@@ -198,7 +204,7 @@ function addHost(site: Site, internet: string, kind: NatKind, index: number): Na
   const line = `v${index}`
   const device = kind === 'open' ? 'eth0' : 'wan'
   let last = 101 + index
-  const outside = (): string => `10.78.0.${last}`
+  const outside = (): string => `${site.network}.${last}`
   plug({ namespace: internet, bridge: 'br0', port: line }, edge, device, outside())
   let machines = 0
   const addMachine = (): NatMachine => {

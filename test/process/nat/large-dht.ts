@@ -1,0 +1,122 @@
+/**
+ * A NAT lab with a stand-in for the public DHT (large-dht.cjs). A preloaded script puts the stand-in
+ * into HyperDHT's list of bootstrap nodes, and only then sets RAFT_P2P_DHT to public. So no process
+ * learns an address of the real one, and the lab has no route out either.
+ */
+import { execFileSync } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import {
+  type NodeProcess,
+  ROOT,
+  Running,
+  runtimeCommand,
+  TOPIC,
+} from '../../support/process/harness.ts'
+import {
+  createNatLab,
+  type NatHost,
+  type NatKind,
+  type NatLab,
+} from '../../support/process/nat-lab.ts'
+import { TESTED_BUILD } from './traffic.ts'
+
+/** A retired range that belongs to no host. HyperDHT and the product take it for public. */
+const NETWORK = '192.88.99'
+/** The DHT's nodes share these many addresses, because the kernel's ARP table is small. */
+const ADDRESSES = 20
+
+export interface DhtState {
+  readonly size: number
+  /** One node in this many is dead. */
+  readonly deadEach: number
+  /** How many of the three bootstrap nodes are dead. */
+  readonly deadBootstrap: number
+  /** The share of the packets that is lost, in each direction. */
+  readonly loss: number
+  /** The round trips to the nearest and the farthest node. */
+  readonly rttMs: readonly [number, number]
+}
+
+const USUAL: DhtState = { size: 1000, deadEach: 10, deadBootstrap: 0, loss: 0, rttMs: [20, 400] }
+
+type Command = 'handshake' | 'punch' | 'findPeer' | 'lookup' | 'announce' | 'unannounce'
+
+/** What has passed between one outside address and the DHT so far. */
+export interface Traffic {
+  /** Of both directions, with the IP and UDP headers. */
+  readonly bytes: number
+  readonly packets: number
+  /** The requests that living nodes have received. */
+  readonly requests: Readonly<Record<Command, number>>
+  /** Whether it has offered itself as a storage node. */
+  readonly isStoring: boolean
+}
+
+export interface LargeDht {
+  readonly lab: NatLab
+  /** The bootstrap nodes, as `host:port`. */
+  readonly bootstrap: readonly string[]
+  /** Starts a node with the public DHT's settings. `script` runs before it, and may call `load`. */
+  start(host: NatHost, expect: number, script?: string): NodeProcess
+  /** Runs a command with the topic and the public DHT's settings. */
+  command(host: NatHost, words: readonly string[]): Running
+  traffic(host: NatHost): Promise<Traffic>
+  /** How many DHT nodes hold a record with the host's outside address. */
+  holders(host: NatHost): Promise<number>
+  /** Sets the round trip between this host and every DHT node. */
+  delay(host: NatHost, rttMs: number): Promise<unknown>
+  /** One holder of the host's record tells everybody from now on that it sees them at `address`. */
+  misreport(host: NatHost, address: string): Promise<unknown>
+}
+
+/** `lab.close` and `cleanUp` end it. */
+export async function createLargeDht(
+  kinds: readonly NatKind[],
+  state: Partial<DhtState> = {},
+): Promise<LargeDht> {
+  const lab = await createNatLab(kinds, 1, NETWORK)
+  const hosts = Array.from({ length: ADDRESSES }, (_, at) => `${NETWORK}.${10 + at}`)
+  const [file = '', ...ip] = [...lab.internetPrefix, 'ip']
+  const input = [...hosts.map((host) => `addr add ${host}/24 dev br0`), 'route'].join('\n')
+  const routes = execFileSync(file, [...ip, '-batch', '-'], { input, encoding: 'utf8' }).trim()
+  if (routes.includes('\n') || !routes.startsWith(`${NETWORK}.0/24 `))
+    throw new Error(`the lab must have no route but that of its bridge, but has\n${routes}`)
+  const settings = JSON.stringify({ ...USUAL, ...state, hosts })
+  const command = [process.execPath, 'test/process/nat/large-dht.cjs', settings]
+  const dht = new Running({ command: [...lab.internetPrefix, ...command], cwd: ROOT, stdin: true })
+  const lines = createInterface(dht.child.stdout as Readable)[Symbol.asyncIterator]()
+  const answer = async () => {
+    const { done, value } = await lines.next()
+    if (done) throw new Error(`the large DHT has ended\n${dht.tail()}`)
+    return JSON.parse(value)
+  }
+  const ask = (name: string, host: NatHost, ...more: unknown[]) => {
+    dht.write(`${JSON.stringify([name, host.outside(), ...more])}\n`)
+    return answer()
+  }
+  const named: string[] = await answer()
+  const cli = TESTED_BUILD.cli ? [process.execPath, TESTED_BUILD.cli] : runtimeCommand('node')
+  return {
+    lab,
+    bootstrap: named.map((text) => text.replace(/.*@/, '')),
+    start(host, expect, script) {
+      const args = ['--dht', 'public', '--no-lan', '--allow-phrase', '--expect', `${expect}`]
+      return host.start({ ...TESTED_BUILD, args, env: publicEnv(named, script) })
+    },
+    command: (host, words) => host.run([...cli, ...words, '--topic', TOPIC], publicEnv(named)),
+    traffic: (host) => ask('traffic', host),
+    holders: (host) => ask('holders', host),
+    delay: (host, rttMs) => ask('delay', host, rttMs),
+    misreport: (host, address) => ask('misreport', host, address),
+  }
+}
+
+function publicEnv(bootstrap: readonly string[], more = ''): NodeJS.ProcessEnv {
+  const script = `import { createRequire } from 'node:module'
+    const load = createRequire(process.argv[1])
+    load('hyperdht').BOOTSTRAP.splice(0, Infinity, ...${JSON.stringify(bootstrap)})
+    process.env.RAFT_P2P_DHT = 'public'
+    ${more}`
+  return { NODE_OPTIONS: `--import data:text/javascript,${encodeURIComponent(script)}` }
+}

@@ -4,6 +4,7 @@
  * diagnosis, hole punching and the choice of addresses to dial, and is never trusted beyond that.
  */
 import { type Endpoint, isHostIPv4, isLoopback } from './addresses.ts'
+import { isInternal } from './internet-hosts.ts'
 
 /** A DHT record encodes a kind as its index in this list. */
 export const NAT_KINDS = ['unknown', 'open', 'keeps-ports', 'random-ports'] as const
@@ -70,14 +71,26 @@ export function judgeNat(
 ): NatFinding {
   const isOwn = ({ host }: Endpoint): boolean => own.hosts.includes(host) || isLoopback(host)
   const foreign = samples.filter(({ from, to }) => !isOwn(from) && isHostIPv4(to.host))
-  // A DHT node behind the same router sees no translation.
-  const translated = foreign.filter(({ to }) => !isOwn(to))
-  const isTranslated = translated.length > 0
-  const witnesses = largestGroup(isTranslated ? translated : foreign, ({ to }) => to.host)
+  const seenAs = (isOwnAddress: boolean): readonly NatSample[] =>
+    foreign.filter(({ to }) => isOwn(to) === isOwnAddress)
+  const translated = largestGroup(seenAs(false), ({ to }) => to.host)
+  // A DHT node behind the same router sees no translation, so it has no vote. One that has a public
+  // address, or is in the network of a node that reports a translation, is not behind that router.
+  const dissent = seenAs(true).filter(
+    ({ from }) =>
+      !isInternal(from.host) || translated.some((one) => networkOf(one.from) === networkOf(from)),
+  )
+  const isTranslated = translated.length > dissent.length
+  const witnesses = isTranslated ? translated : largestGroup(seenAs(true), ({ to }) => to.host)
   const [first] = witnesses
   if (first === undefined) return NO_FINDING
   const kind = isTranslated ? kindOf(witnesses, own.port) : 'open'
   return { kind, address: first.to.host, witnesses, isTranslated }
+}
+
+/** Returns the first 24 bits of the address. */
+function networkOf({ host }: Endpoint): string {
+  return host.slice(0, host.lastIndexOf('.'))
 }
 
 function kindOf(witnesses: readonly NatSample[], ownPort: number): Nat['kind'] {

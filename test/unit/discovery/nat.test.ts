@@ -34,6 +34,16 @@ test('the kind of NAT is that which the DHT nodes beyond the router see', () => 
   assert.is(judged(`8.0.1.1>7.7.7.7:1 ${seen(5000, 5000)}`), 'keeps-ports 9.9.9.9')
 })
 
+test('one wrong reply among twenty decides nothing', () => {
+  for (const network of ['8.0.0', '10.0.0']) {
+    const others = (to: string) =>
+      Array.from({ length: 19 }, (_, i) => `${network}.${i + 1}>${to}:5000`).join(' ')
+    assert.is(judged(`${network}.99>7.7.7.7:5000 ${others('192.168.1.2')}`), 'open 192.168.1.2')
+    assert.is(judged(`${network}.99>192.168.1.2:5000 ${others('9.9.9.9')}`), 'keeps-ports 9.9.9.9')
+    assert.is(judged(`${network}.99>9.9.9.9:1 ${others('9.9.9.9')}`), 'keeps-ports 9.9.9.9')
+  }
+})
+
 test('a record keeps the best address, the router and the note within three endpoints', () => {
   const keyPair = { publicKey: new Uint8Array(32), secretKey: new Uint8Array(64) }
   const urls = ['ws://10.0.0.1:1', 'ws://10.0.0.2:2', 'ws://10.0.0.3:3']

@@ -90,7 +90,7 @@ import { Closing } from './closing.ts'
 import { Addresses, type AddressSource } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import { CLEAN_UP, PATIENT, SINGLE } from './connection/call.ts'
-import type { WebSocketConstructor } from './connection/connection.ts'
+import { meansNotReached, type WebSocketConstructor } from './connection/connection.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
 import { SideLine } from './connection/side-line.ts'
 import { type ConsistentList, consistentList } from './consistent-list.ts'
@@ -247,12 +247,17 @@ export async function connect(
     throw new RaftError({ code: 'aborted', message, retriable: false, maybeApplied: false, cause })
   }
   const client = new Client(typeof urls === 'string' ? [urls] : urls, options)
-  try {
-    await client.status()
-    return client
-  } catch (error) {
-    client.close()
-    throw error
+  const { source } = (options.WebSocket ?? {}) as { readonly source?: AddressSource }
+  for (;;) {
+    try {
+      await client.status()
+      return client
+    } catch (error) {
+      // The same client goes on, because a new one would cut the handshakes that are under way.
+      if (meansNotReached(error) && source?.needsMoreTime()) continue
+      client.close()
+      throw error
+    }
   }
 }
 

@@ -23,6 +23,8 @@ const MORE_MS = 500
  * guesses ports for 35 s.
  */
 const PATIENCE_MS = 45_000
+/** A handshake counts as under way for this long after its last step. */
+const STEP_MS = 5000
 const DOCTOR = advice`run \`${onMachine('a member', 'doctor')}\` where a node runs`
 const HINTS_MAX = 256
 const PUNCHED_URL = /^ws:\/\/([0-9a-f]{64})\.punched\.invalid(\/|$)/
@@ -50,6 +52,8 @@ export class NodeSearch implements NodeFinder {
   /** The node key for each address, in the order of discovery. */
   readonly #hints = new Map<string, string | null>()
   readonly #listeners = new Set<(url: string) => void>()
+  /** When the handshake of each open socket took its last step. */
+  readonly #stepMs = new Map<object, number>()
   #hasHeardLan = false
   #isTokenRefused = false
   #holders = 1
@@ -141,9 +145,21 @@ export class NodeSearch implements NodeFinder {
     this.#isTokenRefused = true
   }
 
+  advanced(socket: object): void {
+    this.#stepMs.set(socket, performance.now())
+  }
+
+  ended(socket: object): void {
+    this.#stepMs.delete(socket)
+  }
+
   needsMoreTime(): boolean {
-    const isBusy = this.#discovery.isGuessingPorts() || this.#discovery.isSearching()
-    return isBusy && performance.now() < this.#patienceEndMs
+    const nowMs = performance.now()
+    const isBusy =
+      this.#discovery.isGuessingPorts() ||
+      this.#discovery.isSearching() ||
+      [...this.#stepMs.values()].some((stepMs) => nowMs - stepMs < STEP_MS)
+    return isBusy && nowMs < this.#patienceEndMs
   }
 
   explain(): Text {

@@ -59,6 +59,11 @@ export interface AddressSource {
    * Returns a function that cancels.
    */
   onAppeared(listener: (url: string) => void): () => void
+  /**
+   * Whether to keep connecting after the timeout, because a slow search, hole punch or handshake is
+   * under way.
+   */
+  needsMoreTime(): boolean
 }
 
 export class Addresses {

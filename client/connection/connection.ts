@@ -9,7 +9,7 @@ import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
 import { LOOK_UP_MS_MAX, NAME_SERVER_MS, needsLookUp } from '../../base/pure/look-up.ts'
 import { messageText } from '../../protocol/advice.ts'
 import { ByteWriter, MalformedError } from '../../protocol/bytes.ts'
-import { type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
+import { RaftError, type RaftErrorCode, readErrorBody } from '../../protocol/errors.ts'
 import { type Answer, readAnswers, writeRequest } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 import type { ClientCall } from './call.ts'
@@ -48,9 +48,17 @@ export interface Socket {
    * WebSocket classes have this field.
    */
   readonly receivedBytes?: number
+  /**
+   * Called after each of the few steps of a handshake that takes several round trips. Only this
+   * library's own WebSocket classes call it.
+   */
+  onprogress?: (() => void) | null
 }
 
-/** The time limit for opening the socket and receiving the first status. */
+/**
+ * The time limit for opening the socket and receiving the first status. It begins anew with each
+ * step that the socket reports.
+ */
 const DIAL_MS = 5_000
 /**
  * A WebSocket does not show when its look-up has ended. So the dial of a name is *overdue* after
@@ -193,7 +201,7 @@ export class Connection {
   #majorityCalls = 0
   readonly #stall = new StallMonitor(this, () => this.#owner.stalled(this))
   #round = 0
-  #timer: ReturnType<typeof setTimeout> | null
+  #timer: ReturnType<typeof setTimeout> | null = null
   #problem = ''
   /** Whether a message has arrived since the last liveness check. */
   #heard = false
@@ -227,9 +235,10 @@ export class Connection {
       if (event.error?.code === 'untrusted') this.#end(untrusted(`${url}: ${this.#problem}`))
     }
     socket.onclose = (event) => this.#end(failureOf(event, this.#problem, url))
-    this.#timer = needsLookUp(new URL(url).hostname)
-      ? setTimeout(() => this.#overdue(), NAMED_DIAL_MS)
-      : setTimeout(() => this.#end(notReached(`${url} did not answer in time`)), DIAL_MS)
+    if ('onprogress' in socket) socket.onprogress = () => this.#startDialTimer()
+    if (needsLookUp(new URL(url).hostname))
+      this.#timer = setTimeout(() => this.#overdue(), NAMED_DIAL_MS)
+    else this.#startDialTimer()
   }
 
   /** Whether no answer is outstanding, apart from long polls. */
@@ -356,6 +365,13 @@ export class Connection {
     if (this.#phase === 'ended') return []
     this.flush()
     return this.#release(true)
+  }
+
+  #startDialTimer(): void {
+    if (this.#phase !== 'dialling') return
+    this.#stopTimer()
+    const failure = notReached(`${this.url} did not answer in time`)
+    this.#timer = setTimeout(() => this.#end(failure), DIAL_MS)
   }
 
   #overdue(): void {
@@ -612,6 +628,11 @@ function askBriefly(frame: ByteWriter, requestId: number): void {
 
 export function notReached(message: string): ConnectionFailure {
   return { code: 'unreachable', message, refused: false, tooBig: false }
+}
+
+/** Whether a call has failed because no node answered it in time. */
+export function meansNotReached(error: unknown): boolean {
+  return error instanceof RaftError && ['unreachable', 'timeout'].includes(error.code)
 }
 
 /** Returns the failure for a node whose TLS certificate was rejected (node-tls.ts). */

@@ -23,8 +23,10 @@ export interface NodeFinder extends AddressSource {
   connected(isUp: boolean): void
   /** Tells the finder that a node, perhaps of another cluster, does not know the roaming token. */
   tokenRefused(): void
-  /** Whether to keep connecting after the timeout, because a slow hole punch is under way. */
-  needsMoreTime(): boolean
+  /** Tells the finder that the handshake of this socket has taken a step. */
+  advanced(socket: object): void
+  /** Tells the finder that this socket has ended, in its handshake or later. */
+  ended(socket: object): void
   /** Returns a message that says why no node was reached, and what to do. */
   explain(): Text
   /** Frees the finder. It is called once, when the client is closed. */

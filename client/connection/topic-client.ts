@@ -11,7 +11,7 @@ import {
   underEitherReading,
   writtenTopic,
 } from '../../protocol/secure/written-topic.ts'
-import type { WebSocketConstructor } from './connection.ts'
+import { meansNotReached, type WebSocketConstructor } from './connection.ts'
 import type { NodeFinder } from './node-finder.ts'
 import { type TopicAccess, topicWebSocket } from './topic-web-socket.ts'
 
@@ -41,24 +41,19 @@ export async function connectByFinder<Client extends { readonly ended: AbortSign
   finder: NodeFinder,
   connect: () => Promise<Client>,
 ): Promise<Client> {
-  for (;;) {
-    try {
-      const client = await connect()
-      if (client.ended.aborted) finder.release()
-      else client.ended.addEventListener('abort', () => finder.release())
-      return client
-    } catch (cause) {
-      const isUnreachable =
-        cause instanceof RaftError && ['unreachable', 'timeout'].includes(cause.code)
-      if (isUnreachable && finder.needsMoreTime()) continue
-      const failure = {
-        ...messageFields(finder.explain()),
-        retriable: true,
-        maybeApplied: false,
-        cause,
-      }
-      finder.release()
-      throw isUnreachable ? new RaftError({ code: 'unreachable', ...failure }) : cause
+  try {
+    const client = await connect()
+    if (client.ended.aborted) finder.release()
+    else client.ended.addEventListener('abort', () => finder.release())
+    return client
+  } catch (cause) {
+    const failure = {
+      ...messageFields(finder.explain()),
+      retriable: true,
+      maybeApplied: false,
+      cause,
     }
+    finder.release()
+    throw meansNotReached(cause) ? new RaftError({ code: 'unreachable', ...failure }) : cause
   }
 }

@@ -95,6 +95,7 @@ class TopicWebSocket {
   onmessage: ((event: { readonly data: ArrayBuffer }) => void) | null = null
   onerror: ((event: { readonly message: string }) => void) | null = null
   onclose: ((event: { readonly code: number; readonly reason: string }) => void) | null = null
+  onprogress: (() => void) | null = null
   readonly #access: TopicAccess
   readonly #keys: Uint8Array[]
   readonly #isNamed: boolean
@@ -115,6 +116,7 @@ class TopicWebSocket {
     const punched = access.finder?.punch(url) as WebSocket | null | undefined
     this.#isPunched = Boolean(punched)
     this.#raw = punched ?? directWebSocket(url)
+    this.#raw.on('punched', () => this.#advanced())
     this.#raw.on('open', () => this.#connected())
     this.#raw.on('error', ({ message }) => this.onerror?.({ message }))
     this.#raw.on('close', (code, reason) => this.#end(code, reason.toString()))
@@ -141,13 +143,21 @@ class TopicWebSocket {
     this.#end(CLOSE_ABNORMAL, '')
   }
 
+  #advanced(): void {
+    if (this.#ended) return
+    this.#access.finder?.advanced(this)
+    this.onprogress?.()
+  }
+
   #connected(): void {
     if (this.#ended) return
+    this.#advanced()
     const channel = new NoiseChannel(new WebSocketByteStream(this.#raw), { isInitiator: true })
     this.#channel = channel
     let proof: TopicProof | null = null
     channel.start({
       open: (_nodeKey, handshakeHash) => {
+        this.#advanced()
         const { capability, user } = this.#access
         if (user !== undefined) channel.write(userPrefaceOf(user.name))
         this.#isProvingUser = user !== undefined
@@ -168,6 +178,7 @@ class TopicWebSocket {
 
   /** Handles one step of the topic proof. Returns whether the node has proved the topic. */
   #prove(channel: NoiseChannel, { outcome, say }: ProofStep): boolean {
+    this.#advanced()
     if (say !== null) channel.write(say)
     if (outcome === 'wait') return false
     if (outcome === 'proved') {
@@ -207,6 +218,7 @@ class TopicWebSocket {
       this.#keys.splice(CLIENT_PROOFS_MAX)
     })
     socket.on('close', (code: number, reason: string) => this.#end(code, reason))
+    this.#advanced()
     this.#access.finder?.connected(true)
     this.onopen?.()
   }
@@ -214,6 +226,7 @@ class TopicWebSocket {
   #end(code: number, reason: string): void {
     if (this.#ended) return
     this.#ended = true
+    this.#access.finder?.ended(this)
     if (this.#socket !== null) this.#access.finder?.connected(false)
     this.#socket?.terminate()
     this.#channel?.close()

@@ -20,6 +20,7 @@ export type Punch = (nodeKey: string, punched: (socket: Duplex | null) => void) 
  */
 const UPGRADE_MS = 4000
 
+/** Besides the usual events, it emits `punched` when the hole is open and the upgrade begins. */
 export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
   let stopWaiting = (): void => {}
   const createConnection = (_: unknown, made: (error: Error | null, socket?: Duplex) => void) => {
@@ -33,6 +34,7 @@ export function punchedWebSocket(nodeKey: string, punch: Punch): WebSocket {
       if (socket.readyState !== socket.CONNECTING) return void stream.destroy()
       const timer = setTimeout(() => socket.terminate(), UPGRADE_MS)
       stopWaiting = () => clearTimeout(timer)
+      socket.emit('punched')
       made(null, stream)
     })
   }

@@ -64,7 +64,7 @@ export interface DhtNodes {
   readonly streams: HyperDhtNode
   /** Where others find the storage node. */
   readonly address: Endpoint | null
-  /** The configured bootstrap nodes of a private DHT. */
+  /** The bootstrap nodes that were configured, or else those of the public DHT. */
   readonly bootstrap: readonly Endpoint[]
   readonly deadlines: (typeof DEADLINES)['public']
   /** Adds a bootstrap node. Returns true when it is new and was accepted. */
@@ -259,7 +259,7 @@ async function openPublic(HyperDHT: HyperDhtClass, options: DhtNodesOptions): Pr
     client: node,
     streams: node,
     address: null,
-    bootstrap: [],
+    bootstrap,
     deadlines: DEADLINES.public,
     addBootstrap: () => false,
     async destroy() {

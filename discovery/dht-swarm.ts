@@ -25,6 +25,11 @@ const SILENT_MAX = 64
 const SILENT_MS = 15_000
 /** HyperDHT keeps this many DHT nodes that relay incoming handshakes to this node. */
 const RELAYS = 3
+/**
+ * HyperDHT drops a `refresh` that comes while it searches for relays or takes itself for offline,
+ * and then stays without any for five minutes. So the call is repeated at this interval.
+ */
+const NO_RELAY_MS = 3000
 
 export interface SwarmOptions {
   readonly client: HyperDhtNode
@@ -75,15 +80,23 @@ export async function openSwarm(options: SwarmOptions): Promise<OpenSwarm> {
     })
   })
   const session = swarm.join(options.topic, { server: true, client: accept === null })
+  const { server } = swarm
+  let hasDht = false
+  const timer = setInterval(() => {
+    if (hasDht && server.relayAddresses.length === 0) server.refresh()
+  }, NO_RELAY_MS).unref()
   return {
     refresh: () => void session.refresh().catch(() => false),
     renew(dht) {
-      const { server } = swarm
+      hasDht ||= dht !== 'moved'
       if (dht === 'moved' || server.relayAddresses.length < Math.min(RELAYS, dht.nodes)) {
         server.refresh()
       }
     },
-    destroy: ({ force }) => swarm.destroy({ force }),
+    destroy({ force }) {
+      clearInterval(timer)
+      return swarm.destroy({ force })
+    },
   }
 }
 

@@ -27,6 +27,7 @@ import { type DhtNodes, openDhtNodes, publicForbidden } from './dht-nodes.ts'
 import { decodeRecord, encodeRecord, GENERATIONS } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
+import { FirewallMonitor } from './firewall-monitor.ts'
 import type { AnnouncedPeer, KeyPair } from './hyperdht-types.ts'
 import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
 import { NatMonitor } from './nat-monitor.ts'
@@ -93,6 +94,7 @@ interface Session {
   readonly nodes: DhtNodes
   readonly swarm: OpenSwarm | null
   readonly nat: NatMonitor
+  readonly firewall: FirewallMonitor | null
   readonly watch: RecordWatch
   readonly punches: Punches | null
 }
@@ -213,6 +215,7 @@ export class DhtDiscovery implements Discovery {
         this.#events?.swept()
         await this.#pace.wait()
       } catch (error) {
+        this.#session?.watch.observe([])
         // The first round of a node that is alone fails: its storage node takes records only a
         // moment later.
         const alone = error instanceof Error && /Too few nodes/.test(error.message)
@@ -349,7 +352,17 @@ export class DhtDiscovery implements Discovery {
         nat: () => nat.finding,
         answered: (nodeKey) => this.#seen.answered(nodeKey),
       })
-    return { nodes, swarm, nat, watch, punches }
+    // Without a DHT node of its own for streams, a private DHT only claims to be reachable.
+    const isProbed = nodes.store === null || nodes.streams !== nodes.client
+    const firewall =
+      isProbed && punches !== null
+        ? new FirewallMonitor({
+            node: nodes.streams,
+            hasChosenPort: nodes.store === null && this.#options.dhtPort !== null,
+            appeared: () => this.#moved(),
+          })
+        : null
+    return { nodes, swarm, nat, firewall, watch, punches }
   }
 
   /**
@@ -424,11 +437,12 @@ export class DhtDiscovery implements Discovery {
  * `self`, the WebSocket record stays.
  */
 async function closeSession(
-  { nodes, swarm, nat, watch, punches }: Session,
+  { nodes, swarm, nat, firewall, watch, punches }: Session,
   self: Announcement | null,
   linksClosed?: Promise<unknown>,
 ): Promise<void> {
   nat.close()
+  firewall?.close()
   watch.close()
   punches?.close()
   if (self !== null && self.port !== 0) {

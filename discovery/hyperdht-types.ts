@@ -39,6 +39,8 @@ export interface HyperDhtNode extends EventEmitter {
   readonly bootstrapped: boolean
   readonly ephemeral: boolean
   readonly destroyed: boolean
+  /** False once dht-rpc has found that its listening socket can be reached from outside. */
+  firewalled: boolean
   readonly host: string | null
   readonly stats: { readonly requests: { readonly responses: number } }
   bind(): Promise<void>
@@ -72,9 +74,22 @@ export interface HyperDhtNode extends EventEmitter {
   destroy(options?: { force?: boolean }): Promise<void>
   /** Private API, the reason why the package's version is pinned. */
   _backgroundQuery(target: Uint8Array): Query & { retries: number }
+  _request(
+    to: Endpoint & { readonly id: null },
+    force: boolean,
+    isInternal: boolean,
+    command: number,
+    target: null,
+    value: Uint8Array,
+    session: null,
+    answered: () => void,
+    failed: () => void,
+  ): unknown
+  /** Takes a packet that has arrived on a socket that the node does not own. */
+  onmessage(socket: unknown, bytes: Uint8Array, from: Endpoint): void
   _randomPunchLimit: number
   _filterNode: ((node: Endpoint) => boolean) | null
-  readonly io: { readonly networkInterfaces: { destroy(): void } }
+  readonly io: { firewalled: boolean; readonly networkInterfaces: { destroy(): void } }
 }
 
 export interface HyperDhtClass {

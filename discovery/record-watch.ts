@@ -1,7 +1,8 @@
 /**
  * Watches the topic's records between full DHT queries, while a node is missing. A full query costs
  * dozens of requests. But every node stores its record at the same few DHT nodes, the *holders*, so
- * one request to one of them shows a newcomer just as well.
+ * one request to one of them shows a newcomer just as well. It also watches for the DHT's return
+ * after a query that did not reach it, even if no node is missing.
  */
 import { isIPv4 } from 'node:net'
 import b4a from 'b4a'
@@ -39,17 +40,22 @@ export class RecordWatch {
   readonly #timer = setInterval(() => this.#poll(), POLL_MS)
   #turn = 0
   #misses = 0
+  #lastQuery: 'none' | 'answered' | 'failed' = 'none'
+  /** Whether a bootstrap node has answered since the DHT was last out of reach. */
+  #isBack = false
 
   constructor(options: RecordWatchOptions) {
     this.#options = options
   }
 
-  /** Takes the closest DHT nodes that have answered a full query. */
+  /** Takes the closest DHT nodes that have answered a full query, or none if it has failed. */
   observe(closest: readonly Endpoint[]): void {
+    this.#lastQuery = closest.length > 0 ? 'answered' : 'failed'
     const { store } = this.#options
     const others = closest.filter(({ host, port }) => host !== store?.host || port !== store.port)
     if (closest.length > 0) this.holders = others.length > 0 ? others : closest
     if (others.length > 0) this.#hit()
+    if (closest.length === 0 || !this.#isCutOff) this.#isBack = false
   }
 
   close(): void {
@@ -57,13 +63,14 @@ export class RecordWatch {
   }
 
   #poll(): void {
-    const { bootstrap, isWanted } = this.#options
-    if (!isWanted()) return
+    const { bootstrap } = this.#options
+    const isWanted = this.#options.isWanted()
     const turn = this.#turn++
     const holder = this.holders[turn % this.holders.length]
-    if (holder !== undefined) void this.#askHolder(holder)
+    if (holder !== undefined && isWanted) void this.#askHolder(holder)
     const entry = bootstrap[turn % bootstrap.length]
-    if (entry !== undefined && this.#isCutOff) void this.#askBootstrap(entry)
+    const isAwaited = isWanted || (this.#lastQuery !== 'none' && !this.#isBack)
+    if (entry !== undefined && isAwaited && this.#isCutOff) void this.#askBootstrap(entry)
   }
 
   /**
@@ -71,6 +78,7 @@ export class RecordWatch {
    * such as the nodes of one home whose line is down.
    */
   get #isCutOff(): boolean {
+    if (this.#lastQuery === 'failed') return true
     const isHolder = ({ host, port }: Endpoint): boolean =>
       this.holders.some((one) => one.port === port && (one.host === host || !isIPv4(host)))
     return this.holders.length < K - 1 && !this.#options.bootstrap.some(isHolder)
@@ -91,7 +99,9 @@ export class RecordWatch {
     const { client, store, topic, returned } = this.#options
     const address = await bootstrapAddress(host)
     if (address === null || (address === store?.host && port === store.port)) return
-    if ((await lookUpAt(client, topic, { host: address, port })) !== null) returned()
+    if ((await lookUpAt(client, topic, { host: address, port })) === null) return
+    this.#isBack = true
+    returned()
   }
 
   #hit(): void {

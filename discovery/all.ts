@@ -26,6 +26,8 @@ export interface DiscoverOptions {
   readonly local: string | null
   /** ws:// or wss:// URLs. */
   readonly seeds: readonly string[]
+  /** Where a client keeps what it has learned about the DHT (search-cache.ts). */
+  readonly cacheFolder?: string | undefined
 }
 
 /** Several discovery sources behind the interface of a single one, except for its `name`. */
@@ -61,6 +63,7 @@ export function discover(options: DiscoverOptions, punch?: PunchEvents): Network
       mode: options.dht,
       bootstrap: options.bootstrap,
       dhtPort: options.dhtPort,
+      cacheFolder: options.cacheFolder,
       punch,
       onAddress: () => {
         lan?.refresh()

@@ -29,11 +29,12 @@ import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
 import { FirewallMonitor } from './firewall-monitor.ts'
 import type { AnnouncedPeer, KeyPair } from './hyperdht-types.ts'
-import { type NetworkView, UNKNOWN_NAT } from './nat.ts'
+import { type NetworkView, type SeenNode, UNKNOWN_NAT } from './nat.ts'
 import { NatMonitor } from './nat-monitor.ts'
 import { Pace } from './pace.ts'
 import { failSoon, type Punched, Punches } from './punches.ts'
 import { RecordWatch } from './record-watch.ts'
+import { type Learned, SearchCache } from './search-cache.ts'
 import { type SeenEvents, SeenNodes } from './seen-nodes.ts'
 import { SwarmSocket } from './swarm-socket.ts'
 
@@ -71,6 +72,8 @@ export interface DhtOptions {
   /** The UDP port of the storage node. Null picks a free one. */
   readonly dhtPort: number | null
   readonly punch?: PunchEvents | undefined
+  /** Where a client keeps what it has learned for the next process. */
+  readonly cacheFolder?: string | undefined
   /**
    * Called with the storage node's address once it is open (null in public mode), and with null
    * when it closes to bind another address.
@@ -123,6 +126,10 @@ export class DhtDiscovery implements Discovery {
    * when a DHT node returned a different record.
    */
   #stored: string | null = null
+  #cache: SearchCache | null = null
+  #recalled: Learned['relays'] = new Map()
+  /** The DHT nodes that have returned records, the fastest first. They are kept for the cache. */
+  #sources: readonly Endpoint[] = []
   #generation = randomInt(GENERATIONS)
   #hasSearched = false
   #addressesChanged = false
@@ -159,7 +166,10 @@ export class DhtDiscovery implements Discovery {
     const expectsOutside =
       nodes?.store === null || nodes?.bootstrap.some(({ host }) => !isLoopback(host)) === true
     const isOffline = nat?.isOffline(expectsOutside) ?? false
-    return { nat: { kind, address }, seen: this.#seen.all, ...(isOffline && { isOffline }) }
+    // A client dials in this order, and a node whose relays it knows needs no search.
+    const isKnown = ({ nodeKey }: SeenNode): number => Number(this.#recalled.has(nodeKey))
+    const seen = this.#seen.all.sort((a, b) => isKnown(b) - isKnown(a))
+    return { nat: { kind, address }, seen, ...(isOffline && { isOffline }) }
   }
 
   /** Opens a hole-punched stream to the node. Returns a function that aborts the attempt. */
@@ -243,21 +253,30 @@ export class DhtDiscovery implements Discovery {
    */
   async #round({ nodes, swarm, nat, watch, punches }: Session, self: Announcement): Promise<void> {
     const startMs = performance.now()
-    swarm?.refresh()
     const topic = wsTopicOf(self.discoveryKey)
     const record = encodeRecord(self, nat.finding, punches !== null, this.#generation)
     // A DHT node keeps a peer's first record and ignores later ones, so remove the old record when
     // this one differs.
     const clear = this.#stored !== formatRecord(record)
     this.#stored = formatRecord(record)
+    // Only nodes that do not punch read Hyperswarm's record, and Hyperswarm renews it by itself. In
+    // a small DHT the holders change with each node that comes, and a query costs little.
+    if (clear || punches === null || !watch.hasAllHolders) swarm?.refresh()
+    // A query that starts at the holders takes one round trip instead of several.
+    const start = { nodes: watch.hasAllHolders ? watch.holders : this.#sources }
     const query =
       self.port === 0
-        ? nodes.client.lookup(topic)
-        : nodes.client.announce(topic, keyPairOf(self), record, { clear })
+        ? nodes.client.lookup(topic, start)
+        : nodes.client.announce(topic, keyPairOf(self), record, { ...start, clear })
+    const sources: Endpoint[] = []
     const timer = setTimeout(() => query.destroy(), nodes.deadlines.queryMs)
     let left = HINTS_PER_ROUND_MAX
     try {
       for await (const reply of query) {
+        if (this.#cache !== null && reply.peers.length > 0) {
+          sources.push(reply.from)
+          this.#sources = sources
+        }
         for (const peer of reply.peers) {
           if (b4a.equals(peer.publicKey, self.keyPair.publicKey)) {
             if (!clear && formatRecord(peer.relayAddresses) !== formatRecord(record))
@@ -272,6 +291,8 @@ export class DhtDiscovery implements Discovery {
     watch.observe(query.closestReplies.map(({ from }) => from))
     if (query.closestReplies.length === 0) this.#pace.renew()
     else this.#hasSearched = true
+    // A record with all its holders is safe for minutes, and a newcomer dials this node itself.
+    if (watch.hasAllHolders && this.#stored !== null) this.#pace.relax()
     if (!nat.observe(query.closestReplies)) return
     this.#seen.dropMissing(startMs)
     swarm?.renew({ nodes: nat.finding.witnesses.length })
@@ -312,6 +333,7 @@ export class DhtDiscovery implements Discovery {
       warning,
     })
     for (const fed of this.#fed.values()) nodes.addBootstrap(fed)
+    this.#recall(nodes, [mode, b4a.toString(self.discoveryKey, 'hex')])
     let swarm: OpenSwarm | null = null
     if (self.port !== 0) {
       try {
@@ -363,6 +385,26 @@ export class DhtDiscovery implements Discovery {
           })
         : null
     return { nodes, swarm, nat, firewall, watch, punches }
+  }
+
+  /** A DHT without bootstrap nodes is one of the LAN, which has no search to save. */
+  #recall({ bootstrap, streams }: DhtNodes, scope: readonly string[]): void {
+    const { cacheFolder } = this.#options
+    if (cacheFolder === undefined || bootstrap.length === 0) return
+    this.#cache = new SearchCache(cacheFolder, [...scope, ...bootstrap.map((one) => urlOf(one))])
+    const { holders, relays } = this.#cache.load()
+    this.#sources = holders
+    this.#recalled = relays
+    for (const [nodeKey, some] of relays) streams._relayAddressesCache.set(nodeKey, some)
+  }
+
+  #remember({ streams }: DhtNodes): void {
+    const relays = this.#seen.all.flatMap(({ nodeKey }) => {
+      const some = streams._relayAddressesCache.get(nodeKey)
+      return some ? [[nodeKey, some] as const] : []
+    })
+    if (this.#sources.length > 0)
+      this.#cache?.save({ holders: this.#sources, relays: new Map(relays) })
   }
 
   /**
@@ -425,6 +467,7 @@ export class DhtDiscovery implements Discovery {
     this.#pace.close()
     const session = this.#session
     this.#session = null
+    if (session !== null) this.#remember(session.nodes)
     // Close the DHT nodes before awaiting the loop: that aborts the query that the loop may be
     // waiting for.
     if (session !== null) await closeSession(session, this.#self, linksClosed)

@@ -1,6 +1,6 @@
 /**
- * Notices a firewall that appears in front of a reachable machine. dht-rpc probes only at its start.
- * If it passes, HyperDHT tells every peer to connect without a punch, and refuses to punch.
+ * Notices a firewall that appears in front of a reachable machine. dht-rpc probes only at its
+ * start. If it passes, HyperDHT tells every peer to connect without a punch, and refuses to punch.
  *
  * A firewall lets in what comes from a DHT node that the same socket has just written to. So the
  * probe asks DHT nodes to answer to a new socket, which has never sent anything.

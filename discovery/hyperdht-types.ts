@@ -14,7 +14,8 @@ export interface AnnouncedPeer {
 }
 
 /** A running query: an async iterable of the nodes' replies that can be cut short. */
-export interface Query extends AsyncIterable<{ readonly peers: readonly AnnouncedPeer[] }> {
+export interface Query
+  extends AsyncIterable<{ readonly from: Endpoint; readonly peers: readonly AnnouncedPeer[] }> {
   readonly closestReplies: readonly NatSample[]
   destroy(): void
   finished(): Promise<void>
@@ -88,6 +89,11 @@ export interface HyperDhtNode extends EventEmitter {
   /** Takes a packet that has arrived on a socket that the node does not own. */
   onmessage(socket: unknown, bytes: Uint8Array, from: Endpoint): void
   _randomPunchLimit: number
+  /** By node key: the DHT nodes that `connect` asks first to relay its handshake. */
+  readonly _relayAddressesCache: {
+    get(nodeKey: string): readonly Endpoint[] | null
+    set(nodeKey: string, relays: readonly Endpoint[]): void
+  }
   _filterNode: ((node: Endpoint) => boolean) | null
   readonly io: { firewalled: boolean; readonly networkInterfaces: { destroy(): void } }
 }

@@ -48,6 +48,11 @@ export class Pace {
     if (this.#eager) this.#quietMs = this.#options.quietMsMin
   }
 
+  /** Skips the shorter quiet waits, unless nodes are missing. */
+  relax(): void {
+    if (!this.#eager) this.#quietMs = this.#options.quietMsMax
+  }
+
   eager(wanted: boolean): void {
     if (wanted === this.#eager) return
     this.#eager = wanted

@@ -58,6 +58,11 @@ export class RecordWatch {
     if (closest.length === 0 || !this.#isCutOff) this.#isBack = false
   }
 
+  /** Whether the last query has found a full set of holders, as only a large DHT has. */
+  get hasAllHolders(): boolean {
+    return this.#lastQuery === 'answered' && this.holders.length >= K
+  }
+
   close(): void {
     clearInterval(this.#timer)
   }

@@ -3,6 +3,8 @@
  * own machine. The addresses are unverified until the client connects to them. The search announces
  * nothing, and never accepts a connection.
  */
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { OpenFinder } from '../client/connection/node-finder.ts'
 import { type GivenOptions, resolveOptions } from '../options/config.ts'
 import type { Locator } from '../protocol/secure/roaming-token.ts'
@@ -20,17 +22,22 @@ const UNUSED_MS = 2000
 /**
  * Searches for all `topics` at once. Once any search has found nodes or timed out, it returns the
  * first topic that has nodes by then, or null. `given` holds the discovery options, as for `join`.
- * `isPatient` is true if the user set no timeout, so that hole punching may take longer.
+ * `isPatient` is true if the user set no timeout, so that hole punching may take longer. `caches`
+ * is the user's folder for caches, or null to keep nothing for the next search.
  */
 export async function discoverCluster(
   topics: readonly Locator[],
   given: GivenOptions,
   isPatient: boolean,
+  caches: string | null,
 ): Promise<Discovered | null> {
   const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
+  // A user without a home gets none.
+  const hasPlace = caches !== null && existsSync(dirname(caches))
+  const cacheFolder = hasPlace ? join(caches, 'raft-p2p', 'dht') : undefined
   const start = ({ isPhrase, discoveryKey }: Locator): NodeSearch => {
     const options = resolveOptions(own, { topic: '', isPhrase, isTty: false })
-    const where = discoveryOptions({ ...options, local: false }, '')
+    const where = { ...discoveryOptions({ ...options, local: false }, ''), cacheFolder }
     return new NodeSearch({ where, discoveryKey, punches: options.punch, isPatient })
   }
   const searches = topics.map(start)

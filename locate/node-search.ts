@@ -13,7 +13,8 @@ import { punchedWebSocket } from '../protocol/secure/punched-web-socket.ts'
 
 /**
  * `settled` resolves MORE_MS after the first address is found, because the other nodes answer soon
- * after it, or after SEARCH_MS_MAX if none is found. Discovery itself continues until the search is
+ * after it, or after SEARCH_MS_MAX if none is found. One reply of a DHT names all nodes, so nothing
+ * is awaited after that. Discovery itself continues until the search is
  * released.
  */
 const SEARCH_MS_MAX = 8000
@@ -82,11 +83,11 @@ export class NodeSearch implements NodeFinder {
     this.#discovery = discover(where, punches ? events : undefined)
     const self = { discoveryKey, keyPair: newKeyPair(), port: 0, host: '::', urls: [] }
     this.#discovery.announce(self, {
-      hint: ({ url, nodeKey, source }) => {
+      hint: ({ url, nodeKey, source, isFromHere }) => {
         this.#hasHeardLan ||= source === 'lan'
         if (this.#hints.size === 0) {
           clearTimeout(this.#timer)
-          this.#timer = setTimeout(settle, MORE_MS)
+          this.#timer = setTimeout(settle, source === 'dht' && !isFromHere ? 0 : MORE_MS)
         }
         if (this.#hints.get(url) === nodeKey) return
         this.#hints.set(url, nodeKey)

@@ -1,5 +1,6 @@
 /** The user's home folder, also for a user who has none. */
 import { homedir } from 'node:os'
+import { join } from 'node:path'
 
 /** By convention this folder never exists. Debian gives it to system accounts. */
 const NO_HOME = '/nonexistent'
@@ -16,4 +17,11 @@ export function homeFolder(
   } catch {
     return NO_HOME
   }
+}
+
+/** Returns the folder for the caches of all of this user's programs. It may not exist. */
+export function cachesFolder(env: Readonly<Record<string, string | undefined>>): string {
+  // The XDG specification says to ignore a relative path.
+  if (env.XDG_CACHE_HOME?.startsWith('/')) return env.XDG_CACHE_HOME
+  return join(homeFolder(env), process.platform === 'darwin' ? 'Library/Caches' : '.cache')
 }

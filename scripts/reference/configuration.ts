@@ -35,7 +35,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
     'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',
   XDG_CACHE_HOME:
-    '`files put` and `files get` keep [the hashes of folders](folders.md#the-cache-of-hashes) below it. Default: `~/.cache`; on macOS `~/Library/Caches`.',
+    '`files put` and `files get` keep [the hashes of folders](folders.md#the-cache-of-hashes) below it, and commands what they have learned about the DHT. Default: `~/.cache`; on macOS `~/Library/Caches`.',
   HOME: 'See `RAFT_P2P_DATA_ROOT`.',
   PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](app-runtime.md#certificate-authorities), and no others.',
   SSL_CERT_DIR: null,

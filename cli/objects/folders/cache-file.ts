@@ -10,7 +10,7 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { writeWhole } from '../../../base/files/atomic-file.ts'
-import { homeFolder } from '../../../base/files/home.ts'
+import { cachesFolder } from '../../../base/files/home.ts'
 import { makeOwnedDirectory } from '../../../base/files/owner.ts'
 import type { Io } from '../../command.ts'
 
@@ -59,9 +59,7 @@ export class CacheFile {
 
 /** The second place serves a copy of the home folder itself, and a user without a home. */
 function placesIn(env: Io['env']): string[] {
-  const usual = join(homeFolder(env), process.platform === 'darwin' ? 'Library/Caches' : '.cache')
-  // The XDG specification says to ignore a relative path.
-  const caches = env.XDG_CACHE_HOME?.startsWith('/') ? env.XDG_CACHE_HOME : usual
+  const caches = cachesFolder(env)
   return [
     ...(fs.existsSync(dirname(caches)) ? [join(caches, 'raft-p2p', 'hashes')] : []),
     join(tmpdir(), `raft-p2p-hashes-${process.geteuid?.()}`),

@@ -1,7 +1,7 @@
 /**
  * The process behind large-dht.ts: many real HyperDHT nodes, some dead and the others slow. Its
- * argument is their settings as JSON. It prints three bootstrap nodes, and then answers each line of
- * its input, a JSON array with a name from `calls` and the arguments, with a line of JSON.
+ * argument is their settings as JSON. It prints three bootstrap nodes, and then answers each line
+ * of its input, a JSON array with a name from `calls` and the arguments, with a line of JSON.
  *
  * A node is only a socket until it is first asked, and is given its routing table instead of
  * searching for one. So a thousand nodes start within a second, and the dead stay in the tables.
@@ -40,8 +40,10 @@ const nodes = Array.from({ length: size }, (_, index) => {
 
 /** Returns what is known of an address outside the DHT. */
 function visitor(host) {
-  const requests = Object.fromEntries(COMMANDS.map((name) => [name, 0]))
-  if (!visitors.has(host)) visitors.set(host, { bytes: 0, packets: 0, requests, isStoring: false })
+  if (!visitors.has(host)) {
+    const requests = Object.fromEntries(COMMANDS.map((name) => [name, 0]))
+    visitors.set(host, { bytes: 0, packets: 0, requests, isStoring: false })
+  }
   return visitors.get(host)
 }
 
@@ -80,6 +82,7 @@ async function start(node) {
     other.isStoring ||= request.from.id !== null
     if (!request.internal && request.command < COMMANDS.length)
       other.requests[COMMANDS[request.command]]++
+    if (!request.internal && request.command === 0) other.firstHandshake ??= { ...other.requests }
     onrequest(request, isExternal)
   }
   node.dht = dht
@@ -97,6 +100,7 @@ function holdersOf(host) {
 
 const calls = {
   traffic: visitor,
+  forget: (host) => visitors.delete(host),
   holders: (host) => holdersOf(host).length,
   delay: (host, ms) => Object.assign(visitor(host), { rttMs: ms }),
   misreport(host, reported) {

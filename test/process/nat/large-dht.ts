@@ -1,7 +1,7 @@
 /**
- * A NAT lab with a stand-in for the public DHT (large-dht.cjs). A preloaded script puts the stand-in
- * into HyperDHT's list of bootstrap nodes, and only then sets RAFT_P2P_DHT to public. So no process
- * learns an address of the real one, and the lab has no route out either.
+ * A NAT lab with a stand-in for the public DHT (large-dht.cjs). A preloaded script puts the
+ * stand-in into HyperDHT's list of bootstrap nodes, and only then sets RAFT_P2P_DHT to public. So
+ * no process learns an address of the real one, and the lab has no route out either.
  */
 import { execFileSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -49,6 +49,8 @@ export interface Traffic {
   readonly packets: number
   /** The requests that living nodes have received. */
   readonly requests: Readonly<Record<Command, number>>
+  /** The same, when its first handshake arrived. */
+  readonly firstHandshake?: Traffic['requests']
   /** Whether it has offered itself as a storage node. */
   readonly isStoring: boolean
 }
@@ -57,11 +59,13 @@ export interface LargeDht {
   readonly lab: NatLab
   /** The bootstrap nodes, as `host:port`. */
   readonly bootstrap: readonly string[]
-  /** Starts a node with the public DHT's settings. `script` runs before it, and may call `load`. */
+  /** Starts a node in this DHT. In public mode `script` runs before it, and may call `load`. */
   start(host: NatHost, expect: number, script?: string): NodeProcess
-  /** Runs a command with the topic and the public DHT's settings. */
+  /** Runs a command with the topic in this DHT. */
   command(host: NatHost, words: readonly string[]): Running
   traffic(host: NatHost): Promise<Traffic>
+  /** Sets the host's counts back to zero, and its delay to the usual one. */
+  forget(host: NatHost): Promise<unknown>
   /** How many DHT nodes hold a record with the host's outside address. */
   holders(host: NatHost): Promise<number>
   /** Sets the round trip between this host and every DHT node. */
@@ -70,10 +74,11 @@ export interface LargeDht {
   misreport(host: NatHost, address: string): Promise<unknown>
 }
 
-/** `lab.close` and `cleanUp` end it. */
+/** `lab.close` and `cleanUp` end it. With `private`, processes are given it by `--bootstrap`. */
 export async function createLargeDht(
   kinds: readonly NatKind[],
   state: Partial<DhtState> = {},
+  mode: 'public' | 'private' = 'public',
 ): Promise<LargeDht> {
   const lab = await createNatLab(kinds, 1, NETWORK)
   const hosts = Array.from({ length: ADDRESSES }, (_, at) => `${NETWORK}.${10 + at}`)
@@ -97,15 +102,23 @@ export async function createLargeDht(
   }
   const named: string[] = await answer()
   const cli = TESTED_BUILD.cli ? [process.execPath, TESTED_BUILD.cli] : runtimeCommand('node')
+  const bootstrap = named.map((text) => text.replace(/.*@/, ''))
+  const flags = mode === 'public' ? ['--dht', mode] : ['--bootstrap', bootstrap.join()]
+  const envWith = (script?: string) => (mode === 'public' ? publicEnv(named, script) : {})
   return {
     lab,
-    bootstrap: named.map((text) => text.replace(/.*@/, '')),
+    bootstrap,
     start(host, expect, script) {
-      const args = ['--dht', 'public', '--no-lan', '--allow-phrase', '--expect', `${expect}`]
-      return host.start({ ...TESTED_BUILD, args, env: publicEnv(named, script) })
+      const args = [...flags, '--no-lan', '--allow-phrase', '--expect', `${expect}`]
+      return host.start({ ...TESTED_BUILD, args, env: envWith(script) })
     },
-    command: (host, words) => host.run([...cli, ...words, '--topic', TOPIC], publicEnv(named)),
+    command: (host, words) =>
+      host.run(
+        [...cli, ...words, '--topic', TOPIC, ...(mode === 'public' ? [] : flags)],
+        envWith(),
+      ),
     traffic: (host) => ask('traffic', host),
+    forget: (host) => ask('forget', host),
     holders: (host) => ask('holders', host),
     delay: (host, rttMs) => ask('delay', host, rttMs),
     misreport: (host, address) => ask('misreport', host, address),

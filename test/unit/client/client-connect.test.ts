@@ -266,7 +266,7 @@ connecting('a client without a connection dials a node as soon as discovery sees
     static readonly source: AddressSource = {
       urls: () => [first.url],
       urlOfNode: () => null,
-    needsMoreTime: () => false,
+      needsMoreTime: () => false,
       onAppeared(listener) {
         listeners.add(listener)
         return () => void listeners.delete(listener)

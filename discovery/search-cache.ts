@@ -1,0 +1,65 @@
+/**
+ * What a command has learned about the DHT, kept for the next one: which DHT nodes hold the topic's
+ * records, and which relay handshakes to each node. They are only asked first, beside the usual
+ * search. So a file that is stale, damaged or cannot be written never fails a command.
+ */
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { writeWhole } from '../base/files/atomic-file.ts'
+import { makeOwnedDirectory } from '../base/files/owner.ts'
+import { type Endpoint, isHostIPv4, isPort } from './addresses.ts'
+
+/**
+ * A query asks ten nodes at once, and adds the three bootstrap nodes if it is given fewer than 20.
+ * So this many holders delay nothing, even if all are dead.
+ */
+const ENDPOINTS_MAX = 6
+const NODES_MAX = 16
+
+export interface Learned {
+  readonly holders: readonly Endpoint[]
+  /** By node key. */
+  readonly relays: ReadonlyMap<string, readonly Endpoint[]>
+}
+
+export class SearchCache {
+  readonly #path: string
+
+  /**
+   * `scope` must name the topic and the DHT, because a private DHT must never learn of the public
+   * one's nodes.
+   */
+  constructor(folder: string, scope: readonly string[]) {
+    this.#path = join(folder, createHash('sha256').update(scope.join()).digest('hex'))
+  }
+
+  load(): Learned {
+    try {
+      const { holders, relays } = JSON.parse(readFileSync(this.#path, 'utf8'))
+      return bounded({ holders, relays: new Map(relays) })
+    } catch {
+      return { holders: [], relays: new Map() }
+    }
+  }
+
+  save(learned: Learned): void {
+    const { holders, relays } = bounded(learned)
+    try {
+      makeOwnedDirectory(dirname(this.#path))
+      writeWhole(this.#path, JSON.stringify({ holders, relays: [...relays] }))
+    } catch {
+      // The next command searches from the start.
+    }
+  }
+}
+
+function bounded({ holders, relays }: Learned): Learned {
+  const valid = (endpoints: readonly Endpoint[]): Endpoint[] =>
+    endpoints
+      .filter(({ host, port }) => typeof host === 'string' && isHostIPv4(host) && isPort(port))
+      .slice(0, ENDPOINTS_MAX)
+      .map(({ host, port }) => ({ host, port }))
+  const some = [...relays].slice(0, NODES_MAX)
+  return { holders: valid(holders), relays: new Map(some.map(([key, all]) => [key, valid(all)])) }
+}

@@ -23,6 +23,8 @@ export interface Learned {
   readonly relays: ReadonlyMap<string, readonly Endpoint[]>
 }
 
+const NOTHING: Learned = { holders: [], relays: new Map() }
+
 export class SearchCache {
   readonly #path: string
 
@@ -36,21 +38,34 @@ export class SearchCache {
 
   load(): Learned {
     try {
-      const { holders, relays } = JSON.parse(readFileSync(this.#path, 'utf8'))
-      return bounded({ holders, relays: new Map(relays) })
+      return decodeLearned(readFileSync(this.#path))
     } catch {
-      return { holders: [], relays: new Map() }
+      return NOTHING
     }
   }
 
   save(learned: Learned): void {
-    const { holders, relays } = bounded(learned)
     try {
       makeOwnedDirectory(dirname(this.#path))
-      writeWhole(this.#path, JSON.stringify({ holders, relays: [...relays] }))
+      writeWhole(this.#path, encodeLearned(learned))
     } catch {
       // The next command searches from the start.
     }
+  }
+}
+
+export function encodeLearned(learned: Learned): Uint8Array {
+  const { holders, relays } = bounded(learned)
+  return Buffer.from(JSON.stringify({ holders, relays: [...relays] }))
+}
+
+/** Drops endpoints that are not valid, and returns nothing for a file of another shape. */
+export function decodeLearned(bytes: Uint8Array): Learned {
+  try {
+    const { holders, relays } = JSON.parse(Buffer.from(bytes).toString())
+    return bounded({ holders, relays: new Map(relays) })
+  } catch {
+    return NOTHING
   }
 }
 
@@ -60,6 +75,6 @@ function bounded({ holders, relays }: Learned): Learned {
       .filter(({ host, port }) => typeof host === 'string' && isHostIPv4(host) && isPort(port))
       .slice(0, ENDPOINTS_MAX)
       .map(({ host, port }) => ({ host, port }))
-  const some = [...relays].slice(0, NODES_MAX)
+  const some = [...relays].filter(([key]) => typeof key === 'string').slice(0, NODES_MAX)
   return { holders: valid(holders), relays: new Map(some.map(([key, all]) => [key, valid(all)])) }
 }

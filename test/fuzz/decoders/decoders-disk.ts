@@ -12,6 +12,7 @@ import { type DirectoryRecord, parseDirectoryRecord } from '../../../directory/l
 import { StorageError } from '../../../directory/storage-error.ts'
 import { readTopic, writeTopic } from '../../../directory/stored-topic.ts'
 import { openStretchCache } from '../../../directory/topic-cache.ts'
+import { decodeLearned, encodeLearned, type Learned } from '../../../discovery/search-cache.ts'
 import type { EntryId } from '../../../node/raft/types.ts'
 import { type IdentityRecord, openIdentity, readIdentity } from '../../../node/storage/identity.ts'
 import type { Save } from '../../../node/storage/storage.ts'
@@ -367,6 +368,18 @@ const FILES: readonly AnyRow[] = [
     decode: orNull((input) => readTopic(diskWith('/d/topic', input), '/d')),
     // A byte order mark is not part of it.
     shown: (topic) => topic.replace(/^\ufeff/, ''),
+  }),
+  row<Uint8Array, Learned>({
+    name: 'cache of a search in the DHT',
+    covers: ['discovery/search-cache.ts#decodeLearned'],
+    kind: 'bytes',
+    inner: 'json',
+    values: hex(64).map((key) => {
+      const endpoints = [{ host: '192.0.2.1', port: 49737 }]
+      return { holders: endpoints, relays: new Map([[key, endpoints]]) }
+    }),
+    encode: encodeLearned,
+    decode: always(decodeLearned),
   }),
   row<Uint8Array, string[]>({
     name: 'cache of stretched phrases',

@@ -65,6 +65,7 @@ export function startAdvice(launch: Launch, dataFlag: string, isHere = false): S
     isHere ? here(words) : commandThere(launch, words)
   switch (by) {
     case 'join':
+      return { how: '', command: own(`start --as-before ${dataFlag}`) }
     case 'start':
       return { how: '', command: own(`start ${dataFlag}`) }
     case 'system-service': {

@@ -81,10 +81,11 @@ export const START: CommandSpec = {
   flags: {
     new: 'begin a new cluster with a new secret, although this machine knows another',
     'without FLAG,...': 'drop these flags of the last start',
+    'as-before': 'take the flags with which join has run this node, and add neither S3 nor apps',
     ...JOIN.flags,
     'expect N': 'nodes that found the cluster together (default: 1, or 3 if a topic is given)',
   },
-  flagHeadings: { 'Beginning anew': ['new', 'without'], ...JOIN_HEADINGS },
+  flagHeadings: { 'Beginning anew': ['new', 'without', 'as-before'], ...JOIN_HEADINGS },
   usualFlags: [...USUAL_FLAGS, 'without', 'away'],
   examples: ['start', 'start <invitation> --name cellar --objects-dir /mnt/disk/raft-p2p'],
   notes: [

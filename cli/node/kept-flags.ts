@@ -2,6 +2,8 @@
  * The flags that `start` and `service install` keep for each data directory. Without them a bare
  * `start` would turn the public DHT on again, and a bare `service install` would turn apps off.
  * `join` leaves its flags in the data directory instead, since many may start at the same moment.
+ * Only `start --as-before` takes those, because scripts run `start` after `join` to get S3 and
+ * apps.
  */
 import { join } from 'node:path'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
@@ -41,13 +43,18 @@ function storedIn(root: string): Record<string, unknown> {
  * Returns the kept flags, except those that `--without` names. If the directory is lost, they are
  * those of the last start.
  */
-export function keptFlags(root: string, data: string | null, without: string | null): GivenOptions {
+export function keptFlags(
+  root: string,
+  data: string | null,
+  without: string | null,
+  ofJoin?: readonly string[],
+): GivenOptions {
   const dropped = without?.split(',').map((one) => one.trim().replace(/^--/, '')) ?? []
   const unknown = dropped.find((one) => !JOIN_FLAGS.some(({ flag }) => flag === one))
   if (unknown !== undefined)
     throw new UsageError(`--without must name flags of start, but "${unknown}" is none`)
   const stored = storedIn(root)
-  const words = data === null ? Object.values(stored).at(-1) : (flagsOfJoin(data) ?? stored[data])
+  const words = data === null ? Object.values(stored).at(-1) : (ofJoin ?? stored[data])
   return new Map(
     (Array.isArray(words) ? words : []).flatMap((word) => {
       const [, flag, text = 'true'] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? []
@@ -60,7 +67,7 @@ export function keptFlags(root: string, data: string | null, without: string | n
 /** Whether `start` knows the flags of this directory's node. */
 export function hasKeptFlags(root: string, data: string): boolean {
   try {
-    return flagsOfJoin(data) !== undefined || Object.hasOwn(storedIn(root), data)
+    return Object.hasOwn(storedIn(root), data)
   } catch {
     // `start` itself reports a damaged file.
     return false
@@ -78,7 +85,7 @@ export function flagsForStart(given: GivenOptions): string[] {
 }
 
 /** The `join` of a service is left out, because `service install` has kept its flags. */
-function flagsOfJoin(data: string): readonly string[] | undefined {
+export function flagsOfJoin(data: string): readonly string[] | undefined {
   const { launch, flags } = storedLaunch(nodeDisk, data) ?? {}
   return launch?.by.endsWith('-service') && launch.name === undefined ? undefined : flags
 }

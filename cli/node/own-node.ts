@@ -43,7 +43,7 @@ import { identityOf, inStoppedNode, nameOf, theDirectory } from '../data/local-d
 import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { isAsked, mayProceed } from '../output/confirm.ts'
 import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
-import { hasKeptFlags, keptFlags, lastingWords } from './kept-flags.ts'
+import { flagsOfJoin, hasKeptFlags, keptFlags, lastingWords } from './kept-flags.ts'
 import { launchIn } from './launch.ts'
 import { votesAfterLeaving } from './one-voter.ts'
 import { whatStays } from './remains.ts'
@@ -387,9 +387,10 @@ function inviteAgain(
 /** `start --new` applies no kept flags, so the command has them. */
 function beginAnew({ io }: Invocation, path: string): Text {
   const [root, words] = [dataRoot(io.env), `start --new ${dataFlag(path)}`]
-  if (!hasKeptFlags(root, path))
+  const ofJoin = flagsOfJoin(path)
+  if (ofJoin === undefined && !hasKeptFlags(root, path))
     return advice`To begin an empty cluster, add the node's usual flags to: ${locally(words)}`
-  const flags = lastingWords(keptFlags(root, path, null)).map(pastable)
+  const flags = lastingWords(keptFlags(root, path, null, ofJoin)).map(pastable)
   return advice`Begin an empty cluster with: ${locally([words, ...flags].join(' '))}`
 }
 

@@ -20,7 +20,7 @@ import { inviteOf, parseTopic, randomTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Io, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
 import { installedServices } from '../service/systemd.ts'
-import { hasKeptFlags } from './kept-flags.ts'
+import { flagsOfJoin, hasKeptFlags } from './kept-flags.ts'
 import { keptInvitation, storedTopic } from './kept-invitation.ts'
 
 export interface Wish {
@@ -139,11 +139,17 @@ function refuseBeside(all: readonly NodeDirectory[], wish: Wish): void {
   )
 }
 
+function runStopped(path: string, { command, env }: Wish): Text {
+  const asBefore = flagsOfJoin(path) === undefined ? '' : ' --as-before'
+  const isKnown = asBefore !== '' || hasKeptFlags(dataRoot(env), path)
+  return advice`To run a stopped one${isKnown ? '' : ', add its usual flags to'}: ${command}${asBefore} ${dataFlag(path)}`
+}
+
 function otherNodes(nodes: readonly NodeDirectory[], wish: Wish): CommandError {
   const ways = nodes.map(({ path, live }) =>
     live
       ? advice`To stop a running one: ${locally(`stop ${dataFlag(path)}`)}`
-      : advice`To run a stopped one${hasKeptFlags(dataRoot(wish.env), path) ? '' : ', add its usual flags to'}: ${wish.command} ${dataFlag(path)}`,
+      : runStopped(path, wish),
   )
   return new CommandError(
     'wrong-cluster',

@@ -20,7 +20,7 @@ import { inviteOf, parseTopic } from '../../options/topic.ts'
 import { CommandError, dataFlag, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { typedFlags, wordsOf } from '../service/kept.ts'
 import { givenOf, givenTopic, launch, optionsOf } from './join.ts'
-import { keepFlags, keptFlags, SERVED } from './kept-flags.ts'
+import { flagsOfJoin, hasKeptFlags, keepFlags, keptFlags, SERVED } from './kept-flags.ts'
 import { keepInvitation } from './kept-invitation.ts'
 import { printNextSteps } from './next-steps.ts'
 import { anewHint, type Choice, chooseNode, type Wish } from './start-choice.ts'
@@ -39,7 +39,8 @@ export const start: Run = async (invocation) => {
   }
   const choice = await chooseNode(wish)
   const { kind, topic, data } = choice
-  const earlier = keptFlags(dataRoot(env), data, textFlag(invocation, 'without'))
+  const ofJoin = switchFlag(invocation, 'as-before') ? joinFlagsOf(choice, wish) : undefined
+  const earlier = keptFlags(dataRoot(env), data, textFlag(invocation, 'without'), ofJoin)
   // A config file says all by itself, so a key that is deleted there must end.
   const isRepeated = (kind === 'member' || kind === 'former') && !invocation.config
   const isDefault = (flag: string, text: string): boolean =>
@@ -105,6 +106,18 @@ export const start: Run = async (invocation) => {
       await printNextSteps(invocation, { node, options, given, serviceFlags })
     },
   })
+}
+
+/** Returns undefined if `start` has run the node last, so that the same line can be repeated. */
+function joinFlagsOf({ kind, data }: Choice, { env }: Wish): readonly string[] | undefined {
+  if ((kind === 'member' || kind === 'former') && data !== null) {
+    const flags = flagsOfJoin(data)
+    if (flags !== undefined || hasKeptFlags(dataRoot(env), data)) return flags
+  }
+  throw new UsageError(
+    '--as-before needs a node whose last flags are known, but found none',
+    'Name its directory with --data, or repeat the command that has run it',
+  )
 }
 
 /** Files and apps need the key-value store. */

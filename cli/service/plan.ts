@@ -24,7 +24,7 @@ import type { WrittenTopic } from '../../protocol/secure/written-topic.ts'
 import { type Invocation, type Io, textFlag, UsageError } from '../command.ts'
 import { identityOf } from '../data/local-data.ts'
 import { lasting } from '../installation.ts'
-import { keptFlags, SERVED } from '../node/kept-flags.ts'
+import { keptFlags } from '../node/kept-flags.ts'
 import { storedTopic } from '../node/kept-invitation.ts'
 import { serveFlags } from '../node/serve-beside.ts'
 import { ownCommand } from '../own-command.ts'
@@ -128,10 +128,7 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
 }
 
 function rememberedOf(root: string, data: string): Settings {
-  const flags = [...keptFlags(root, data, null)]
-    // A unit runs `join`, which serves these only when asked.
-    .filter(([flag, { text }]) => !SERVED.includes(flag) || text !== 'false')
-    .map(([flag, { text }]) => [flag, text])
+  const flags = [...keptFlags(root, data, null)].map(([flag, { text }]) => [flag, text])
   return { flags: Object.fromEntries(flags), env: {} }
 }
 

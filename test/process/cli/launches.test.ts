@@ -50,6 +50,18 @@ step('the command of status starts a killed node with its flags, and no others',
   )
 })
 
+step('a plain start after join serves files and apps, as it does on 0.6.0', async () => {
+  await nodes.get('cellar')?.stop()
+  const config = JSON.parse(await site.run('raft-p2p start --data cellar --print-config'))
+  assert.equal([Boolean(config.s3), Boolean(config.functions)], [true, true])
+  assert.is.not(Number(config['max-clients']), 777)
+  await site.run('rm cellar/launch.json')
+  const refusal = await site.run('raft-p2p start --as-before --data cellar --print-config', null)
+  assert.match(refusal, '--as-before needs a node whose last flags are known', refusal)
+  nodes.set('cellar', await site.join(joinLine('cellar')))
+  await site.healthy('attic', 3)
+})
+
 step('on its own machine, status and doctor give the same command', async () => {
   await killShed()
   for (const words of ['status', 'doctor'])

@@ -84,7 +84,7 @@ local('every command finds a node with --data DIR, which guards loopback too', a
   assert.is(stopped.code, 4)
   assert.match(
     stopped.stderr,
-    `The node of ${data} is stopped.\n  Start it as before: raft-p2p start --data ${data}`,
+    `The node of ${data} is stopped.\n  Start it as before: raft-p2p start --as-before --data ${data}`,
   )
   const archived = await raft(['rejoin'], { env })
   assert.match(

@@ -61,7 +61,7 @@ withSystemd(
     assert.match(name, /^attic-[\da-f]{4}$/)
 
     const line = `${INSTALL} ${flags(0)} --https --functions`
-    assert.match(await attic.run('sudo', line), /^ {2}with .*--s3/m)
+    assert.match(await attic.run('sudo', line), 'the node ran with --s3,')
     assert.equal([(await byHand.ended()).code, (await statusOf(attic)).nodeId], [0, nodeId])
     const pid = await attic.run('sudo', PID)
     assert.match(await attic.run('sudo', line), 'already runs')

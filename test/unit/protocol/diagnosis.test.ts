@@ -479,7 +479,10 @@ diagnosis('a member that is down is started in the way in which it was run', () 
     )
   }
   const rows: readonly (readonly [Launch, string | null])[] = [
-    [{ by: 'join', program: 'npx raft-p2p' }, "npx raft-p2p start --data '/srv/my data'"],
+    [
+      { by: 'join', program: 'npx raft-p2p' },
+      "npx raft-p2p start --as-before --data '/srv/my data'",
+    ],
     [{ by: 'start', program: 'rm -r ~; raft-p2p' }, "raft-p2p start --data '/srv/my data'"],
     [{ by: 'system-service', program: '/opt/raft-p2p' }, 'sudo /opt/raft-p2p service restart'],
     [{ by: 'user-service', name: 'kv.service' }, 'systemctl --user restart kv.service'],

@@ -289,6 +289,31 @@ export async function lookUpAt(
   }
 }
 
+/**
+ * Lets the first search for each of these node keys start at that node's known relays. HyperDHT's
+ * own `relayAddresses` would send the handshake sooner, but then punch only after a whole query.
+ */
+export function searchFromRelays(
+  node: HyperDhtNode,
+  relays: ReadonlyMap<string, readonly Endpoint[]>,
+): void {
+  const { hash } = node.constructor as HyperDhtClass
+  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
+  const unused = new Map(
+    [...relays].map(([key, some]) => [hex(hash(Buffer.from(key, 'hex'))), some]),
+  )
+  const findPeer = node.findPeer.bind(node)
+  node.findPeer = (target, options) => {
+    const nodes = unused.get(hex(target)) ?? []
+    unused.delete(hex(target))
+    if (nodes.length === 0) return findPeer(target, options)
+    // If all are dead, the query goes on with the routing table after one retry.
+    const query = findPeer(target, { ...options, nodes, retries: 1 })
+    query._open = (done) => done(null)
+    return query
+  }
+}
+
 interface Made {
   readonly node: HyperDhtNode
   readonly udx: UdxOverDgram | null

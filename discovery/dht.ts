@@ -23,7 +23,7 @@ import {
   urlOf,
 } from './addresses.ts'
 import { bootstrapAddress } from './bootstrap-names.ts'
-import { type DhtNodes, openDhtNodes, publicForbidden } from './dht-nodes.ts'
+import { type DhtNodes, openDhtNodes, publicForbidden, searchFromRelays } from './dht-nodes.ts'
 import { decodeRecord, encodeRecord, GENERATIONS } from './dht-record.ts'
 import { type OpenSwarm, openSwarm } from './dht-swarm.ts'
 import type { Announcement, Discovery, DiscoveryEvents } from './discovery.ts'
@@ -395,12 +395,12 @@ export class DhtDiscovery implements Discovery {
     const { holders, relays } = this.#cache.load()
     this.#sources = holders
     this.#recalled = relays
-    for (const [nodeKey, some] of relays) streams._relayAddressesCache.set(nodeKey, some)
+    searchFromRelays(streams, relays)
   }
 
   #remember({ streams }: DhtNodes): void {
     const relays = this.#seen.all.flatMap(({ nodeKey }) => {
-      const some = streams._relayAddressesCache.get(nodeKey)
+      const some = streams._relayAddressesCache.get(nodeKey) ?? this.#recalled.get(nodeKey)
       return some ? [[nodeKey, some] as const] : []
     })
     if (this.#sources.length > 0)

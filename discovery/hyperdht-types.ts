@@ -71,6 +71,8 @@ export interface HyperDhtNode extends EventEmitter {
     options?: QueryOptions,
   ): Query
   lookup(target: Uint8Array, options?: QueryOptions): Query
+  /** `connect` calls it with the hash of a node's key. */
+  findPeer(target: Uint8Array, options?: QueryOptions): Query
   unannounce(target: Uint8Array, keyPair: KeyPair, options?: QueryOptions): Promise<void>
   destroy(options?: { force?: boolean }): Promise<void>
   /** Private API, the reason why the package's version is pinned. */
@@ -89,10 +91,9 @@ export interface HyperDhtNode extends EventEmitter {
   /** Takes a packet that has arrived on a socket that the node does not own. */
   onmessage(socket: unknown, bytes: Uint8Array, from: Endpoint): void
   _randomPunchLimit: number
-  /** By node key: the DHT nodes that `connect` asks first to relay its handshake. */
+  /** By node key: the relays of a node to which `connect` has succeeded. */
   readonly _relayAddressesCache: {
     get(nodeKey: string): readonly Endpoint[] | null
-    set(nodeKey: string, relays: readonly Endpoint[]): void
   }
   _filterNode: ((node: Endpoint) => boolean) | null
   readonly io: { firewalled: boolean; readonly networkInterfaces: { destroy(): void } }
@@ -102,6 +103,7 @@ export interface HyperDhtClass {
   new (options: Record<string, unknown>): HyperDhtNode
   bootstrapper(port: number, host: string, options: Record<string, unknown>): HyperDhtNode
   keyPair(): KeyPair
+  hash(bytes: Uint8Array): Uint8Array
   /** The bootstrap nodes of the public DHT, each as `address@name:port`. */
   readonly BOOTSTRAP: readonly string[]
 }

@@ -1,7 +1,7 @@
 /**
  * What a command has learned about the DHT, kept for the next one: which DHT nodes hold the topic's
- * records, and which relay handshakes to each node. They are only asked first, beside the usual
- * search. So a file that is stale, damaged or cannot be written never fails a command.
+ * records, and which relay handshakes to each node. They are only asked first, and the usual
+ * search follows. So a file that is stale, damaged or cannot be written never fails a command.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'

@@ -13,11 +13,16 @@ import { agreed, cleanUp } from '../../support/process/harness.ts'
 import { type NatHost, natLabAllowed } from '../../support/process/nat-lab.ts'
 import { story } from '../../support/story.ts'
 import { createLargeDht, type LargeDht } from './large-dht.ts'
-import { plainSwarm } from './plain-swarm.ts'
 
 const step = story(natLabAllowed() ? test : test.skip)
 const host = (index: number): NatHost => dht.lab.hosts[index] as NatHost
-const [HOMES, VISITOR, PLAIN] = [[0, 1, 2], 3, 4]
+const [HOMES, VISITOR] = [[0, 1, 2], 3]
+/**
+ * What plain Hyperswarm averages in this DHT, by the benchmark. It is not measured here, because
+ * one periodic query more or less nearly doubles its count of so short a time.
+ */
+const HYPERSWARM_BYTES_PER_SECOND = 18e6 / 86_400
+const IDLE_SECONDS = 100
 let dht: LargeDht
 
 test.after(async () => {
@@ -36,20 +41,19 @@ async function put(): Promise<number> {
 }
 
 step('three homes that start together form a cluster', async () => {
-  dht = await createLargeDht(['keep', 'keep', 'keep', 'keep', 'keep'])
+  dht = await createLargeDht(['keep', 'keep', 'keep', 'keep'])
   const nodes = HOMES.map((at) => dht.start(host(at), 3))
   await agreed(nodes)
 })
 
 step('an idle node has at most twice the traffic of plain Hyperswarm', async () => {
-  await plainSwarm(dht, host(PLAIN), 'server').ready()
-  await sleep(20_000)
-  for (const at of [...HOMES, PLAIN]) await dht.forget(host(at))
-  await sleep(100_000)
-  const plain = await dht.traffic(host(PLAIN))
+  await sleep(30_000)
+  for (const at of HOMES) await dht.forget(host(at))
+  await sleep(1000 * IDLE_SECONDS)
+  const bytesMax = 2 * HYPERSWARM_BYTES_PER_SECOND * IDLE_SECONDS
   for (const at of HOMES) {
     const { bytes } = await dht.traffic(host(at))
-    assert.ok(bytes <= 2 * plain.bytes, `${bytes} bytes, and Hyperswarm has ${plain.bytes}`)
+    assert.ok(bytes <= bytesMax, `${bytes} bytes, of at most ${Math.round(bytesMax)}`)
   }
 })
 

@@ -140,7 +140,7 @@ access('every native request needs a grant or a role', async () => {
     ...{ member: 'n1', members: [], settings: {}, reason: 'none', step: 'begin' as const },
     ...{ blob: 'a'.repeat(24), blobs: [], chunk: chunkName('a'.repeat(24), 0) },
     ...{ isDryRun: true, isMissingOnly: false, start: 0, origins: [], isAllowed: true },
-    table: 1,
+    ...{ table: 1, what: 'bucket/key', kind: 'script' as const },
   }
   const answered = async ({ token }: { token: string }) => {
     const client = await connect(await node.url(), { token })
@@ -163,12 +163,13 @@ access('every native request needs a grant or a role', async () => {
     )
     return [types, objects?.buckets]
   }
+  // A user who may delete keys may ask for the restore point before that.
   assert.equal(await answered(await administer('users.add', { name: 'keys', write: ['bucket'] })), [
-    ['buckets'],
+    ['buckets', 'pointBeforeDelete'],
     undefined,
   ])
   assert.equal(await answered(await administer('users.add', { name: 'all keys', write: [''] })), [
-    ['buckets'],
+    ['buckets', 'pointBeforeDelete'],
     undefined,
   ])
   assert.equal(await answered(await administer('token', { role: 'read' })), [

@@ -298,7 +298,7 @@ test('--dry-run names what a copy would do, and a path that matches nothing is n
   assert.equal(await planOf('get box/plan/ plan'), get)
   assert.equal([textAt('plan/changed'), dateAt('plan/dated')], ['x', JUNE_2015])
   assert.match(
-    (await planOf('get box absent --exclude x/y')).join(),
+    (await planOf('get box/plan/ absent --exclude x/y')).join(),
     /plan\/same added.*"x\/y" matches/,
   )
   assert.not(fs.existsSync(at('absent')))

@@ -20,13 +20,14 @@ test.before(async () => {
 })
 test.after(cleanUp)
 
-/**
- * Deploys the folder, and returns the warnings and the answer to a request for the server's code.
- */
+/** Returns the warnings and the home page. Neither kind may publish the server's code. */
 async function deploy(port: number, ...args: string[]): Promise<{ said: string; text: string }> {
   const { code, stderr } = await app.attempt(['deploy', ...args, '--port', `${port}`])
   assert.is(code, 0, stderr)
-  return { said: stderr, text: (await http(`http://127.0.0.1:${port}`, '/lib/web.js')).text }
+  const url = `http://127.0.0.1:${port}`
+  const { status, text } = await http(url, '/lib/web.js')
+  assert.ok(status === 404 || text === 'served', `${status} ${text}`)
+  return { said: stderr, text: (await http(url, '/')).text }
 }
 
 const RELEASED: readonly (readonly [Release, answer: string])[] = [

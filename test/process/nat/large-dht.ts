@@ -10,6 +10,7 @@ import {
   type NodeProcess,
   ROOT,
   Running,
+  type RuntimeName,
   runtimeCommand,
   TOPIC,
 } from '../../support/process/harness.ts'
@@ -59,8 +60,11 @@ export interface LargeDht {
   readonly lab: NatLab
   /** The bootstrap nodes, as `host:port`. */
   readonly bootstrap: readonly string[]
-  /** Starts a node in this DHT. In public mode `script` runs before it, and may call `load`. */
-  start(host: NatHost, expect: number, script?: string): NodeProcess
+  /**
+   * Starts a node in this DHT. In public mode `script` runs before it, and may call `load`. Only
+   * private mode works on Bun and Deno.
+   */
+  start(host: NatHost, expect: number, script?: string, runtime?: RuntimeName): NodeProcess
   /** Runs a command with the topic in this DHT. */
   command(host: NatHost, words: readonly string[]): Running
   traffic(host: NatHost): Promise<Traffic>
@@ -108,9 +112,12 @@ export async function createLargeDht(
   return {
     lab,
     bootstrap,
-    start(host, expect, script) {
+    start(host, expect, script, runtime = 'node') {
+      // The script that replaces the public bootstrap nodes is preloaded by an option of Node.
+      if (mode === 'public' && runtime !== 'node')
+        throw new Error(`public mode requires Node, but the runtime is ${runtime}`)
       const args = [...flags, '--no-lan', '--allow-phrase', '--expect', `${expect}`]
-      return host.start({ ...TESTED_BUILD, args, env: envWith(script) })
+      return host.start({ ...TESTED_BUILD, runtime, args, env: envWith(script) })
     },
     command: (host, words) =>
       host.run(

@@ -13,11 +13,11 @@ COPY directory directory
 COPY discovery discovery
 COPY functions functions
 COPY objects objects
-COPY locate locate
 COPY node node
 COPY options options
 COPY protocol protocol
 COPY scripts scripts
+COPY server server
 COPY web web
 RUN npm run build
 

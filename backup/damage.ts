@@ -3,7 +3,8 @@
  * read while the target serves other files. A failure of the whole target is never damage.
  */
 import { CommandError } from '../base/command-error.ts'
-import { CONFIG_FILES, type Target } from './target.ts'
+import { CONFIG_FILES } from '../protocol/backup-files.ts'
+import type { Target } from './target.ts'
 
 /** In this order they say ever less about the content. */
 export const FAULTS = ['missing', 'damaged', 'unreadable'] as const

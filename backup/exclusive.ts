@@ -1,8 +1,8 @@
 /** The lock in the cluster that keeps the runs and prunes of one target apart. */
 import { CommandError } from '../base/command-error.ts'
+import { currentStatus, isPassing, persistently } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
 import { queueNamed } from '../protocol/protocol.ts'
-import { currentStatus, isPassing, persistently } from './cluster-calls.ts'
 import type { Repository } from './repository.ts'
 
 /** This outlasts the lease of a run whose machine has lost power. */

@@ -6,8 +6,8 @@
 import { readFile, stat } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
 import { decodeJsonObject } from '../base/json.ts'
+import { CONFIG_FILES } from '../protocol/backup-files.ts'
 import { isSameTarget, type Place, type UsedTarget } from './schedule.ts'
-import { CONFIG_FILES } from './target.ts'
 
 interface Looking {
   readonly directory: string

@@ -1,6 +1,6 @@
 /** Replaces a missing or damaged file of a target from its twin (rule 67). */
 import { inParallel } from '../base/in-parallel.ts'
-import { PARALLEL_CHUNKS } from './cluster-calls.ts'
+import { PARALLEL_CHUNKS } from '../client/admin/cluster-calls.ts'
 import { nullIfDamaged } from './damage.ts'
 import { hasState, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
 import { nullIfRefused } from './target.ts'

@@ -2,9 +2,9 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
+import { currentStatus, persistently } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
-import { currentStatus, persistently } from './cluster-calls.ts'
 import { foldersOf, type Target } from './target.ts'
 import { kindOf } from './targets/kinds.ts'
 

@@ -2,10 +2,10 @@
 import { CommandError } from '../base/command-error.ts'
 import { inParallel } from '../base/in-parallel.ts'
 import type { Tier } from '../base/retention.ts'
+import { isBackingUp, PARALLEL_CHUNKS, usedBlobs } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
-import type { Extent } from '../objects/catalog/records.ts'
+import type { Extent } from '../node/state/catalog/records.ts'
 import type { Segment } from '../objects/segments/segment-index.ts'
-import { isBackingUp, PARALLEL_CHUNKS, usedBlobs } from './cluster-calls.ts'
 import { nullIfDamaged } from './damage.ts'
 import type { Turn } from './exclusive.ts'
 import {

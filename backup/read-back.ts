@@ -5,10 +5,10 @@
  */
 import { basename } from 'node:path'
 import { inParallel } from '../base/in-parallel.ts'
+import { isPassing, PARALLEL_CHUNKS, reachableChunk } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
-import { encodeExtents } from '../objects/catalog/records.ts'
+import { encodeExtents } from '../node/state/catalog/records.ts'
 import { isChunkName } from '../protocol/object-names.ts'
-import { isPassing, PARALLEL_CHUNKS, reachableChunk } from './cluster-calls.ts'
 import { nullIfDamaged } from './damage.ts'
 import { type Listing, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
 import { pacer } from './run.ts'

@@ -1,10 +1,10 @@
 /** Gives a cluster the chunks of which it has no reachable copy, from a backup. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callAdmin } from '../client/admin/call.ts'
+import { persistently, SLOW } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { FILE_PIECE_BYTES } from '../protocol/objects.ts'
-import { persistently, SLOW } from './cluster-calls.ts'
 import type { Repository } from './repository.ts'
 
 const LISTING_MS = { max: 15_000, step: 100 }

@@ -23,7 +23,7 @@ import {
   chunksOfExtent,
   decodeExtents,
   type Extent,
-} from '../objects/catalog/records.ts'
+} from '../node/state/catalog/records.ts'
 import {
   decodeIndex,
   encodeIndex,
@@ -31,13 +31,14 @@ import {
   PARALLEL_SEGMENTS,
   type Segment,
 } from '../objects/segments/segment-index.ts'
+import { CONFIG_FILE, CONFIG_FILES } from '../protocol/backup-files.ts'
 import { ByteReader, ByteWriter, orNull } from '../protocol/bytes.ts'
 import type { Cutting } from '../protocol/points.ts'
 import type { NodeStatus } from '../protocol/status.ts'
 import { DamagedFileError, damageIn, FAULTS, nullIfDamaged, readFrom } from './damage.ts'
 import { SEAL_BYTES, seal, unseal } from './sealing.ts'
 import { StateReader } from './state-reader.ts'
-import { CONFIG_FILE, CONFIG_FILES, nullIfRefused, type Target } from './target.ts'
+import { nullIfRefused, type Target } from './target.ts'
 import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-config.ts'
 import { type TargetAddress, targetAt } from './targets/kinds.ts'
 

@@ -10,12 +10,6 @@ import { inParallel } from '../base/in-parallel.ts'
 import { advice, onCluster } from '../base/pure/advice.ts'
 import { RateLimit } from '../base/pure/rate-limit.ts'
 import { callAdmin } from '../client/admin/call.ts'
-import type { Client } from '../client/client.ts'
-import { askFiles } from '../client/file-requests.ts'
-import type { Segment } from '../objects/segments/segment-index.ts'
-import type { EarlierTokens } from '../protocol/host-answers.ts'
-import { ID_DIGITS } from '../protocol/object-names.ts'
-import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import {
   currentStatus,
   holdPoint,
@@ -23,7 +17,14 @@ import {
   persistently,
   reachableChunk,
   whileRenewing,
-} from './cluster-calls.ts'
+} from '../client/admin/cluster-calls.ts'
+import type { Client } from '../client/client.ts'
+import { askFiles } from '../client/file-requests.ts'
+import type { Segment } from '../objects/segments/segment-index.ts'
+import { CONFIG_FILE } from '../protocol/backup-files.ts'
+import type { EarlierTokens } from '../protocol/host-answers.ts'
+import { ID_DIGITS } from '../protocol/object-names.ts'
+import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
 import { mendListed } from './mending.ts'
 import { PROBE_FILE, refuseOwnBucket } from './own-bucket.ts'
@@ -44,7 +45,6 @@ import {
 import { isTargetFull, Room } from './room.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
-import { CONFIG_FILE } from './target.ts'
 
 /** How often a run begins with a new snapshot, because its hold or its files were removed. */
 const ATTEMPTS_MAX = 3

@@ -4,10 +4,11 @@ import { setMaxListeners } from 'node:events'
 import { CommandError } from '../base/command-error.ts'
 import { inChunks } from '../base/in-chunks.ts'
 import { inParallel } from '../base/in-parallel.ts'
+import { SLOW } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { FEATURE_LEVEL } from '../node/members/feature-level.ts'
-import { CHUNK_BYTES, type Extent, encodeExtents } from '../objects/catalog/records.ts'
+import { CHUNK_BYTES, type Extent, encodeExtents } from '../node/state/catalog/records.ts'
 import { cutSegments } from '../objects/segments/cutter.ts'
 import {
   decodeIndex,
@@ -18,7 +19,6 @@ import {
 } from '../objects/segments/segment-index.ts'
 import { ID_DIGITS } from '../protocol/object-names.ts'
 import type { Cutting } from '../protocol/points.ts'
-import { SLOW } from './cluster-calls.ts'
 import { nullIfDamaged } from './damage.ts'
 import {
   encodeBackupIndex,

@@ -4,9 +4,10 @@
 import { CommandError } from '../base/command-error.ts'
 import { decodeJson } from '../base/json.ts'
 import { type Checked, flag, hex, integer, isObject, objectOf, text } from '../base/pure/shapes.ts'
+import { CONFIG_FILE, CONFIG_FILES } from '../protocol/backup-files.ts'
 import { damageIn, readFrom } from './damage.ts'
 import { masterKeyOf, unseal } from './sealing.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target } from './target.ts'
+import type { Target } from './target.ts'
 
 /** A target has the first format until it gets a backup with segments. */
 export const FORMAT = { first: 1, segmented: 2 }

@@ -20,8 +20,6 @@ export interface Target {
 
 /** A listing has this for a file whose size cannot be read. */
 export const UNKNOWN_SIZE = -1
-export const CONFIG_FILE = 'raft-p2p-backup.json'
-export const CONFIG_FILES = [CONFIG_FILE, `${CONFIG_FILE}.copy`] as const
 
 /** For `catch`: a write or a delete that the target refuses gives null. */
 export function nullIfRefused(error: Error & { readonly code?: string }): null {

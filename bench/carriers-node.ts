@@ -12,8 +12,8 @@ import { median } from './figures.ts'
 const { transferLeadership }: typeof import('../client/node.ts') = await import(
   join(ROOT, 'dist/client/node.js')
 )
-const { createNode }: typeof import('../node/node.ts') = await import(
-  join(ROOT, 'dist/node/node.js')
+const { createNode }: typeof import('../server/node.ts') = await import(
+  join(ROOT, 'dist/server/node.js')
 )
 
 const MEASURE_MS = Number(process.argv[2])

@@ -6,8 +6,8 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createNode, defineMachine, type StateMachine } from '../node/node.ts'
 import { encodeCall, readResult } from '../protocol/calls.ts'
+import { createNode, defineMachine, type StateMachine } from '../server/node.ts'
 import { median } from './figures.ts'
 
 interface State {

@@ -14,7 +14,7 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { crc32 } from 'node:zlib'
-import { CHUNK_BYTES, chunkName } from '../objects/catalog/records.ts'
+import { CHUNK_BYTES, chunkName } from '../node/state/catalog/records.ts'
 import { pathOf } from '../objects/chunks/own-copies.ts'
 import {
   BLOCK_BYTES,

@@ -44,7 +44,7 @@ async function perform(argv: readonly string[]): Promise<number> {
   if (!('context NAME' in spec.flags) || spec.isOffline?.(invocation)) return run(invocation)
   // The shell runs a pasted hint on its own cluster, and refuses these flags.
   if (!io.env[IN_SHELL]) io.aim = aimOf(invocation, io.env)
-  const { withContext } = await import('../locate/saved-contexts.ts')
+  const { withContext } = await import('../client/locate/saved-contexts.ts')
   return run(withContext(invocation))
 }
 

@@ -10,7 +10,7 @@ import type { ConfigFile } from '../options/config.ts'
 import type { Aim } from './output/types.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
-export { textFlag, warn } from '../locate/wanted.ts'
+export { textFlag, warn } from '../client/locate/wanted.ts'
 export { dataFlag } from '../options/data-flag.ts'
 
 export type ExitCode = number

@@ -103,5 +103,5 @@ function afterRefusal(
 }
 
 function surroundings() {
-  return import('../locate/program-target.ts')
+  return import('./locate/program-target.ts')
 }

@@ -1,4 +1,4 @@
-/** The writes with which a node gives the functions new keys (node/functions/rekeying.ts). */
+/** The writes with which a node gives the functions new keys (functions/in-node/rekeying.ts). */
 
 import { callAdmin } from '../client/admin/call.ts'
 import type { Client } from '../client/client.ts'

@@ -1,11 +1,11 @@
 /** Sets the buckets of apps apart in listings, and guards them under strict access. */
 import { advice, onMachine } from '../base/pure/advice.ts'
+import type { Catalog } from '../node/state/catalog/catalog.ts'
+import type { Change } from '../node/state/catalog/changes.ts'
+import { covers } from '../node/state/catalog/grants.ts'
+import { appPartOf } from '../node/state/catalog/public.ts'
 import { appPartAt } from '../protocol/app-storage.ts'
 import type { BucketInfo } from '../protocol/objects.ts'
-import type { Catalog } from './catalog/catalog.ts'
-import type { Change } from './catalog/changes.ts'
-import { covers } from './catalog/grants.ts'
-import { appPartOf } from './catalog/public.ts'
 import { ObjectError } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 

@@ -1,8 +1,8 @@
 /** The errors of the object store. They have S3's codes, whichever API the request came through. */
 import { advice, onCluster, onMachine, plain, type Text } from '../base/pure/advice.ts'
+import type { Outcome } from '../node/state/catalog/changes.ts'
+import { BUCKETS_MAX } from '../node/state/catalog/records.ts'
 import { type ErrorBody, type ErrorCode, errorBody } from '../protocol/protocol.ts'
-import type { Outcome } from './catalog/changes.ts'
-import { BUCKETS_MAX } from './catalog/records.ts'
 
 const STATUS_OF = {
   AccessDenied: 403,

@@ -21,10 +21,10 @@ import {
   encodeChange,
   FENCES_LEVEL,
   type Outcome,
-} from './catalog/changes.ts'
-import { failureOf } from './catalog/conditions.ts'
-import { type FencedChange, isFenced, replacesWhole, rowsOf } from './catalog/fences.ts'
-import { KEYS } from './catalog/records.ts'
+} from '../node/state/catalog/changes.ts'
+import { failureOf } from '../node/state/catalog/conditions.ts'
+import { type FencedChange, isFenced, replacesWhole, rowsOf } from '../node/state/catalog/fences.ts'
+import { KEYS } from '../node/state/catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
 import type { Caller, Host, Moment } from './host.ts'
 import { longestSince } from './moment.ts'

@@ -3,6 +3,8 @@
  * grow with the data.
  */
 
+import type { Catalog, HolderSet } from '../node/state/catalog/catalog.ts'
+import { KEYS } from '../node/state/catalog/records.ts'
 import { APP_BUCKETS_START } from '../protocol/app-storage.ts'
 import type {
   DiskStatus,
@@ -13,8 +15,6 @@ import type {
 } from '../protocol/status.ts'
 import { catalogBytesMax, crampedOf, isQuorumCramped } from './admission.ts'
 import { bucketsOf } from './app-buckets.ts'
-import type { Catalog, HolderSet } from './catalog/catalog.ts'
-import { KEYS } from './catalog/records.ts'
 import { type Layout, layoutOf, reachableIds, takesChunks } from './chunks/placement.ts'
 import type { Host } from './host.ts'
 

@@ -1,10 +1,16 @@
 /**
  * All that the object store needs of its surroundings. A node supplies them
- * (node/objects/node-host.ts), and so does the simulator.
+ * (objects/in-node/node-host.ts), and so does the simulator.
  */
+
+import type { Catalog } from '../node/state/catalog/catalog.ts'
+import {
+  type Change,
+  decodeOutcomes,
+  encodeChange,
+  type Outcome,
+} from '../node/state/catalog/changes.ts'
 import type { MemberSettings, ObjectRights, Staleness } from '../protocol/objects.ts'
-import type { Catalog } from './catalog/catalog.ts'
-import { type Change, decodeOutcomes, encodeChange, type Outcome } from './catalog/changes.ts'
 import type { Span } from './segments/cutter.ts'
 
 export interface Member {

@@ -2,8 +2,8 @@
  * Remembers when this node began its latest writes of each row. Another member asks for that when
  * one of its own writes was delayed and overtaken (fenced-write.ts). Nothing here is replicated.
  */
-import type { Outcome } from './catalog/changes.ts'
-import { KEYS } from './catalog/records.ts'
+import type { Outcome } from '../node/state/catalog/changes.ts'
+import { KEYS } from '../node/state/catalog/records.ts'
 import type { Host, Moment } from './host.ts'
 import { longestSince, momentOn } from './moment.ts'
 

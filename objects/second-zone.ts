@@ -4,8 +4,8 @@
  */
 
 import { advice, onCluster } from '../base/pure/advice.ts'
+import type { Extent } from '../node/state/catalog/records.ts'
 import { errorBody } from '../protocol/protocol.ts'
-import type { Extent } from './catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
 import { copiesOf } from './chunks/holder-sets.ts'
 import { type Layout, layoutOf, reachableIds } from './chunks/placement.ts'

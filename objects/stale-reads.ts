@@ -3,9 +3,9 @@
  * and only for a request that changes nothing (rule 71).
  */
 import { mark } from '../base/pure/marks.ts'
+import type { Catalog } from '../node/state/catalog/catalog.ts'
+import { touches } from '../node/state/catalog/grants.ts'
 import type { FileConsistency, Staleness } from '../protocol/objects.ts'
-import type { Catalog } from './catalog/catalog.ts'
-import { touches } from './catalog/grants.ts'
 import { ObjectError } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 

@@ -5,24 +5,21 @@
 
 import { invariant } from '../base/pure/assert.ts'
 import { Semaphore } from '../base/semaphore.ts'
-import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
-import { admitChange, admitData, refuseHopeless, requireBlobSize } from './admission.ts'
-import { bucketsOf, guardAppStorage } from './app-buckets.ts'
-import type { Catalog, StoredObject } from './catalog/catalog.ts'
+import type { Catalog, StoredObject } from '../node/state/catalog/catalog.ts'
 import {
   type BlobFields,
   type Change,
   isChange,
   type Outcome,
   type Source,
-} from './catalog/changes.ts'
-import { type Condition, failureOf } from './catalog/conditions.ts'
-import { allowsChange, covers, touches } from './catalog/grants.ts'
-import { exceedsQuota } from './catalog/limits.ts'
-import { type ListRequest, listObjects, type Page } from './catalog/listing.ts'
-import type { ObjectPath } from './catalog/objects.ts'
-import { fitsShare } from './catalog/objects.ts'
-import { isPublicListing, isPublicObject } from './catalog/public.ts'
+} from '../node/state/catalog/changes.ts'
+import { type Condition, failureOf } from '../node/state/catalog/conditions.ts'
+import { allowsChange, covers, touches } from '../node/state/catalog/grants.ts'
+import { exceedsQuota } from '../node/state/catalog/limits.ts'
+import { type ListRequest, listObjects, type Page } from '../node/state/catalog/listing.ts'
+import type { ObjectPath } from '../node/state/catalog/objects.ts'
+import { fitsShare } from '../node/state/catalog/objects.ts'
+import { isPublicListing, isPublicObject } from '../node/state/catalog/public.ts'
 import {
   type Attributes,
   type BucketSettings,
@@ -31,7 +28,10 @@ import {
   isContent,
   KEYS,
   type ObjectSummary,
-} from './catalog/records.ts'
+} from '../node/state/catalog/records.ts'
+import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
+import { admitChange, admitData, refuseHopeless, requireBlobSize } from './admission.ts'
+import { bucketsOf, guardAppStorage } from './app-buckets.ts'
 import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'

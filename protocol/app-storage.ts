@@ -18,7 +18,7 @@ const ASSET_KEY = /^[^/]+\/[\da-f]{64}$/
 
 /**
  * Judges by the name alone. An ordinary bucket may be called `fn-docs` too, so `state` holds only
- * if an app has that bucket, which `appPartOf` in objects/catalog/public.ts finds out.
+ * if an app has that bucket, which `appPartOf` in node/state/catalog/public.ts finds out.
  */
 export function appPartAt(bucket: string, key: string): AppPart | null {
   if (bucket === ASSETS_BUCKET) return ASSET_KEY.test(key) ? 'assets' : null

@@ -47,13 +47,13 @@ export * from '${DIST}/client/node.js'
   'node.js': `
 import '${DIST}/bun/parts.js'
 import { embedded } from '${DIST}/base/embedded.js'
-export * from '${DIST}/node/node.js'
+export * from '${DIST}/server/node.js'
 
 embedded.dashboard = async () =>
   (await import('${DIST}/web/dashboard.html', { with: { type: 'text' } })).default
 `,
   'client.d.ts': `export * from '${DIST}/client/node.js'\n`,
-  'node.d.ts': `export * from '${DIST}/node/node.js'\n`,
+  'node.d.ts': `export * from '${DIST}/server/node.js'\n`,
 }
 
 mkdirSync(OUT, { recursive: true })

@@ -1,7 +1,7 @@
 /** A prune on request. It removes no backup that its plan has not named. */
 import { joinedRetention } from '../../base/retention.ts'
+import { currentStatus } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
-import { currentStatus } from '../cluster-calls.ts'
 import { exclusively } from '../exclusive.ts'
 import { planPrune, prune } from '../prune.ts'
 import type { StoredBackup } from '../repository.ts'

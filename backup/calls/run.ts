@@ -1,10 +1,10 @@
 /** Makes one backup on request, and tells the cluster of it. */
 import { randomBytes } from 'node:crypto'
 import { callAdmin } from '../../client/admin/call.ts'
+import { persistently, statusAtStart } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
-import { persistently, statusAtStart } from '../cluster-calls.ts'
 import { exclusively } from '../exclusive.ts'
 import { readBack } from '../read-back.ts'
 import { PATHS, type Repository } from '../repository.ts'

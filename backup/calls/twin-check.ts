@@ -3,8 +3,8 @@
  */
 
 import { inParallel } from '../../base/in-parallel.ts'
-import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import { PARALLEL_CHUNKS } from '../cluster-calls.ts'
+import { PARALLEL_CHUNKS } from '../../client/admin/cluster-calls.ts'
+import { chunksOfExtent } from '../../node/state/catalog/records.ts'
 import { mend } from '../mending.ts'
 import { PATHS, type Repository, type StoredBackup, twinOf } from '../repository.ts'
 import { isTargetFull } from '../room.ts'

@@ -15,7 +15,7 @@ import {
   databaseFileOf,
   databaseFolderOf,
   OWNER_FILE,
-} from '../../objects/catalog/database-files.ts'
+} from '../../node/state/catalog/database-files.ts'
 import { APP_BUCKET_PREFIX, R2_PREFIX } from '../../protocol/objects.ts'
 import { nullIfDamaged } from '../damage.ts'
 import type { Apps } from './apps.ts'

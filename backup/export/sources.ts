@@ -1,18 +1,18 @@
 /** What an export reads: a running cluster, or a backup. Either is a snapshot and its chunks. */
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
-import type { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
-import { earlierTokensOf } from '../../functions/host/access.ts'
-import type { EarlierTokens } from '../../protocol/host-answers.ts'
-import { ID_DIGITS } from '../../protocol/object-names.ts'
 import {
   holdPoint,
   persistently,
   reachableChunk,
   statusAtStart,
   whileRenewing,
-} from '../cluster-calls.ts'
+} from '../../client/admin/cluster-calls.ts'
+import type { Client } from '../../client/client.ts'
+import { askFiles } from '../../client/file-requests.ts'
+import { earlierTokensOf } from '../../functions/host/access.ts'
+import type { EarlierTokens } from '../../protocol/host-answers.ts'
+import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
 import { snapshotFrom } from '../state-copy.ts'
 

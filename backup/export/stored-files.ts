@@ -1,8 +1,8 @@
 /** Lists and reads the objects of an export's instant. */
 
 import { CommandError } from '../../base/command-error.ts'
-import { decodeObject, headOf, type StoredObject } from '../../objects/catalog/catalog.ts'
-import { type Bucket, chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { decodeObject, headOf, type StoredObject } from '../../node/state/catalog/catalog.ts'
+import { type Bucket, chunksOfExtent, KEYS } from '../../node/state/catalog/records.ts'
 import { metadataOf } from '../../objects/native/metadata.ts'
 import type { Part } from './part.ts'
 import type { Source } from './sources.ts'

@@ -1,10 +1,10 @@
 /** Makes a catalog consistent again after it has lost rows. Its files and buckets are the truth. */
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import type { Catalog } from '../../objects/catalog/catalog.ts'
-import { decodeObject } from '../../objects/catalog/catalog.ts'
-import { type Chunk, chunksOfExtent, encodeChunk, KEYS } from '../../objects/catalog/records.ts'
-import { addTo, createStore } from '../../objects/catalog/rows.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { decodeObject } from '../../node/state/catalog/catalog.ts'
+import { type Chunk, chunksOfExtent, encodeChunk, KEYS } from '../../node/state/catalog/records.ts'
+import { addTo, createStore } from '../../node/state/catalog/rows.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { APP_BUCKET_PREFIX, encodeMessage } from '../../protocol/objects.ts'
 

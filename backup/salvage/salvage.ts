@@ -13,6 +13,8 @@ import {
   encodeConfigurationRecord,
 } from '../../node/raft/configuration.ts'
 import { AppliedState, MACHINE } from '../../node/state/applied-state.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { chunksOfExtent } from '../../node/state/catalog/records.ts'
 import { HISTORY_BYTES_MAX } from '../../node/state/kv/history/history.ts'
 import { KvMachine } from '../../node/state/kv/kv.ts'
 import { Leases } from '../../node/state/kv/leases.ts'
@@ -36,8 +38,6 @@ import {
   SNAPSHOT_TRAILER_BYTES,
 } from '../../node/storage/snapshots/snapshot-format.ts'
 import type { SnapshotMeta } from '../../node/storage/snapshots/snapshots.ts'
-import type { Catalog } from '../../objects/catalog/catalog.ts'
-import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { framed } from '../../objects/segments/segment-index.ts'
 import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
 import { isSharedLease, itemFrom } from '../../protocol/protocol.ts'

@@ -10,7 +10,8 @@ import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { writeTo } from '../../objects/chunks/file-parts.ts'
-import { CONFIG_FILE, CONFIG_FILES, type Target, UNKNOWN_SIZE } from '../target.ts'
+import { CONFIG_FILE, CONFIG_FILES } from '../../protocol/backup-files.ts'
+import { type Target, UNKNOWN_SIZE } from '../target.ts'
 
 // A target may have many small files, for which `node:fs/promises` takes more CPU time than these.
 const open = promisify(fs.open)

@@ -8,7 +8,7 @@ import { request as httpsRequest } from 'node:https'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { CommandError } from '../../base/command-error.ts'
-import { FIRST_CONTACT_MS, persistently } from '../cluster-calls.ts'
+import { FIRST_CONTACT_MS, persistently } from '../../client/admin/cluster-calls.ts'
 import { LinePace } from './line-pace.ts'
 
 const SILENT_MS_MAX = 120_000

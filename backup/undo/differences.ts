@@ -3,7 +3,7 @@
 import { failureOf } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
-import { type DatabaseFile, isBefore } from '../../objects/catalog/database-files.ts'
+import { type DatabaseFile, isBefore } from '../../node/state/catalog/database-files.ts'
 import type { Revival } from '../../protocol/points.ts'
 import { PlannedVersions } from './planned.ts'
 import type { Source } from './sources.ts'

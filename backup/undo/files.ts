@@ -1,14 +1,14 @@
 /** Brings objects back. The chunks of a point are still on the disks, so no data is sent for it. */
 
+import { persistently, SLOW } from '../../client/admin/cluster-calls.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { listPages, versionOf } from '../../client/files/requests.ts'
-import { decodeObject } from '../../objects/catalog/catalog.ts'
-import { INLINE_BYTES_MAX, KEYS } from '../../objects/catalog/records.ts'
+import { decodeObject } from '../../node/state/catalog/catalog.ts'
+import { INLINE_BYTES_MAX, KEYS } from '../../node/state/catalog/records.ts'
 import type { ObjectPath } from '../../options/object-paths.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { encodeMessage, type FileInfo } from '../../protocol/objects.ts'
 import type { Revival } from '../../protocol/points.ts'
-import { persistently, SLOW } from '../cluster-calls.ts'
 import { below, type Entry, merged, type Pass } from './differences.ts'
 import { ABSENT } from './planned.ts'
 import { insist } from './requests.ts'

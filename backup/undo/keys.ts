@@ -1,11 +1,11 @@
 /** Brings keys back by ordinary writes, so revisions only rise and watches see each change. */
 
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Step } from '../../client/client.ts'
 import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
-import { persistently } from '../cluster-calls.ts'
 import { isLasting, isSpared } from '../user-keys.ts'
 import { below, merged, type Pass } from './differences.ts'
 import { ABSENT } from './planned.ts'

@@ -1,7 +1,7 @@
 /** The requests of an undo, which outlast a change of node and minutes without one. */
 import { failureOf } from '../../base/command-error.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import { askToRead } from '../../client/files/requests.ts'
-import { persistently } from '../cluster-calls.ts'
 
 /** The request must be safe to repeat. */
 export const insist: typeof askToRead = (client, type, args, options) =>

@@ -1,9 +1,9 @@
 /** Refuses an undo whose result cannot fit into the state, because it would end halfway. */
 
 import { CommandError } from '../../base/command-error.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
-import { persistently } from '../cluster-calls.ts'
 
 /** The limit may have fallen since the point, as when a smaller stand-by has got a vote. */
 export async function requireRoom(client: Client, growthBytes: number): Promise<void> {

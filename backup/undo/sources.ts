@@ -1,14 +1,14 @@
 /** What an undo restores from: a restore point, or a backup. */
 
 import { decodeJsonObject } from '../../base/json.ts'
+import { persistently, readChunk, SLOW } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
+import { chunksOfExtent } from '../../node/state/catalog/records.ts'
 import { SnapshotReading } from '../../node/storage/snapshots/snapshot-format.ts'
-import { chunksOfExtent } from '../../objects/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { reasonOf } from '../../protocol/point-text.ts'
 import { kindOfPoint, type PointInfo } from '../../protocol/points.ts'
-import { persistently, readChunk, SLOW } from '../cluster-calls.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
 import { type Seek, StateReader } from '../state-reader.ts'
 import { ifKnown } from './requests.ts'

@@ -3,12 +3,12 @@
 import { failureOf } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { PARALLEL_CHUNKS, persistently, SLOW } from '../../client/admin/cluster-calls.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { sourceOf } from '../../client/files/sources.ts'
 import { upload } from '../../client/files/upload.ts'
-import { decodeObject } from '../../objects/catalog/catalog.ts'
-import { chunksOfExtent } from '../../objects/catalog/records.ts'
-import { PARALLEL_CHUNKS, persistently, SLOW } from '../cluster-calls.ts'
+import { decodeObject } from '../../node/state/catalog/catalog.ts'
+import { chunksOfExtent } from '../../node/state/catalog/records.ts'
 import type { Pass } from './differences.ts'
 
 export interface OldFile {

@@ -9,8 +9,8 @@ import { expandHome } from '../../base/text/read.ts'
 import type { DatedObject } from '../../client/files/local-metadata.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { decodeObject, type StoredObject } from '../../objects/catalog/catalog.ts'
-import { chunksOfExtent, KEYS } from '../../objects/catalog/records.ts'
+import { decodeObject, type StoredObject } from '../../node/state/catalog/catalog.ts'
+import { chunksOfExtent, KEYS } from '../../node/state/catalog/records.ts'
 import { metadataOf } from '../../objects/native/metadata.ts'
 import {
   CommandError,

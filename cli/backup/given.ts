@@ -2,10 +2,10 @@
 
 import { backupAt } from '../../backup/calls/list.ts'
 import { checkedKey, type NamedTarget, openTarget } from '../../backup/calls/opening.ts'
-import { waitListeners } from '../../backup/cluster-calls.ts'
 import type { Repository, StoredBackup } from '../../backup/repository.ts'
 import type { Stage } from '../../backup/state-copy.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
+import { waitListeners } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { wordsElsewhere } from '../advice.ts'
 import { type Invocation, switchFlag, textFlag, UsageError, warn } from '../command.ts'

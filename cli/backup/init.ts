@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import { findTarget, type Preparing } from '../../backup/calls/prepare.ts'
-import { newBackupKey } from '../../backup/new-key.ts'
 import { writeWhole } from '../../base/files/atomic-file.ts'
+import { newBackupKey } from '../../protocol/secure/backup-key.ts'
 import { EXIT, type Invocation, markDone, type Run, report, switchFlag, warn } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
 import { keyFileOf, namedTarget, namesKey } from './given.ts'

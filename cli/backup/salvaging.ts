@@ -4,7 +4,7 @@ import { DamagedStateError, type Repository, type StoredBackup } from '../../bac
 import type { Gap, Salvaged } from '../../backup/salvage/salvage.ts'
 import { StateReader } from '../../backup/state-reader.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { KEYS } from '../../objects/catalog/records.ts'
+import { KEYS } from '../../node/state/catalog/records.ts'
 import { compareBytes } from '../../protocol/bytes.ts'
 import { EXIT, type Invocation, warn } from '../command.ts'
 import type { ObjectPath } from '../objects/paths.ts'

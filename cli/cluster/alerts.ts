@@ -1,5 +1,5 @@
 /**
- * `raft-p2p alerts`. It writes the webhook's note, and the nodes send the alerts (node/alerts/).
+ * `raft-p2p alerts`. It writes the webhook's note, and the nodes send the alerts (server/alerts/).
  */
 
 import { advice, onCluster } from '../../base/pure/advice.ts'

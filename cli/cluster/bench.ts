@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../client/client.ts'
-import { findCluster } from '../../locate/find-cluster.ts'
+import { findCluster } from '../../client/locate/find-cluster.ts'
 import { parseBytes } from '../../options/config.ts'
 import { type Invocation, type Run, report, textFlag, UsageError } from '../command.ts'
 import { durationOf, openClient, timeoutOf } from '../connect/with-client.ts'

@@ -4,7 +4,7 @@
  */
 import { advice, onCluster, onMachine } from '../../base/pure/advice.ts'
 import type { ChangeOptions } from '../../client/admin/members.ts'
-import { isAway } from '../../locate/find-cluster.ts'
+import { isAway } from '../../client/locate/find-cluster.ts'
 import { settingOf } from '../../options/settings.ts'
 import {
   CommandError,

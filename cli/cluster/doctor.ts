@@ -4,18 +4,18 @@ import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { advice, locally, messageIn, onMachine, textIn } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
-import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
-import { specOf } from '../../diagnosis/kinds.ts'
-import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
-import { revival } from '../../directory/launch-file.ts'
-import { nodeDisk } from '../../directory/node-disk.ts'
 import {
   findCluster,
   hasOnlyRoamingToken,
   localNodes,
   namesAddresses,
   wantedTopic,
-} from '../../locate/find-cluster.ts'
+} from '../../client/locate/find-cluster.ts'
+import { causesIn, diagnose, durationText, type Finding, step } from '../../diagnosis/diagnosis.ts'
+import { specOf } from '../../diagnosis/kinds.ts'
+import { dataRoot, holdsNode, type NodeDirectory } from '../../directory/directory.ts'
+import { revival } from '../../directory/launch-file.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { runtimeName } from '../../options/version.ts'
 import { CommandError, EXIT, failureOf, type Invocation, type Run, report } from '../command.ts'

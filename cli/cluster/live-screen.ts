@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client, NodeStatus } from '../../client/client.ts'
-import { findCluster } from '../../locate/find-cluster.ts'
+import { findCluster } from '../../client/locate/find-cluster.ts'
 import {
   CommandError,
   EXIT,

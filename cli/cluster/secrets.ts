@@ -9,10 +9,6 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { makeInvitation, rotateTokens } from '../../client/admin/members.ts'
 import type { Client } from '../../client/client.ts'
-import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
-import { dataRoot, takeDirectory } from '../../directory/directory.ts'
-import { nodeDisk } from '../../directory/node-disk.ts'
-import { writeTopic } from '../../directory/stored-topic.ts'
 import {
   derive,
   findCluster,
@@ -22,9 +18,13 @@ import {
   namesDirectory,
   topicHere,
   topicNamed,
-} from '../../locate/find-cluster.ts'
-import { withNodeSettings } from '../../locate/named-cluster.ts'
-import { refusesTopic } from '../../locate/named-topic.ts'
+} from '../../client/locate/find-cluster.ts'
+import { withNodeSettings } from '../../client/locate/named-cluster.ts'
+import { refusesTopic } from '../../client/locate/named-topic.ts'
+import { CLIENT_ROLES, type ClientRole } from '../../client/node.ts'
+import { dataRoot, takeDirectory } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { writeTopic } from '../../directory/stored-topic.ts'
 import { openIdentity } from '../../node/storage/identity.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { newKeyPair } from '../../options/key-pair.ts'

@@ -6,8 +6,8 @@
 import { resolve } from 'node:path'
 import { advice, locally } from '../../base/pure/advice.ts'
 import { bareToken } from '../../base/text/token.ts'
-import { BECOME_ADMIN, connectUrls, wantedTopic } from '../../locate/find-cluster.ts'
-import { namedTopic } from '../../locate/named-topic.ts'
+import { BECOME_ADMIN, connectUrls, wantedTopic } from '../../client/locate/find-cluster.ts'
+import { namedTopic } from '../../client/locate/named-topic.ts'
 import {
   CLUSTER_FLAGS,
   CONTEXTS_MAX,
@@ -18,7 +18,7 @@ import {
   loadContexts,
   type SavedContexts,
   saveContexts,
-} from '../../locate/saved-contexts.ts'
+} from '../../client/locate/saved-contexts.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'

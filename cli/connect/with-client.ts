@@ -7,18 +7,18 @@ import { addHint } from '../../base/command-error.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { PATIENT } from '../../client/connection/call.ts'
+import { findCluster, localNodes, type Target } from '../../client/locate/find-cluster.ts'
+import { BECOME_ADMIN, stillStarting } from '../../client/locate/known-cluster.ts'
+import { adminAccess } from '../../client/locate/local-pass.ts'
+import { timeoutOf } from '../../client/locate/wanted.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
-import { findCluster, localNodes, type Target } from '../../locate/find-cluster.ts'
-import { BECOME_ADMIN, stillStarting } from '../../locate/known-cluster.ts'
-import { adminAccess } from '../../locate/local-pass.ts'
-import { timeoutOf } from '../../locate/wanted.ts'
 import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
 import { aimed, CommandError, type Invocation } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
 
-export { durationOf, timeoutOf } from '../../locate/wanted.ts'
+export { durationOf, timeoutOf } from '../../client/locate/wanted.ts'
 
 export interface ClientTarget
   extends Pick<Target, 'urls' | 'token' | 'tls' | 'local' | 'finder' | 'ended'> {

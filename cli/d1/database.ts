@@ -1,7 +1,7 @@
 /** Finds the database that a command means, and sends it requests. */
 
-import { pointBefore } from '../../backup/safety-point.ts'
 import { advice, joined, onCluster } from '../../base/pure/advice.ts'
+import { pointBefore } from '../../client/admin/safety-point.ts'
 import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
 import { othersOf, usesOf } from '../../functions/deploy/shared-data.ts'
 import { type Access, accessOf } from '../../functions/host/access.ts'

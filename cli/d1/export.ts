@@ -2,8 +2,8 @@
 
 import { createReadStream, statSync } from 'node:fs'
 import { setImmediate } from 'node:timers/promises'
-import { persistently } from '../../backup/cluster-calls.ts'
 import { expandHome } from '../../base/text/read.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import { makeStandalone, statementsIn, withSqlite } from '../../functions/databases/sqlite-file.ts'
 import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { stoppedText } from '../../functions/store/record.ts'

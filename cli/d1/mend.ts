@@ -3,7 +3,7 @@
  * merged batch, and the changes that were only in that batch are gone.
  */
 
-import { takePoint } from '../../backup/safety-point.ts'
+import { takePoint } from '../../client/admin/safety-point.ts'
 import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import type { LaneFile } from '../../functions/databases/replay.ts'

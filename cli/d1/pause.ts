@@ -1,7 +1,7 @@
 /** Pauses a function for a command that changes its database, also if that is interrupted. */
 
-import { persistently } from '../../backup/cluster-calls.ts'
 import { advice, onCluster, plain } from '../../base/pure/advice.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import { StillRunningError, setStopped, untilStopped } from '../../functions/deploy/stopping.ts'
 import type { Access } from '../../functions/host/access.ts'

@@ -4,6 +4,13 @@ import { statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { advice, afterSudo, locally, onMachine, type Text } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
+import { derive, topicHere, topicNamed } from '../../client/locate/find-cluster.ts'
+import {
+  clusterOfSettings,
+  existing,
+  givenOptions,
+  withNodeSettings,
+} from '../../client/locate/named-cluster.ts'
 import {
   dataRoot,
   foreignNames,
@@ -23,13 +30,6 @@ import { writeInvitation } from '../../directory/invitation-file.ts'
 import { recordDirectory } from '../../directory/local-nodes.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { readTopic, writeTopic } from '../../directory/stored-topic.ts'
-import { derive, topicHere, topicNamed } from '../../locate/find-cluster.ts'
-import {
-  clusterOfSettings,
-  existing,
-  givenOptions,
-  withNodeSettings,
-} from '../../locate/named-cluster.ts'
 import { drillCommand } from '../../node/local/directory-checks.ts'
 import { isReseedOpen } from '../../node/snapshots/reseed-directory.ts'
 import { readIdentity } from '../../node/storage/identity.ts'

@@ -7,7 +7,7 @@ import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted, RESUME_COLLECTION, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
-import { fallbacksAfter } from '../../objects/catalog/fallbacks.ts'
+import { fallbacksAfter } from '../../node/state/catalog/fallbacks.ts'
 
 export function hasObjects({ applied }: OldState): boolean {
   return applied.changes?.catalog?.store != null

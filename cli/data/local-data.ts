@@ -4,17 +4,17 @@
  */
 
 import { advice, locally, onCluster } from '../../base/pure/advice.ts'
-import { holdsNode, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
-import { nodeDisk } from '../../directory/node-disk.ts'
-import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
-import { readTopic } from '../../directory/stored-topic.ts'
 import {
   localNodes,
   namesAddresses,
   namesDirectory,
   pathsOf,
   topicHere,
-} from '../../locate/find-cluster.ts'
+} from '../../client/locate/find-cluster.ts'
+import { holdsNode, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
+import { nodeDisk } from '../../directory/node-disk.ts'
+import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
+import { readTopic } from '../../directory/stored-topic.ts'
 import { type IdentityRecord, readIdentity } from '../../node/storage/identity.ts'
 import { CommandError, dataFlag, type Invocation } from '../command.ts'
 

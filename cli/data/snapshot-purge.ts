@@ -1,8 +1,8 @@
 /** `raft-p2p snapshot purge`: removes deleted data from the history, the logs and the snapshots. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { persistently } from '../../backup/cluster-calls.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { listed } from '../../diagnosis/finding.ts'
 import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Snapshot } from '../../client/client.ts'
-import { findCluster } from '../../locate/find-cluster.ts'
+import { findCluster } from '../../client/locate/find-cluster.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { paddingAfter } from '../../protocol/etcd/snapshot-trailer.ts'
 import { CommandError, type Invocation, type Run, UsageError, warn } from '../command.ts'

@@ -7,7 +7,7 @@
 import { rmSync } from 'node:fs'
 import { locally, plain } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
-import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
+import { findCluster, flagsToReach } from '../../client/locate/find-cluster.ts'
 import { dashboardLink } from '../cluster/dashboard.ts'
 import { CommandError, type Io, type Run } from '../command.ts'
 import { openClient } from '../connect/with-client.ts'

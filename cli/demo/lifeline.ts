@@ -4,8 +4,8 @@
  */
 
 import { basename, dirname, join } from 'node:path'
+import { DEMO_FOLDER_PREFIX } from '../../client/locate/demo-folders.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { DEMO_FOLDER_PREFIX } from '../../locate/demo-folders.ts'
 
 /**
  * The environment variable with the path of the demo's folder. Only `demo` and `dev` set it, for

@@ -1,4 +1,4 @@
-/** `raft-p2p domain`. It writes the domain's note, and the nodes do the rest (node/domains/). */
+/** `raft-p2p domain`. It writes the domain's note, and the nodes do the rest (server/domains/). */
 
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'

@@ -11,6 +11,7 @@ import { failureText } from '../../base/command-error.ts'
 import { advice, joined, locally } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
+import { findCluster } from '../../client/locate/find-cluster.ts'
 import { localVariables } from '../../functions/build/project/local-variables.ts'
 import { type Plan, planOf } from '../../functions/build/project/plan.ts'
 import { codeFor, projectOf } from '../../functions/build/project/project.ts'
@@ -26,7 +27,6 @@ import { FunctionHost } from '../../functions/host/host.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
-import { findCluster } from '../../locate/find-cluster.ts'
 import {
   aimed,
   CommandError,

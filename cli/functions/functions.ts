@@ -5,6 +5,7 @@
 
 import { addHint, failureOf } from '../../base/command-error.ts'
 import { advice, joined, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { Target } from '../../client/locate/find-cluster.ts'
 import { checkName } from '../../functions/build/names.ts'
 import {
   hasCodeOf,
@@ -34,7 +35,6 @@ import {
   unsignedWarning,
 } from '../../functions/store/versions.ts'
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
-import type { Target } from '../../locate/find-cluster.ts'
 import {
   CommandError,
   EXIT,

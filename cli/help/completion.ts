@@ -4,7 +4,7 @@
  * with every later version.
  */
 
-import { LOCAL, loadContexts } from '../../locate/saved-contexts.ts'
+import { LOCAL, loadContexts } from '../../client/locate/saved-contexts.ts'
 import { type Run, report } from '../command.ts'
 import { commandsOf, type Entry, wordOf } from '../declaration.ts'
 import { type Flags, flagName, placeholderOf } from '../flags.ts'

@@ -1,20 +1,19 @@
 /**
  * `raft-p2p join <topic>`: runs a node until it is told to stop. The log goes to stderr. This file
- * handles the options, the signals and the end of the process; node/local-node.ts assembles the
+ * handles the options, the signals and the end of the process; server/local-node.ts assembles the
  * node itself.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { advice, locally, plainFields } from '../../base/pure/advice.ts'
+import { findCluster, flagsToReach } from '../../client/locate/find-cluster.ts'
+import { clusterOfSettings, givenOptions, topicOfFlags } from '../../client/locate/named-cluster.ts'
+import { topicFrom } from '../../client/locate/named-topic.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import type { StoredLaunch } from '../../directory/launch-file.ts'
 import { logReading, type SettledTopic, settleTopic } from '../../directory/settle-topic.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
-import { findCluster, flagsToReach } from '../../locate/find-cluster.ts'
-import { clusterOfSettings, givenOptions, topicOfFlags } from '../../locate/named-cluster.ts'
-import { topicFrom } from '../../locate/named-topic.ts'
-import type { LocalNode } from '../../node/local-node.ts'
 import {
   configFileOf,
   type GivenOptions,
@@ -27,6 +26,7 @@ import { pastable } from '../../options/data-flag.ts'
 import { createLog, type Log } from '../../options/log.ts'
 import { type ParsedTopic, parseTopic } from '../../options/topic.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
+import type { LocalNode } from '../../server/local-node.ts'
 import {
   CommandError,
   EXIT,
@@ -186,7 +186,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     )
   }
   await loadNativeCode()
-  const { startNode } = await import('../../node/local-node.ts')
+  const { startNode } = await import('../../server/local-node.ts')
   // A script may call an app as soon as the node is ready.
   let isOpening = Boolean(options.functions)
   const whyStarting = (): string | null =>

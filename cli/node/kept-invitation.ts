@@ -3,12 +3,12 @@
  * directory, so that a machine which has lost its data still knows that its cluster exists.
  */
 import { join } from 'node:path'
+import { topicInFile } from '../../client/locate/topic-file.ts'
 import { APPLICATION_FOLDER } from '../../directory/directory.ts'
 import { INVITATION_FILE } from '../../directory/file-names.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { readTopic } from '../../directory/stored-topic.ts'
-import { topicInFile } from '../../locate/topic-file.ts'
 import { parseTopic } from '../../options/topic.ts'
 import { meantTopic, spelledTopic } from '../../protocol/secure/written-topic.ts'
 import { identityOf } from '../data/local-data.ts'

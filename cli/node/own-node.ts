@@ -6,6 +6,7 @@
 import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
+import { localNodes } from '../../client/locate/find-cluster.ts'
 import {
   archive,
   dataRoot,
@@ -19,7 +20,6 @@ import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { readTopic } from '../../directory/stored-topic.ts'
-import { localNodes } from '../../locate/find-cluster.ts'
 import { isOnlyMember, salvageCommand } from '../../node/local/damage-remedy.ts'
 import { importCommand, isPreviewDirectory } from '../../node/preview/directory.ts'
 import { majority } from '../../node/raft/quorum.ts'

@@ -6,8 +6,8 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { localNodes } from '../../client/locate/find-cluster.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
-import { localNodes } from '../../locate/find-cluster.ts'
 import { CommandError, type Run, report } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 

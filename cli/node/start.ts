@@ -12,11 +12,11 @@ import {
   takeDirectory,
 } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import type { LocalNode } from '../../node/local-node.ts'
 import type { GivenOptions } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
 import type { Log } from '../../options/log.ts'
 import { inviteOf, parseTopic } from '../../options/topic.ts'
+import type { LocalNode } from '../../server/local-node.ts'
 import { CommandError, dataFlag, type Run, switchFlag, textFlag, UsageError } from '../command.ts'
 import { typedFlags, wordsOf } from '../service/kept.ts'
 import { givenOf, givenTopic, launch, optionsOf } from './join.ts'

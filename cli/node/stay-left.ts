@@ -11,8 +11,8 @@ import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../directory/di
 import { standingIn } from '../../directory/identity-file.ts'
 import { revivalText } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import type { LocalNode } from '../../node/local-node.ts'
 import type { Log } from '../../options/log.ts'
+import type { LocalNode } from '../../server/local-node.ts'
 import { onEndingSignal } from '../signals.ts'
 
 export function markIn(directory: string): string {

@@ -3,15 +3,15 @@
  * a chunk.
  */
 
-import { safetyPoint } from '../../backup/safety-point.ts'
 import { advice } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { safetyPoint } from '../../client/admin/safety-point.ts'
 import type { Client } from '../../client/client.ts'
 import { withoutDoubt } from '../../client/files/requests.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
-import { FALLBACKS_LEVEL } from '../../objects/catalog/changes.ts'
-import { unitOf } from '../../objects/catalog/fallbacks.ts'
+import { FALLBACKS_LEVEL } from '../../node/state/catalog/changes.ts'
+import { unitOf } from '../../node/state/catalog/fallbacks.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { EarlierVersion } from '../../protocol/objects.ts'
 import {

@@ -2,8 +2,8 @@
 import type { Duplex } from 'node:stream'
 import { takeHead } from '../../base/streams.ts'
 import type { Socket } from '../../client/connection/connection.ts'
-import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../node/proxy/tunnels.ts'
 import type { ProxyService } from '../../protocol/proxy.ts'
+import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tunnels.ts'
 
 export interface LinkEnd {
   readonly reason: string

@@ -7,9 +7,9 @@ import { namedUrl } from '../../client/connection/addresses.ts'
 import type { Socket, WebSocketConstructor } from '../../client/connection/connection.ts'
 import type { NodeFinder } from '../../client/connection/node-finder.ts'
 import { type TopicAccess, topicWebSocket } from '../../client/connection/topic-web-socket.ts'
-import type { Target } from '../../locate/find-cluster.ts'
-import { NOTE_MS } from '../../node/proxy/tunnels.ts'
+import type { Target } from '../../client/locate/find-cluster.ts'
 import type { ProxyService } from '../../protocol/proxy.ts'
+import { NOTE_MS } from '../../server/proxy/tunnels.ts'
 import { type LinkEnd, NodeLink } from './node-link.ts'
 
 interface Address {

@@ -7,7 +7,7 @@ import { loadNativeCode } from '../../base/native-code.ts'
 import { advice, onMachine, plain } from '../../base/pure/advice.ts'
 import { splice } from '../../base/streams.ts'
 import { escapeControls } from '../../base/text/escape.ts'
-import { findCluster, type Target } from '../../locate/find-cluster.ts'
+import { findCluster, type Target } from '../../client/locate/find-cluster.ts'
 import { PROXY_PORTS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import {

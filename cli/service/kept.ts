@@ -1,7 +1,7 @@
 /** What `service install` keeps of the node's earlier settings, and what it drops. */
 
 import { resolve } from 'node:path'
-import { givenOptions } from '../../locate/named-cluster.ts'
+import { givenOptions } from '../../client/locate/named-cluster.ts'
 import { type GivenOptions, JOIN_FLAGS } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { SWITCH } from '../../options/kinds.ts'

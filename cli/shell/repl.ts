@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
+import { findCluster } from '../../client/locate/find-cluster.ts'
 import { dataRoot } from '../../directory/directory.ts'
-import { findCluster } from '../../locate/find-cluster.ts'
 import type { Io, Run } from '../command.ts'
 import { openClient, timeoutOf } from '../connect/with-client.ts'
 import type { DotCommand, ShellCluster } from '../output/types.ts'

@@ -1,7 +1,7 @@
 /** Connects for `undo` and `points`. */
 
-import { FIRST_CONTACT_MS, persistently } from '../../backup/cluster-calls.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { FIRST_CONTACT_MS, persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import { showWaits } from '../backup/given.ts'

@@ -1,10 +1,10 @@
 /** `points`: lists, takes and removes restore points. */
 
-import { persistently } from '../../backup/cluster-calls.ts'
-import { takePoint } from '../../backup/safety-point.ts'
 import { ifKnown } from '../../backup/undo/requests.ts'
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
+import { takePoint } from '../../client/admin/safety-point.ts'
 import type { Client } from '../../client/client.ts'
 import { pointsText } from '../../diagnosis/backups.ts'
 import { counted } from '../../diagnosis/objects.ts'

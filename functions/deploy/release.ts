@@ -1,9 +1,9 @@
 /** Makes a built project the next version of its function, for `deploy` and `dev`. */
 
-import { pointBefore } from '../../backup/safety-point.ts'
 import { UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { sizeText } from '../../base/pure/amounts.ts'
+import { pointBefore } from '../../client/admin/safety-point.ts'
 import { ASSETS_BUCKET, FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { HYPERDRIVE, hyperdrivesOf, missingStringText } from '../bindings/hyperdrive.ts'
 import { haveSameClasses } from '../build/project/classes.ts'

@@ -1,9 +1,9 @@
 /** Stops a function on all machines, so that a command can change the files in its bucket. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { persistently } from '../../backup/cluster-calls.ts'
 import { CommandError } from '../../base/command-error.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Access } from '../host/access.ts'
 import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord, Stopped } from '../store/record.ts'

@@ -1,6 +1,6 @@
 /**
  * The loopback port at which the host takes the visitors of domains and proxies from its node
- * (node/domains/app-connections.ts). The node sends their bytes only after the host's answer, so
+ * (server/domains/app-connections.ts). The node sends their bytes only after the host's answer, so
  * none is buffered when the HTTP server gets the socket.
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto'

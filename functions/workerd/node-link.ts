@@ -1,6 +1,6 @@
 /**
  * The host's connections to the node beside it, for functions on workerd
- * (node/functions/loopback-ports.ts).
+ * (functions/in-node/loopback-ports.ts).
  */
 
 import { connect, type Socket } from 'node:net'

@@ -3,7 +3,6 @@
  * the former member with its name, and in a drill it refuses what would reach outside.
  */
 import { isObject, listOf, objectOf, text } from '../../base/pure/shapes.ts'
-import { isMemberSettings } from '../../objects/catalog/records.ts'
 import type { NodeOptions } from '../../options/config.ts'
 import { DRILL_NOTE, FORMER_LAYOUT_NOTE, noteValue } from '../../protocol/notes.ts'
 import type { MemberSettings } from '../../protocol/objects.ts'
@@ -12,6 +11,7 @@ import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
 import type { Feature } from '../features.ts'
 import { MEMBERS_MAX, NAME_CHARS_MAX } from '../raft/configuration.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { isMemberSettings } from '../state/catalog/records.ts'
 import { refused } from './note-admin.ts'
 
 interface NodeRestoredParts {

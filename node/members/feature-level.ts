@@ -6,7 +6,7 @@
  *
  * Levels 1 to 6 are released (0.1.0 to 0.6.0), and so frozen: whatever is new needs level 7. These
  * tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
- * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in objects/catalog/changes.ts,
+ * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in node/state/catalog/changes.ts,
  * AWAY_LEVEL in raft/change.ts, UNLOGGED_LEVEL in state/log-clock.ts, and LEVELS below.
  */
 import type { PeerFrame } from '../frames.ts'

@@ -1,10 +1,15 @@
 /** Counts the requests of the port of `--s3`. */
 
 import { Histogram } from '../../base/pure/histogram.ts'
-import type { FrontEndParts } from '../../objects/s3/front-end.ts'
 import type { Exposition } from './exposition.ts'
 
 const METHODS = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'OPTIONS']
+
+interface Exchange {
+  readonly request: { readonly method?: string | undefined }
+  readonly receivedBytes: number
+  readonly sentBytes: number
+}
 
 export class S3Meter {
   readonly #requests = new Map<string, [{ method: string; status: number }, number]>()
@@ -12,11 +17,11 @@ export class S3Meter {
   #receivedBytes = 0
   #sentBytes = 0
 
-  readonly count: FrontEndParts['answered'] = (
-    { request, receivedBytes, sentBytes },
-    status,
-    durationMs,
-  ) => {
+  readonly count = (
+    { request, receivedBytes, sentBytes }: Exchange,
+    status: number,
+    durationMs: number,
+  ): void => {
     const method = METHODS.find((one) => one === request.method) ?? 'other'
     const sample = this.#requests.get(method + status) ?? [{ method, status }, 0]
     if (sample[1]++ === 0) this.#requests.set(method + status, sample)

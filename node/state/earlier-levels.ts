@@ -2,10 +2,11 @@
  * Converts a clone of the state to an earlier feature level, for the `backup run` of an earlier
  * release (docs/internals/backups.md). That release must restore the result whole. Pure.
  */
-import { updateStore } from '../../objects/catalog/rows.ts'
+
 import { encodeMessage } from '../../protocol/objects.ts'
 import { rangeOf } from '../../protocol/protocol.ts'
 import type { ConfigurationRecord } from '../raft/types.ts'
+import { updateStore } from './catalog/rows.ts'
 import type { Keyspace } from './kv/keyspace.ts'
 import { packBytes, unpackBytes } from './sessions/kept-reply.ts'
 

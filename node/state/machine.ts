@@ -5,8 +5,8 @@
 
 import type { LongList } from '../../base/pure/long-list.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
-import type { Catalog } from '../../objects/catalog/catalog.ts'
 import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
+import type { Catalog } from './catalog/catalog.ts'
 import type { Change } from './kv/history/history.ts'
 import type { Leases } from './kv/leases.ts'
 import type { UserDirectory } from './kv/users/users.ts'

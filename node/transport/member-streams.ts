@@ -45,7 +45,7 @@ export const TUNNEL_PROTOCOL = 'raft-p2p/tunnel'
 /** The visitors of apps are counted apart too, so that they cannot crowd out anything else. */
 export const VISITOR_PROTOCOL = 'raft-p2p/visitor'
 export const VISITORS_MAX = 256
-/** The connections of `raft-p2p proxy`, which has a link of its own (node/proxy/tunnels.ts). */
+/** The connections of `raft-p2p proxy`, which has a link of its own (server/proxy/tunnels.ts). */
 export const PROXY_PROTOCOL = 'raft-p2p/proxy'
 const BUDGETS: ReadonlyMap<string, Budget> = new Map([
   [TUNNEL_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],

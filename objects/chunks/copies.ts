@@ -15,10 +15,10 @@ import {
   text,
 } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import { isRetained } from '../../node/state/catalog/fallbacks.ts'
+import { blobOf, CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX, isChunkName, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import { isRetained } from '../catalog/fallbacks.ts'
-import { blobOf, CHUNK_BYTES, type Chunk } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'

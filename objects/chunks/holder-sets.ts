@@ -1,6 +1,7 @@
 /** Counts the chunks of an object by the members that hold them. It reads no disk. */
+
+import type { Extent } from '../../node/state/catalog/records.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
-import type { Extent } from '../catalog/records.ts'
 import type { Host } from '../host.ts'
 
 const PAGE_CHUNKS = 1000

@@ -4,9 +4,9 @@
  */
 import { crc32 } from 'node:zlib'
 import { mark } from '../../base/pure/marks.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
 import { isChunkName } from '../../protocol/object-names.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { CHUNK_BYTES, type Chunk } from '../catalog/records.ts'
 import type { Host, LogRoom, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
 import { Packs } from '../packs/packs.ts'

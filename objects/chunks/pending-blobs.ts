@@ -3,7 +3,7 @@
  * uploads share one log operation, and do not wait for it.
  */
 import { invariant } from '../../base/pure/assert.ts'
-import { SPARE_BLOBS_LEVEL } from '../catalog/changes.ts'
+import { SPARE_BLOBS_LEVEL } from '../../node/state/catalog/changes.ts'
 import { requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 

@@ -2,10 +2,11 @@
  * Decides which members should hold a chunk, its *targets*. All nodes agree, because that depends
  * only on the replicated state. Pure.
  */
+
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { FALLBACKS_LEVEL } from '../../node/state/catalog/changes.ts'
+import type { Chunk, MemberRecord, StoreRecord } from '../../node/state/catalog/records.ts'
 import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { FALLBACKS_LEVEL } from '../catalog/changes.ts'
-import type { Chunk, MemberRecord, StoreRecord } from '../catalog/records.ts'
 import type { ClusterView, Host, Member } from '../host.ts'
 import { dataThatFits, oddsOf, ranked } from './ranking.ts'
 

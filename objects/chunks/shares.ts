@@ -2,8 +2,9 @@
  * Limits the transfers of a node, each of which holds a chunk in memory. Anonymous callers, users,
  * and the state of apps each have a pool, so that none can keep another out.
  */
+
+import type { ObjectPath } from '../../node/state/catalog/objects.ts'
 import { appPartAt } from '../../protocol/app-storage.ts'
-import type { ObjectPath } from '../catalog/objects.ts'
 import { ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 

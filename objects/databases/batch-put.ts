@@ -2,8 +2,8 @@
  * Stores a batch of workerd's log so that it never replaces a merged one (rule 65). A merged batch
  * takes the key of its last part, and workerd may have sent that part twice.
  */
-import { listObjects } from '../catalog/listing.ts'
-import type { Content } from '../catalog/records.ts'
+import { listObjects } from '../../node/state/catalog/listing.ts'
+import type { Content } from '../../node/state/catalog/records.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore, Payload, PutRequest } from '../store.ts'

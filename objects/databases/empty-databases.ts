@@ -13,17 +13,17 @@
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { decodeJsonObject } from '../../base/json.ts'
-import type { FileRequests } from '../../protocol/admin/table.ts'
-import { BATCH_MAX } from '../../protocol/object-names.ts'
-import { WHOLE_FOLDER_LEVEL } from '../catalog/changes.ts'
+import { WHOLE_FOLDER_LEVEL } from '../../node/state/catalog/changes.ts'
 import {
   DATABASES_PREFIX,
   type DatabaseFile,
   databaseFileOf,
   databaseFolderOf,
   OWNER_FILE,
-} from '../catalog/database-files.ts'
-import { listObjects } from '../catalog/listing.ts'
+} from '../../node/state/catalog/database-files.ts'
+import { listObjects } from '../../node/state/catalog/listing.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
 import type { Caller } from '../host.ts'
 import { gather, type ObjectStore } from '../store.ts'
 import { ContentReader } from './format.ts'

@@ -5,7 +5,11 @@
 import type { Bytes } from '../chunks/transfers.ts'
 import { messageOf, rootOf, type Struct, segmentSizesOf, tableBytesOf } from './capnp.ts'
 
-export { type DatabaseFile, databaseFileOf, snapshotKeyOf } from '../catalog/database-files.ts'
+export {
+  type DatabaseFile,
+  databaseFileOf,
+  snapshotKeyOf,
+} from '../../node/state/catalog/database-files.ts'
 
 /** A lane is one database: the object's own, which is named `db`, or that of a facet. */
 export interface Lane {

@@ -4,8 +4,8 @@
  * request is still answered only after its commit, and no write waits for that answer.
  */
 
+import type { Change, Outcome } from '../../node/state/catalog/changes.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import type { Change, Outcome } from '../catalog/changes.ts'
 import { requireDone } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

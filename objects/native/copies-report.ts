@@ -3,9 +3,9 @@
  * reads no disk.
  */
 
+import { PAGE_ENTRIES_MAX } from '../../node/state/catalog/listing.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { DamagedFile } from '../../protocol/objects.ts'
-import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import type { Caller } from '../host.ts'

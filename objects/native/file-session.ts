@@ -6,6 +6,11 @@
 import { isObject } from '../../base/pure/shapes.ts'
 import { unpackUtf8 } from '../../base/pure/utf8.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import type { StoredObject } from '../../node/state/catalog/catalog.ts'
+import { versionCondition } from '../../node/state/catalog/conditions.ts'
+import { PAGE_ENTRIES_MAX } from '../../node/state/catalog/listing.ts'
+import { isPublicObject } from '../../node/state/catalog/public.ts'
+import type { Content } from '../../node/state/catalog/records.ts'
 import { checkNativeArguments } from '../../protocol/admin/arguments.ts'
 import { FILE_ROWS, type FileRequests } from '../../protocol/admin/table.ts'
 import {
@@ -14,11 +19,6 @@ import {
   encodeMessage,
   type FileInfo,
 } from '../../protocol/objects.ts'
-import type { StoredObject } from '../catalog/catalog.ts'
-import { versionCondition } from '../catalog/conditions.ts'
-import { PAGE_ENTRIES_MAX } from '../catalog/listing.ts'
-import { isPublicObject } from '../catalog/public.ts'
-import type { Content } from '../catalog/records.ts'
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'

@@ -1,5 +1,7 @@
 /** An administrator's changes of the layout and of the limits of buckets. */
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { Change } from '../../node/state/catalog/changes.ts'
+import { blobOf, isBucketLimits, KEYS } from '../../node/state/catalog/records.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import {
   type BucketLimits,
@@ -8,8 +10,6 @@ import {
   STALE_READS_LEVEL,
 } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
-import type { Change } from '../catalog/changes.ts'
-import { blobOf, isBucketLimits, KEYS } from '../catalog/records.ts'
 import { Layout, layoutOf } from '../chunks/placement.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
 import { writeFenced } from '../fenced-write.ts'

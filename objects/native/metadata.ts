@@ -1,7 +1,8 @@
 /** Keeps a file's date and mode in the user metadata of its object, where rclone keeps them. */
+
+import type { ObjectPath } from '../../node/state/catalog/objects.ts'
+import type { Attributes, Pair } from '../../node/state/catalog/records.ts'
 import { type FileMetadata, METADATA_FORMS } from '../../protocol/objects.ts'
-import type { ObjectPath } from '../catalog/objects.ts'
-import type { Attributes, Pair } from '../catalog/records.ts'
 import { found } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

@@ -1,8 +1,8 @@
 /** An upload or download that a client makes piece by piece, with one request for each. */
 import { createHash } from 'node:crypto'
 import { PassThrough } from 'node:stream'
+import type { Content } from '../../node/state/catalog/records.ts'
 import { FILE_PIECE_BYTES } from '../../protocol/objects.ts'
-import type { Content } from '../catalog/records.ts'
 import { invalid } from '../errors.ts'
 import type { OpenObject, Payload } from '../store.ts'
 

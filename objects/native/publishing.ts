@@ -1,11 +1,12 @@
 /**
  * Makes a bucket or a prefix public or private, and refuses a request that would have no effect.
  */
+
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import type { ObjectPath } from '../../node/state/catalog/objects.ts'
+import { isAppInternal, publicPrefixOf } from '../../node/state/catalog/public.ts'
+import { RULES_MAX } from '../../node/state/catalog/records.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import type { ObjectPath } from '../catalog/objects.ts'
-import { isAppInternal, publicPrefixOf } from '../catalog/public.ts'
-import { RULES_MAX } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

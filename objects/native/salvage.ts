@@ -4,10 +4,7 @@
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
-import type { FileRequests } from '../../protocol/admin/table.ts'
-import { BATCH_MAX } from '../../protocol/object-names.ts'
-import type { EarlierVersion } from '../../protocol/objects.ts'
-import type { Catalog, StoredObject } from '../catalog/catalog.ts'
+import type { Catalog, StoredObject } from '../../node/state/catalog/catalog.ts'
 import {
   type DatabaseFile,
   filesUnder,
@@ -15,7 +12,7 @@ import {
   newestFiles,
   OWNER_FILE,
   type Position,
-} from '../catalog/database-files.ts'
+} from '../../node/state/catalog/database-files.ts'
 import {
   chunksOf,
   type Fallback,
@@ -23,8 +20,11 @@ import {
   objectsOf,
   retainedChunks,
   unitOf,
-} from '../catalog/fallbacks.ts'
-import type { Chunk } from '../catalog/records.ts'
+} from '../../node/state/catalog/fallbacks.ts'
+import type { Chunk } from '../../node/state/catalog/records.ts'
+import type { FileRequests } from '../../protocol/admin/table.ts'
+import { BATCH_MAX } from '../../protocol/object-names.ts'
+import type { EarlierVersion } from '../../protocol/objects.ts'
 import type { ChunkFile } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, reachableIds } from '../chunks/placement.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'

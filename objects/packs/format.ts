@@ -1,7 +1,7 @@
 /** The bytes of a pack file (docs/internals/packs.md). */
 import { crc32 } from 'node:zlib'
+import { blobOf, type Chunk, chunkName } from '../../node/state/catalog/records.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
-import { blobOf, type Chunk, chunkName } from '../catalog/records.ts'
 import type { Pieces } from '../host.ts'
 
 export const PACKS_FOLDER = 'packs'

@@ -3,7 +3,7 @@
  * arrays, because a Map of a million names would take a small machine's memory. Pure.
  */
 import { invariant } from '../../base/pure/assert.ts'
-import { chunkName } from '../catalog/records.ts'
+import { chunkName } from '../../node/state/catalog/records.ts'
 import {
   type Blocks,
   blockCountOf,

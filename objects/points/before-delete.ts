@@ -1,6 +1,7 @@
 /** Takes the restore point before a bulk delete, for any caller that may write. */
 import { parseRetention } from '../../base/retention.ts'
 import { Semaphore } from '../../base/semaphore.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import {
   DELETE_REASONS,
@@ -9,7 +10,6 @@ import {
   kindOfPoint,
   POINTS_LEVEL,
 } from '../../protocol/points.ts'
-import type { Catalog } from '../catalog/catalog.ts'
 import type { Host } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 import { shortagesOf } from './shortages.ts'

@@ -1,5 +1,5 @@
 /** Proposes the changes of a restore point, which may be removed at any time. */
-import type { Change } from '../catalog/changes.ts'
+import type { Change } from '../../node/state/catalog/changes.ts'
 import { ObjectError, requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 

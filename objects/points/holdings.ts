@@ -1,10 +1,10 @@
 /** Measures what the removal of restore points would free, and chooses as few as are enough. */
 
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { isNamedBy } from '../../node/state/catalog/points.ts'
+import { BLOB_CHUNKS_MAX, type Point } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { kindOfPoint } from '../../protocol/points.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { isNamedBy } from '../catalog/points.ts'
-import { BLOB_CHUNKS_MAX, type Point } from '../catalog/records.ts'
 import type { Host } from '../host.ts'
 
 /** The least that the row of a chunk, and that of a kept blob or a point, take of the state. */

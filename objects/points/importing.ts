@@ -1,8 +1,8 @@
 /** Stores an object of a backup from its data, with the parts, ETag and time that it had. */
 import { hash } from 'node:crypto'
+import type { StoredObject } from '../../node/state/catalog/catalog.ts'
+import { type Content, type Extent, isContent } from '../../node/state/catalog/records.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
-import type { StoredObject } from '../catalog/catalog.ts'
-import { type Content, type Extent, isContent } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore, PutRequest } from '../store.ts'

@@ -2,13 +2,13 @@
  * On the leader, removes the points that have expired or must make room, and releases their blobs.
  */
 
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { isNamedBy } from '../../node/state/catalog/points.ts'
+import { KEYS, type Point } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { holdName, POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
 import type { PointsStatus } from '../../protocol/status.ts'
 import { bytesOfPoints, crampedOf } from '../admission.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { isNamedBy } from '../catalog/points.ts'
-import { KEYS, type Point } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'

@@ -13,7 +13,7 @@ import {
   type Extent,
   KEYS,
   type Point,
-} from '../catalog/records.ts'
+} from '../../node/state/catalog/records.ts'
 import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'

@@ -1,13 +1,10 @@
 /** Answers an administrator's requests about restore points, for `undo` and `backup`. */
 import { crc32 } from 'node:zlib'
 import { Semaphore } from '../../base/semaphore.ts'
-import type { PointRequests } from '../../protocol/admin/table.ts'
-import { ByteReader, orNull } from '../../protocol/bytes.ts'
-import type { Revival } from '../../protocol/points.ts'
-import { isAvailable } from '../catalog/blobs.ts'
-import { decodeObject, headOf, type StoredObject } from '../catalog/catalog.ts'
-import { versionCondition } from '../catalog/conditions.ts'
-import type { ObjectPath } from '../catalog/objects.ts'
+import { isAvailable } from '../../node/state/catalog/blobs.ts'
+import { decodeObject, headOf, type StoredObject } from '../../node/state/catalog/catalog.ts'
+import { versionCondition } from '../../node/state/catalog/conditions.ts'
+import type { ObjectPath } from '../../node/state/catalog/objects.ts'
 import {
   blobOf,
   type Chunk,
@@ -16,7 +13,10 @@ import {
   isBucketSettings,
   isContent,
   KEYS,
-} from '../catalog/records.ts'
+} from '../../node/state/catalog/records.ts'
+import type { PointRequests } from '../../protocol/admin/table.ts'
+import { ByteReader, orNull } from '../../protocol/bytes.ts'
+import type { Revival } from '../../protocol/points.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { Spreader } from '../chunks/spreader.ts'
 import { invalid, ObjectError } from '../errors.ts'

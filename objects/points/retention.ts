@@ -1,8 +1,8 @@
 /** Decides which restore points the settings keep. No point expires by the wall clock. */
 import { parseRetention, retained } from '../../base/retention.ts'
+import type { Point } from '../../node/state/catalog/records.ts'
 import type { PointRequests } from '../../protocol/admin/table.ts'
 import { kindOfPoint } from '../../protocol/points.ts'
-import type { Point } from '../catalog/records.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import type { Host } from '../host.ts'
 import { DAY_MS } from '../upkeep/expiry.ts'

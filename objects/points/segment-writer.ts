@@ -3,8 +3,8 @@
  * as many members have read it as a write would need, so no point inherits a loss.
  */
 import { inParallel } from '../../base/in-parallel.ts'
+import { chunkName } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import { chunkName } from '../catalog/records.ts'
 import { CopyCheck } from '../chunks/copy-check.ts'
 import { ObjectError, OutdatedError } from '../errors.ts'
 import { propose, type StateStream } from '../host.ts'

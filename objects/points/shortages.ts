@@ -1,7 +1,8 @@
 /** Finds the shortages that block writes, and what would end each. It also judges the share. */
+
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { CHUNK_BYTES, type Point } from '../../node/state/catalog/records.ts'
 import { catalogBytesMax, crampedOf, isQuorumCramped } from '../admission.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { CHUNK_BYTES, type Point } from '../catalog/records.ts'
 import type { MemberRoom } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, takesChunks } from '../chunks/placement.ts'
 import { dataThatFits } from '../chunks/ranking.ts'

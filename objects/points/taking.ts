@@ -1,8 +1,8 @@
 /** Takes restore points, on request and by the schedule. */
 import { parseRetention } from '../../base/retention.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { KEYS, type Point } from '../../node/state/catalog/records.ts'
 import { POINTS_LEVEL, type PointInfo, RENEW_MS, SEGMENTS_LEVEL } from '../../protocol/points.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { KEYS, type Point } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
 import { errorOfOutcome, OutdatedError } from '../errors.ts'
 import { propose } from '../host.ts'

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import hashWasm from 'hash-wasm/dist/index.umd.js'
-import type { Checksum, Part, UploadSummary } from '../catalog/records.ts'
+import type { Checksum, Part, UploadSummary } from '../../node/state/catalog/records.ts'
 import { invalid } from '../errors.ts'
 import type { AnswerHeaders } from './request.ts'
 

@@ -1,7 +1,8 @@
 /** Addresses with the bucket in the host name, which the AWS SDKs use by default. */
+
+import { touches } from '../../node/state/catalog/grants.ts'
+import { KEYS } from '../../node/state/catalog/records.ts'
 import { isBucketName } from '../../protocol/objects.ts'
-import { touches } from '../catalog/grants.ts'
-import { KEYS } from '../catalog/records.ts'
 import { ObjectError } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore } from '../store.ts'

@@ -3,8 +3,8 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { TLSSocket } from 'node:tls'
+import type { Pair } from '../../node/state/catalog/records.ts'
 import { BUCKET_NAME_RULE, isBucketName } from '../../protocol/objects.ts'
-import type { Pair } from '../catalog/records.ts'
 import type { Bytes } from '../chunks/transfers.ts'
 import { invalid } from '../errors.ts'
 import { bucketInHost, hostNameOf } from './host-style.ts'

@@ -1,7 +1,7 @@
 /** Parses and prints the small values of S3's headers, parameters and XML. */
 
+import type { Pair } from '../../node/state/catalog/records.ts'
 import { isObjectKey, OBJECT_KEY_BYTES_MAX } from '../../protocol/object-names.ts'
-import type { Pair } from '../catalog/records.ts'
 import { invalid } from '../errors.ts'
 
 /** Buckets and objects belong to the cluster, not to a user. */

@@ -3,9 +3,9 @@
  * change alters only the segments around it.
  */
 import { createHash, hash } from 'node:crypto'
+import { CHUNK_BYTES } from '../../node/state/catalog/records.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import type { Cutting } from '../../protocol/points.ts'
-import { CHUNK_BYTES } from '../catalog/records.ts'
 import { insertsOf, type Segment, writeFraming } from './segment-index.ts'
 
 export const UNIT_BYTES = { min: 16 * 1024, max: 512 * 1024 }

@@ -4,8 +4,8 @@
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
+import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { PendingBlobs } from '../chunks/pending-blobs.ts'
 import { type Host, type Member, propose } from '../host.ts'

@@ -1,7 +1,7 @@
 /** Erases the deleted records of packs, and frees their space (docs/internals/packs.md). */
 import { InvariantError } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import type { StoreRecord } from '../catalog/records.ts'
+import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import type { Host } from '../host.ts'
 import { BLOCK_BYTES, blocksOf, decodeRecord, INDEX_BLOCKS, isWhole } from '../packs/format.ts'

@@ -1,16 +1,16 @@
 /** On the leader, deletes the objects and uploads that have expired by its wall clock. */
-import type { Catalog } from '../catalog/catalog.ts'
-import type { Change } from '../catalog/changes.ts'
-import { listObjects, listUploads, type Page } from '../catalog/listing.ts'
-import type { ObjectPath } from '../catalog/objects.ts'
-import { appPartOf } from '../catalog/public.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import type { Change } from '../../node/state/catalog/changes.ts'
+import { listObjects, listUploads, type Page } from '../../node/state/catalog/listing.ts'
+import type { ObjectPath } from '../../node/state/catalog/objects.ts'
+import { appPartOf } from '../../node/state/catalog/public.ts'
 import {
   type Content,
   KEYS,
   type LifecycleRule,
   type Pair,
   type UploadSummary,
-} from '../catalog/records.ts'
+} from '../../node/state/catalog/records.ts'
 import { type Host, propose } from '../host.ts'
 
 export const DAY_MS = 24 * 3_600_000

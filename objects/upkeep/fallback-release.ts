@@ -1,7 +1,7 @@
 /** On the leader, ends the fallbacks (catalog/fallbacks.ts) whose successors are as safe. */
-import type { Catalog } from '../catalog/catalog.ts'
-import { isBefore, newestFiles } from '../catalog/database-files.ts'
-import { chunksOf, type Fallback, fallbacksAfter } from '../catalog/fallbacks.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { isBefore, newestFiles } from '../../node/state/catalog/database-files.ts'
+import { chunksOf, type Fallback, fallbacksAfter } from '../../node/state/catalog/fallbacks.ts'
 import { type Layout, layoutOf } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
 

@@ -2,14 +2,15 @@
  * Keeps the members' marks and records in the catalog up to date. Each node reports its own flags
  * and disks, and the leader the rest.
  */
-import { LAYOUT_LEVEL, type MemberSettings } from '../../protocol/objects.ts'
+
 import {
   CHUNK_BYTES,
   FAULT_CHARS_MAX,
   KEYS,
   type Mark,
   type MemberRecord,
-} from '../catalog/records.ts'
+} from '../../node/state/catalog/records.ts'
+import { LAYOUT_LEVEL, type MemberSettings } from '../../protocol/objects.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, takesChunks } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'

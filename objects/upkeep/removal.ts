@@ -1,9 +1,9 @@
 /** Keeps an operator from removing the member that has the last reachable copy of a chunk. */
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
+import { lastCopiesOn } from '../../node/state/catalog/blobs.ts'
+import type { Change } from '../../node/state/catalog/changes.ts'
 import { errorBody } from '../../protocol/protocol.ts'
-import { lastCopiesOn } from '../catalog/blobs.ts'
-import type { Change } from '../catalog/changes.ts'
 import { reachableIds } from '../chunks/placement.ts'
 import { ObjectError } from '../errors.ts'
 import { type Host, propose } from '../host.ts'

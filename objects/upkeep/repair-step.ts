@@ -16,8 +16,8 @@
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import { blobOf, type Chunk, KEYS } from '../catalog/records.ts'
+import type { Catalog } from '../../node/state/catalog/catalog.ts'
+import { blobOf, type Chunk, KEYS } from '../../node/state/catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import { type ChunkFile, checked } from '../chunks/own-copies.ts'
 import { type Layout, reachableIds } from '../chunks/placement.ts'

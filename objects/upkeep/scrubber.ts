@@ -2,7 +2,7 @@
  * Reads all of this node's copies in one burst every `--scrub-interval`, so that the disk can sleep
  * in between. A restart continues the burst. A copy that fails becomes a suspect for repair.
  */
-import type { StoreRecord } from '../catalog/records.ts'
+import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { Host } from '../host.ts'
 import type { Throttle } from './throttle.ts'

@@ -1,8 +1,8 @@
 /** Deletes this node's files of the blobs that the catalog no longer knows. */
 import { mark } from '../../base/pure/marks.ts'
+import { isRetained } from '../../node/state/catalog/fallbacks.ts'
+import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import { isRetained } from '../catalog/fallbacks.ts'
-import type { StoreRecord } from '../catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'
 import type { Host } from '../host.ts'
 import { DAY_MS } from './expiry.ts'

@@ -3,8 +3,8 @@
  * other.
  */
 import { InvariantError } from '../../base/pure/assert.ts'
+import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import { OBJECTS_LEVEL } from '../../protocol/objects.ts'
-import type { StoreRecord } from '../catalog/records.ts'
 import { PointKeeper } from '../points/keeper.ts'
 import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'

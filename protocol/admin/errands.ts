@@ -1,7 +1,7 @@
 /**
  * The *errands*: work that a command or a program does itself, but that a browser cannot, because
  * it needs the format of snapshots or the keys of functions. The dashboard asks a node to run the
- * same code as its own client (node/errands.ts).
+ * same code as its own client (server/errands.ts).
  */
 import type { UndoResult } from '../undo.ts'
 import { FLAG, list, object, optional, TEXT, unchecked, WHOLE } from './fields.ts'

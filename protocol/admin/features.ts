@@ -20,7 +20,7 @@ import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
 const EMPTY = object({})
 
-/** node/local/node-admin.ts runs them. */
+/** server/node-admin.ts runs them. */
 export const NODE_OPERATIONS = {
   token: {
     ...ADMIN_READ,
@@ -94,8 +94,8 @@ export const PURGE_OPERATIONS = {
 } as const satisfies Rows
 
 /**
- * node/backup/node-backups.ts runs them. The shape of a schedule depends on the kinds of target, so
- * backup/schedule.ts has it.
+ * backup/in-node/node-backups.ts runs them. The shape of a schedule depends on the kinds of target,
+ * so backup/schedule.ts has it.
  */
 export const BACKUP_OPERATIONS = {
   'backup.stored': {
@@ -135,7 +135,7 @@ export const BACKUP_OPERATIONS = {
   },
 } as const satisfies Rows
 
-/** node/functions/node-functions.ts runs them, mostly for the host beside the node. */
+/** functions/in-node/node-functions.ts runs them, mostly for the host beside the node. */
 export const FUNCTION_OPERATIONS = {
   'functions.ports': {
     ...ADMIN_READ,

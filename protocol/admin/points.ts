@@ -200,7 +200,7 @@ const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } a
 
 /**
  * With these a backup downloads what has changed of the state. They are tied to their connection,
- * and node/objects/state-download.ts checks and runs them. A node of 0.4.0 lacks them.
+ * and objects/in-node/state-download.ts checks and runs them. A node of 0.4.0 lacks them.
  */
 export const STATE_OPERATIONS = {
   // The node keeps `cutting` if that still fits. The answer null asks the client to use a snapshot

@@ -19,7 +19,7 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
     heading: 'raft-p2p/client in a browser',
     what: 'The same library without `topic`, `role` and `tls`, and without a cron parser.',
   },
-  'node/node.ts': {
+  'server/node.ts': {
     heading: 'raft-p2p',
     what: 'A node inside your program, and your own state machine.',
   },
@@ -27,7 +27,7 @@ const TARGETS: Readonly<Record<string, { readonly heading: string; readonly what
     heading: 'raft-p2p/testing',
     what: 'A simulated cluster in virtual time, to test a state machine.',
   },
-  'node/admin.ts': {
+  'server/admin.ts': {
     heading: 'raft-p2p/admin',
     what: 'Apps, undo and backups, for Node, Bun and Deno.',
   },

@@ -1,7 +1,8 @@
 /** What every kind of target for backups must do. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CONFIG_FILE, type Target } from '../../backup/target.ts'
+import type { Target } from '../../backup/target.ts'
+import { CONFIG_FILE } from '../../protocol/backup-files.ts'
 
 export interface TargetLab {
   readonly target: Target

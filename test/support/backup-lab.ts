@@ -5,9 +5,9 @@ import * as assert from 'uvu/assert'
 import { failureOf, type Io } from '../../cli/command.ts'
 import { parseCommandLine } from '../../cli/program.ts'
 import { TABLE } from '../../cli/table.ts'
-import type { LocalNode } from '../../node/local-node.ts'
-import { createNode } from '../../node/node.ts'
 import { randomTopic } from '../../protocol/secure/topic.ts'
+import type { LocalNode } from '../../server/local-node.ts'
+import { createNode } from '../../server/node.ts'
 import { temporaryDirectory } from './storage/storage.ts'
 
 export const LAB_TOPIC = randomTopic()

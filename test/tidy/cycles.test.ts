@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { importsOf, projectFiles, read } from './source.ts'
 
 const SOURCE =
-  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\/.*\.ts$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\/.*\.ts$/
 
 /** `file -> file`: the imports that may close a cycle, each with its reason. */
 const ALLOWED: Readonly<Record<string, string>> = {

@@ -26,7 +26,7 @@ const tidy = suite('files')
 
 tidy('names are kebab-case, and nothing is called utils', () => {
   const inCode = files.filter((path) =>
-    /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|test|bench|docs)\//.test(
+    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|test|bench|docs)\//.test(
       path,
     ),
   )
@@ -55,7 +55,7 @@ tidy('no path of one machine', () => {
 tidy('every source file says what it is', () => {
   const silent = typescript
     .filter((path) =>
-      /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\//.test(
+      /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\//.test(
         path,
       ),
     )

@@ -8,7 +8,7 @@ import { matches, readTable, refusal, rowOf } from './import-table.ts'
 import { codeOnly, importsOf, projectFiles, read } from './source.ts'
 
 const CODE =
-  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/
 const IMPURE =
   /\b(Date|Math\.random|Promise|async|await|console|setTimeout|setInterval|setImmediate|queueMicrotask|process|performance|globalThis|crypto)\b/
 
@@ -94,7 +94,7 @@ imports('the client library reaches neither the server nor the command line', ()
     for (const { target } of importsOf(path, read(path)))
       if (code.includes(target)) reached.add(target)
   }
-  assert.ok(reached.has('locate/program-target.ts'))
+  assert.ok(reached.has('client/locate/program-target.ts'))
   assert.equal(
     [...reached].filter((path) => /^(node|cli)\//.test(path)),
     [],

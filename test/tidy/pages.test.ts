@@ -17,7 +17,7 @@ const named = [...new Set([...prose.matchAll(/`([^`\n]+)`/g)].map(([, name = '']
 const files = projectFiles()
 const sources = files
   .filter((path) =>
-    /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
+    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
       path,
     ),
   )
@@ -97,7 +97,7 @@ links('every source file and folder that a page names with its path exists', () 
   const named = pages.flatMap((page) =>
     [
       ...read(page).matchAll(
-        /`((?:base|options|directory|locate|diagnosis|objects|functions(?!\/NAME)|protocol|client|discovery|backup|node|cli|test|bench)\/[\w./-]*)`/g,
+        /`((?:base|options|directory|server|diagnosis|objects|functions(?!\/NAME)|protocol|client|discovery|backup|node|cli|test|bench)\/[\w./-]*)`/g,
       ),
     ].map(([, path = '']) => ({ page, path })),
   )

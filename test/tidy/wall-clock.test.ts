@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -31,14 +31,14 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   ],
   'functions/workerd/cluster/sleep.ts': [2, 'alarms are set by the wall clock'],
   'cli/domains/choices.ts': [2, 'the dates of a certificate'],
-  'node/domains/certificates.ts': [
+  'server/domains/certificates.ts': [
     4,
     'the dates of a certificate; a pause that outlasts the leader',
   ],
-  'node/domains/acme.ts': [1, 'an order expires at a date'],
-  'node/domains/authority.ts': [1, 'Retry-After may be a date'],
-  'node/domains/dns-challenges.ts': [1, 'a pause that outlasts the leader'],
-  'node/domains/node-domains.ts': [1, 'the dates of a certificate'],
+  'server/domains/acme.ts': [1, 'an order expires at a date'],
+  'server/domains/authority.ts': [1, 'Retry-After may be a date'],
+  'server/domains/dns-challenges.ts': [1, 'a pause that outlasts the leader'],
+  'server/domains/node-domains.ts': [1, 'the dates of a certificate'],
   'client/coordination/clock.ts': [3, 'cron ticks; a lease also runs out during a suspend'],
   'client/coordination/ticks.ts': [1, 'whether a cron expression ever matches'],
   'discovery/local.ts': [2, 'the age of a file that another process wrote, perhaps before a boot'],
@@ -54,7 +54,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'functions/workerd/inside/background.ts': [2, 'a Worker has no monotonic clock'],
   'functions/workerd/inside/workflow/expiry.ts': [3, 'an alarm is a time since 1970'],
   'functions/workerd/inside/workflows.ts': [3, 'alarms; a Worker has no monotonic clock'],
-  'node/backup/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
+  'backup/in-node/node-backups.ts': [4, 'cron ticks, and the age of a backup across restarts'],
   'backup/export/sources.ts': [1, 'an export names the time of its instant'],
   'backup/calls/schedule.ts': [1, 'the period of the next backup'],
   'backup/read-back.ts': [
@@ -65,9 +65,9 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'backup/run.ts': [2, 'the time of a backup, and the age of an earlier one'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
-  'node/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
+  'server/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
   'node/metrics/report.ts': [1, 'process_start_time_seconds'],
-  'node/objects/node-host.ts': [1, 'S3 dates objects, signatures and expiry by the calendar'],
+  'objects/in-node/node-host.ts': [1, 'S3 dates objects, signatures and expiry by the calendar'],
   'options/log.ts': [1, 'the time of a log line'],
   'directory/lock-holder.ts': [2, 'compares the start of a process with the time of a file'],
   'base/files/atomic-file.ts': [1, 'the age of a file that another process wrote'],

@@ -3,8 +3,8 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto'
 import { closeSync, existsSync, openSync, readFileSync, readSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { hasBackupKey } from '../../../backup/new-key.ts'
-import { CONFIG_FILE } from '../../../backup/target.ts'
+import { CONFIG_FILES } from '../../../protocol/backup-files.ts'
+import { hasBackupKey } from '../../../protocol/secure/backup-key.ts'
 import { type Content, contentsOf } from './file-contents.ts'
 
 export interface Secret {
@@ -113,8 +113,7 @@ export function secretByName(path: string): Secret | null {
   if (name.toLowerCase() === '.git') return { what: 'a Git repository', certainty: 'certain' }
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return null
   const has = (entry: string): boolean => existsSync(join(path, entry))
-  if (has(CONFIG_FILE) || has(`${CONFIG_FILE}.copy`))
-    return { what: 'backups', certainty: 'certain' }
+  if (CONFIG_FILES.some(has)) return { what: 'backups', certainty: 'certain' }
   const isData = has('identity.json') && ['wal', 'topic', 'lock', 'endpoint.json'].some(has)
   return isData ? { what: 'a data directory', certainty: 'certain' } : null
 }

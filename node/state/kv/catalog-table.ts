@@ -1,14 +1,14 @@
 /**
- * The rows of the object catalog (objects/catalog/). They are packed and cloned like the keys, but
- * have no revisions and no history. Pure.
+ * The rows of the object catalog (node/state/catalog/). They are packed and cloned like the keys,
+ * but have no revisions and no history. Pure.
  */
 
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
-import { Catalog } from '../../../objects/catalog/catalog.ts'
-import type { Row, ScanStart, Table } from '../../../objects/catalog/table.ts'
 import { ByteWriter, compareBytes } from '../../../protocol/bytes.ts'
 import { keyAfter, rangeOf, writeItem } from '../../../protocol/protocol.ts'
+import { Catalog } from '../catalog/catalog.ts'
+import type { Row, ScanStart, Table } from '../catalog/table.ts'
 import { hashViewed } from '../hash.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { PackedItems } from './packed-items.ts'

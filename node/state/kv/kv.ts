@@ -8,9 +8,6 @@
  */
 
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
-import { applyChange, holdCollection } from '../../../objects/catalog/apply.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { growthOfChange, levelOfChange } from '../../../objects/catalog/changes.ts'
 import { ByteWriter, orNull } from '../../../protocol/bytes.ts'
 import {
   beginsLeaseTime,
@@ -57,6 +54,9 @@ import {
   USER_CHANGE_CODE,
   USERS_LEVEL,
 } from '../../../protocol/users.ts'
+import { applyChange, holdCollection } from '../catalog/apply.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import { growthOfChange, levelOfChange } from '../catalog/changes.ts'
 import { lowerKeyspace } from '../earlier-levels.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, EndedLease, LongRead, StateMachine } from '../machine.ts'

@@ -1,12 +1,12 @@
 /** Decides which operations may use the reserve of a full state (../state-quota.ts). Pure. */
 
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { decodeChange } from '../../../objects/catalog/changes.ts'
-import { isAppState, isInstanceRecord } from '../../../objects/catalog/public.ts'
 import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
 import { startsWith } from '../../../protocol/bytes.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import type { Operation, TransactionStep } from '../../../protocol/protocol.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import { decodeChange } from '../catalog/changes.ts'
+import { isAppState, isInstanceRecord } from '../catalog/public.ts'
 import { unpackBytes } from '../sessions/kept-reply.ts'
 import { RESERVE_SHARES } from '../state-limits.ts'
 import { growthOf } from './costs.ts'

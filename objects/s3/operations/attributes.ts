@@ -2,8 +2,8 @@
  * Reads what a request stores with an object or bucket: headers, metadata, tags and the canned ACL.
  * It refuses the headers of missing features.
  */
-import type { Condition } from '../../catalog/conditions.ts'
-import { type Attributes, type Pair, TAGS_MAX } from '../../catalog/records.ts'
+import type { Condition } from '../../../node/state/catalog/conditions.ts'
+import { type Attributes, type Pair, TAGS_MAX } from '../../../node/state/catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import type { Answer, RequestHead } from '../request.ts'
 import { STORED_HEADERS, xmlAnswer } from '../request.ts'

@@ -1,5 +1,5 @@
 /** The operations on buckets themselves. */
-import type { Bucket, BucketSettings } from '../../catalog/records.ts'
+import type { Bucket, BucketSettings } from '../../../node/state/catalog/records.ts'
 import { found, ObjectError } from '../../errors.ts'
 import { ANONYMOUS } from '../../host.ts'
 import { gather } from '../../store.ts'

@@ -1,7 +1,7 @@
 /** A bucket's CORS rules, and the headers that they give to browsers. */
 
+import { type CorsRule, RULES_MAX } from '../../../node/state/catalog/records.ts'
 import { CORS_PATTERN } from '../../../protocol/object-names.ts'
-import { type CorsRule, RULES_MAX } from '../../catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import type { ObjectStore } from '../../store.ts'
 import { type Answer, type AnswerHeaders, type RequestHead, xmlAnswer } from '../request.ts'

@@ -1,8 +1,8 @@
 /** The operations that read one object. */
 import { rangeIn } from '../../../base/byte-range.ts'
-import type { StoredObject } from '../../catalog/catalog.ts'
-import { matchesEtag } from '../../catalog/conditions.ts'
-import { type Checksum, PARTS_MAX } from '../../catalog/records.ts'
+import type { StoredObject } from '../../../node/state/catalog/catalog.ts'
+import { matchesEtag } from '../../../node/state/catalog/conditions.ts'
+import { type Checksum, PARTS_MAX } from '../../../node/state/catalog/records.ts'
 import { errorOfOutcome, found, invalid, ObjectError } from '../../errors.ts'
 import type { ByteRange } from '../../host.ts'
 import { ANONYMOUS } from '../../host.ts'

@@ -1,5 +1,5 @@
 /** The paths that load balancers and Compose files probe on Garage and MinIO. */
-import { isPublicListing, isPublicObject } from '../../catalog/public.ts'
+import { isPublicListing, isPublicObject } from '../../../node/state/catalog/public.ts'
 import type { Host } from '../../host.ts'
 import type { Answer, RequestHead } from '../request.ts'
 

@@ -2,7 +2,7 @@
  * A bucket's rules of expiry. As in S3, a rule for noncurrent versions or delete markers is valid,
  * and finds none in a bucket without versioning.
  */
-import { type LifecycleRule, RULES_MAX } from '../../catalog/records.ts'
+import { type LifecycleRule, RULES_MAX } from '../../../node/state/catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import { DAY_MS } from '../../upkeep/expiry.ts'
 import { checkedKey, defined, parseDateMs } from '../values.ts'

@@ -4,8 +4,8 @@ import {
   listUploads,
   PAGE_ENTRIES_MAX,
   type Page,
-} from '../../catalog/listing.ts'
-import type { ObjectSummary } from '../../catalog/records.ts'
+} from '../../../node/state/catalog/listing.ts'
+import type { ObjectSummary } from '../../../node/state/catalog/records.ts'
 import { invalid } from '../../errors.ts'
 import { xmlAnswer } from '../request.ts'
 import { encodePath, isoDate, OWNER, parseInteger } from '../values.ts'

@@ -1,10 +1,15 @@
 /** The operations of a multipart upload. */
 import { hash } from 'node:crypto'
+import type { Upload } from '../../../node/state/catalog/catalog.ts'
+import type { BlobFields } from '../../../node/state/catalog/changes.ts'
+import {
+  type Content,
+  PART_CHECKSUMS_LEVEL,
+  PARTS_MAX,
+  type Part,
+} from '../../../node/state/catalog/records.ts'
+import type { UploadPath } from '../../../node/state/catalog/uploads.ts'
 import { isId } from '../../../protocol/object-names.ts'
-import type { Upload } from '../../catalog/catalog.ts'
-import type { BlobFields } from '../../catalog/changes.ts'
-import { type Content, PART_CHECKSUMS_LEVEL, PARTS_MAX, type Part } from '../../catalog/records.ts'
-import type { UploadPath } from '../../catalog/uploads.ts'
 import { shareOf } from '../../chunks/shares.ts'
 import { errorOfOutcome, found, invalid } from '../../errors.ts'
 import type { Payload } from '../../store.ts'

@@ -4,7 +4,7 @@
  */
 import { decodeJson } from '../../../base/json.ts'
 import { isObject } from '../../../base/pure/shapes.ts'
-import { type BucketSettings, POLICY_BYTES_MAX } from '../../catalog/records.ts'
+import { type BucketSettings, POLICY_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import { invalid, ObjectError } from '../../errors.ts'
 import { gather } from '../../store.ts'
 import { payloadOf } from '../payload.ts'

@@ -1,8 +1,9 @@
 /** The operations that write, copy, tag and delete objects. */
+
+import { touches } from '../../../node/state/catalog/grants.ts'
+import type { ObjectPath } from '../../../node/state/catalog/objects.ts'
+import type { Content } from '../../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../../protocol/object-names.ts'
-import { touches } from '../../catalog/grants.ts'
-import type { ObjectPath } from '../../catalog/objects.ts'
-import type { Content } from '../../catalog/records.ts'
 import { putBatch } from '../../databases/batch-put.ts'
 import { databaseFileOf } from '../../databases/format.ts'
 import { isWorthPieces, SnapshotUpload } from '../../databases/snapshot-pieces.ts'

@@ -11,7 +11,7 @@ import { DECODERS, EXEMPT } from './decoders.ts'
 /** The simulator's own code decodes nothing that comes from outside. */
 const sources = projectFiles().filter(
   (path) =>
-    /^(base|options|directory|locate|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
+    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
       path,
     ) && !path.startsWith('node/testing/'),
 )

@@ -6,7 +6,6 @@ import fc from 'fast-check'
 import { packUtf8, unpackUtf8, utf8Length } from '../../../base/pure/utf8.ts'
 import { parseRetention, type Tier } from '../../../base/retention.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { KvMachine } from '../../../node/state/kv/kv.ts'
 import {
   type Change,
   decodeChange,
@@ -15,14 +14,15 @@ import {
   encodeOutcomes,
   isChange,
   OUTCOMES,
-} from '../../../objects/catalog/changes.ts'
+} from '../../../node/state/catalog/changes.ts'
 import {
   chunkName,
   decodeChunk,
   decodeExtents,
   encodeChunk,
   encodeExtents,
-} from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/records.ts'
+import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import { checkPolicy } from '../../../objects/s3/form-policy.ts'
 import { parsePolicy, policyOf } from '../../../objects/s3/operations/policy.ts'
@@ -126,7 +126,7 @@ function keyOfRequest(url: string): string {
 export const OBJECT_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, Change>({
     name: 'a change of the object catalog',
-    covers: ['objects/catalog/changes.ts#decodeChange', 'protocol/objects.ts#decodeMessage'],
+    covers: ['node/state/catalog/changes.ts#decodeChange', 'protocol/objects.ts#decodeMessage'],
     kind: 'bytes',
     values: change,
     encode: (one) => encodeChange(one, Uint8Array.of(1, 2, 3)),
@@ -136,15 +136,15 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
   row<unknown, unknown>({
     name: 'the fields of a change of the object catalog',
     covers: [
-      'objects/catalog/changes.ts#isChange',
-      'objects/catalog/conditions.ts#isCondition',
+      'node/state/catalog/changes.ts#isChange',
+      'node/state/catalog/conditions.ts#isCondition',
       'protocol/objects.ts#isBucketName',
       ...['isId', 'isObjectKey', 'isChunkName'].map((name) => `protocol/object-names.ts#${name}`),
       ...[
         ...['isPairs', 'isAttributes', 'isContent', 'isUploadSummary'],
         ...['isBucketSettings', 'isExtent'],
         ...['isBucketLimits', 'isMemberSettings', 'isMemberRecord', 'isPointSummary'],
-      ].map((name) => `objects/catalog/records.ts#${name}`),
+      ].map((name) => `node/state/catalog/records.ts#${name}`),
     ],
     kind: 'json',
     values: change,
@@ -154,7 +154,7 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
   }),
   row({
     name: 'the outcomes of a change of the object catalog',
-    covers: ['objects/catalog/changes.ts#decodeOutcomes'],
+    covers: ['node/state/catalog/changes.ts#decodeOutcomes'],
     kind: 'bytes',
     values: fc.array(fc.constantFrom(...OUTCOMES), { maxLength: 4 }),
     encode: encodeOutcomes,
@@ -182,7 +182,7 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
   }),
   row({
     name: 'the extents of an object',
-    covers: ['objects/catalog/records.ts#decodeExtents'],
+    covers: ['node/state/catalog/records.ts#decodeExtents'],
     kind: 'bytes',
     values: fc.array(fc.record({ blob: fc.constantFrom(BLOB, UPLOAD), size: u32 })),
     encode: encodeExtents,
@@ -191,7 +191,7 @@ export const OBJECT_DECODERS: readonly AnyRow[] = [
   }),
   row<Uint8Array, ReturnType<typeof decodeChunk>>({
     name: 'the row of a chunk',
-    covers: ['objects/catalog/records.ts#decodeChunk'],
+    covers: ['node/state/catalog/records.ts#decodeChunk'],
     kind: 'bytes',
     values: fc.record(
       {

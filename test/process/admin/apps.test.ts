@@ -44,7 +44,7 @@ test.before(async () => {
   const node = new NodeProcess({ args: ['--expect', '1', '--functions', '127.0.0.1:0'] })
   url = await node.ready()
   db = await connect(url, { topic: TOPIC, role: 'admin' })
-  apps = new (await import(join(PACKAGE, 'dist/node/admin.js'))).Apps(db)
+  apps = new (await import(join(PACKAGE, 'dist/server/admin.js'))).Apps(db)
   await eventually('a host', async () => (await hostsOf(await accessOf(db))).length > 0)
   mkdirSync(join(cwd, 'node_modules'))
   symlinkSync(PACKAGE, join(cwd, 'node_modules/raft-p2p'))
@@ -117,7 +117,7 @@ test('bad input and an aborted signal store nothing', async () => {
 })
 
 test('the CommonJS build deploys a project too', async () => {
-  const required = createRequire(import.meta.url)(join(PACKAGE, 'dist/cjs/node/admin.js'))
+  const required = createRequire(import.meta.url)(join(PACKAGE, 'dist/cjs/server/admin.js'))
   assert.match(await visit(await new required.Apps(db).deploy(shop)), /^(one|two),,$/)
   await apps.remove('shop')
 })

@@ -7,7 +7,7 @@ import {
 } from '@opentelemetry/sdk-trace-node'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createNode, type LocalNode } from '../../../node/node.ts'
+import { createNode, type LocalNode } from '../../../server/node.ts'
 import { cleanUp, http, raft, temporaryDirectory } from '../../support/process/harness.ts'
 
 const exporter = new InMemorySpanExporter()

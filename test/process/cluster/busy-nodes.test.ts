@@ -15,7 +15,7 @@ busy.after.each(cleanUp)
 
 for (const [at, role] of ['leader', 'follower'].entries()) {
   busy(`the ${role} answers \`leave\` with success, and ends`, async () => {
-    const nodes = await startEmbedded(join(ROOT, 'dist/node/node.js'))
+    const nodes = await startEmbedded(join(ROOT, 'dist/server/node.js'))
     const { url, data, running } = nodes[at] as (typeof nodes)[0]
     const token = await raft(['token', '--role', 'admin', '--data', data])
     const headers = { authorization: `Bearer ${token.stdout.trim()}` }

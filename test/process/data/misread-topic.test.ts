@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { connect } from '../../../client/node.ts'
-import { createNode } from '../../../node/node.ts'
 import { randomTopic } from '../../../options/topic.ts'
+import { createNode } from '../../../server/node.ts'
 import {
   CLI,
   cleanUp,

@@ -18,8 +18,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { toHex } from '../../../base/pure/hex.ts'
 import { connect } from '../../../client/node.ts'
-import { createNode } from '../../../node/node.ts'
 import { deriveTopic } from '../../../options/topic.ts'
+import { createNode } from '../../../server/node.ts'
 import {
   cleanUp,
   NodeProcess,

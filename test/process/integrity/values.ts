@@ -1,8 +1,8 @@
 /** The seeded values of the integrity test. */
 
 import { createCipheriv } from 'node:crypto'
+import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
-import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import { VALUE_BYTES_MAX } from '../../../protocol/protocol.ts'
 
 const KIB = 1024

@@ -1,7 +1,7 @@
 /** Puts a file into a bucket in one of three homes, and reads it in another. */
 import { randomBytes } from 'node:crypto'
 import * as assert from 'uvu/assert'
-import { CHUNK_BYTES } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES } from '../../../node/state/catalog/records.ts'
 import { S3_PORT } from '../../../options/config.ts'
 import { loseCopy } from '../../support/process/chunk-damage.ts'
 import {

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CHUNK_BYTES } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES } from '../../../node/state/catalog/records.ts'
 import { flipBit, readIfPresent } from '../../support/process/chunk-damage.ts'
 import {
   agreed,

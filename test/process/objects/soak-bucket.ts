@@ -4,7 +4,7 @@
  */
 import { strict as assert } from 'node:assert'
 import { hash } from 'node:crypto'
-import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import type { Operation } from '../../sim/history.ts'
 import { type Credentials, type RawRequest, raw } from '../../support/process/s3-cluster.ts'
 

@@ -5,7 +5,7 @@
 import { createCipheriv, hash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../../../node/raft/random.ts'
-import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES, INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import type { SoakBucket, Target, Version } from './soak-bucket.ts'
 
 const PART_BYTES_MIN = 5 * 1024 * 1024

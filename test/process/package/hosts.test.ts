@@ -24,7 +24,7 @@ import {
 import { PACKAGE, succeed } from '../../support/process/installed.ts'
 import { createLab, namespacesAllowed } from '../../support/process/netns.ts'
 
-const SERVER = join(PACKAGE, 'dist/node/node.js')
+const SERVER = join(PACKAGE, 'dist/server/node.js')
 const folder = temporaryDirectory()
 
 const hosts = suite('hosts')

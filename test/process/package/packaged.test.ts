@@ -85,7 +85,7 @@ packaged('it has no script that npm would run when it is installed', () => {
 
 packaged('source maps find their sources in the package', () => {
   const dist = join(folder, 'node_modules/raft-p2p/dist')
-  for (const map of ['client/client.js.map', 'node/node.js.map', 'node/cli.cjs.map']) {
+  for (const map of ['client/client.js.map', 'server/node.js.map', 'node/cli.cjs.map']) {
     const { sources } = JSON.parse(readFileSync(join(dist, map), 'utf8')) as { sources: string[] }
     // `package:` marks a line that the bundler makes.
     for (const source of sources.filter((name) => !name.startsWith('package:'))) {

@@ -15,7 +15,7 @@ import { PATHS, Repository, type StoredBackup, withTwin } from '../../../backup/
 import { salvage } from '../../../backup/salvage/salvage.ts'
 import { settingsOn } from '../../../backup/settings.ts'
 import { StateReader } from '../../../backup/state-reader.ts'
-import { CONFIG_FILES } from '../../../backup/target.ts'
+import { CONFIG_FILES } from '../../../protocol/backup-files.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { BackupLab, command, filesIn, flipBit, nodeIn, outputOf } from '../../support/backup-lab.ts'
 import { DAMAGES, damageFor, HIDDEN_DAMAGES } from '../../support/damages.ts'

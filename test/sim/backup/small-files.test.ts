@@ -14,8 +14,8 @@ import { keepInvitation } from '../../../cli/node/kept-invitation.ts'
 import { chooseNode } from '../../../cli/node/start-choice.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { readTopic } from '../../../directory/stored-topic.ts'
-import type { LocalNode } from '../../../node/local-node.ts'
 import { randomTopic } from '../../../protocol/secure/topic.ts'
+import type { LocalNode } from '../../../server/local-node.ts'
 import {
   BackupLab,
   command,

@@ -2,14 +2,15 @@
  * Writes files and a database as clients and workerd do, and tells which version of each a set of
  * objects holds. An object's ETag is `FROM-TO`: it has the writes after FROM, up to TO.
  */
-import type { Dice } from '../../../node/testing/dice.ts'
-import type { StoredObject } from '../../../objects/catalog/catalog.ts'
+
+import type { StoredObject } from '../../../node/state/catalog/catalog.ts'
 import {
   databaseFileOf,
   OWNER_FILE,
   snapshotKeyOf,
-} from '../../../objects/catalog/database-files.ts'
-import { INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/database-files.ts'
+import { INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
+import type { Dice } from '../../../node/testing/dice.ts'
 import { importObject } from '../../../objects/points/importing.ts'
 import { gather, type ObjectStore, type PutRequest } from '../../../objects/store.ts'
 import { ROOT } from './workload.ts'

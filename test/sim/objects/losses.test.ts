@@ -2,8 +2,8 @@
 /** A good copy goes only after its successor is as safe (rule 66). LOSS_SEEDS runs more seeds. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { newestFiles } from '../../../objects/catalog/database-files.ts'
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
+import { newestFiles } from '../../../node/state/catalog/database-files.ts'
 import { rounds } from '../../support/short-run.ts'
 import type { BusyWorld } from '../busy-cluster.ts'
 import { APP, DATABASE, FILES } from './loss-model.ts'

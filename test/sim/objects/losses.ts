@@ -3,10 +3,10 @@
  * each machine alone must hold whatever once had two copies, in that version or a newer one. In the
  * end the survivor is recovered, and must really give it back.
  */
-import type { Catalog, StoredObject } from '../../../objects/catalog/catalog.ts'
-import { databaseFileOf, newestFiles } from '../../../objects/catalog/database-files.ts'
-import { fallbackOf, fallbacksAfter, objectsOf } from '../../../objects/catalog/fallbacks.ts'
-import { KEYS } from '../../../objects/catalog/records.ts'
+import type { Catalog, StoredObject } from '../../../node/state/catalog/catalog.ts'
+import { databaseFileOf, newestFiles } from '../../../node/state/catalog/database-files.ts'
+import { fallbackOf, fallbacksAfter, objectsOf } from '../../../node/state/catalog/fallbacks.ts'
+import { KEYS } from '../../../node/state/catalog/records.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { Salvage } from '../../../objects/native/salvage.ts'
 import { pause } from '../apps/app-context.ts'

@@ -2,23 +2,24 @@
  * The object store of one simulated process. NodeHost, the member streams and calls, ObjectStore
  * and its background work are production code.
  */
+
+import { peerIdOf } from '../../../node/raft/types.ts'
+import type { RuntimeParts } from '../../../node/runtime/parts.ts'
+import type { Runtime } from '../../../node/runtime/runtime.ts'
+import { type Change, decodeChange } from '../../../node/state/catalog/changes.ts'
+import type { SimProcess } from '../../../node/testing/sim-machine.ts'
+import { MemberPosts } from '../../../node/transport/member-posts.ts'
+import { MemberStreams } from '../../../node/transport/member-streams.ts'
+import type { Transport } from '../../../node/transport/transport.ts'
+import { pathOf } from '../../../objects/chunks/own-copies.ts'
+import { clusterError } from '../../../objects/errors.ts'
+import type { Notes } from '../../../objects/host.ts'
 import {
   CHUNKS_PROTOCOL,
   clusterViewOf,
   NodeHost,
   type NodeHostParts,
-} from '../../../node/objects/node-host.ts'
-import { peerIdOf } from '../../../node/raft/types.ts'
-import type { RuntimeParts } from '../../../node/runtime/parts.ts'
-import type { Runtime } from '../../../node/runtime/runtime.ts'
-import type { SimProcess } from '../../../node/testing/sim-machine.ts'
-import { MemberPosts } from '../../../node/transport/member-posts.ts'
-import { MemberStreams } from '../../../node/transport/member-streams.ts'
-import type { Transport } from '../../../node/transport/transport.ts'
-import { type Change, decodeChange } from '../../../objects/catalog/changes.ts'
-import { pathOf } from '../../../objects/chunks/own-copies.ts'
-import { clusterError } from '../../../objects/errors.ts'
-import type { Notes } from '../../../objects/host.ts'
+} from '../../../objects/in-node/node-host.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'
 import type { NodeOptions } from '../../../options/config.ts'

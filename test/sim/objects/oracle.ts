@@ -3,8 +3,7 @@
  * nothing is lost" in docs/internals/objects.md.
  */
 import type { Member } from '../../../node/raft/types.ts'
-import type { SimProcess } from '../../../node/testing/sim-machine.ts'
-import { type Catalog, headOf } from '../../../objects/catalog/catalog.ts'
+import { type Catalog, headOf } from '../../../node/state/catalog/catalog.ts'
 import {
   blobOf,
   CHUNK_BYTES,
@@ -12,7 +11,8 @@ import {
   chunkName,
   KEYS,
   type Part,
-} from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/records.ts'
+import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { wrong } from '../failure.ts'
 import type { SimChunkDisk } from './chunk-disk.ts'

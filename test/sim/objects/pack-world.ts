@@ -4,9 +4,9 @@
  * and at the end of every change of a file.
  */
 import { crc32 } from 'node:zlib'
+import { chunkName } from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { SECTOR_BYTES } from '../../../node/testing/sim-disk.ts'
-import { chunkName } from '../../../objects/catalog/records.ts'
 import { sizeOf } from '../../../objects/chunks/file-parts.ts'
 import { type ChunkFile, OwnCopies } from '../../../objects/chunks/own-copies.ts'
 import type { ChunkDisk } from '../../../objects/host.ts'

@@ -5,8 +5,8 @@
 
 import { StateReader } from '../../../backup/state-reader.ts'
 import { inParallel } from '../../../base/in-parallel.ts'
-import { decodeObject } from '../../../objects/catalog/catalog.ts'
-import { INLINE_BYTES_MAX, isContent, KEYS } from '../../../objects/catalog/records.ts'
+import { decodeObject } from '../../../node/state/catalog/catalog.ts'
+import { INLINE_BYTES_MAX, isContent, KEYS } from '../../../node/state/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import { propose } from '../../../objects/host.ts'
 import { readIndex } from '../../../objects/points/reading.ts'

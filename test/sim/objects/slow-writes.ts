@@ -2,9 +2,9 @@
  * A write takes over 2 s, and another node writes the same object just before it or meanwhile (rule
  * 65). Its node never sees the caller go. Each round has a key of its own.
  */
-import type { Change } from '../../../objects/catalog/changes.ts'
-import type { Condition } from '../../../objects/catalog/conditions.ts'
-import { INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
+import type { Change } from '../../../node/state/catalog/changes.ts'
+import type { Condition } from '../../../node/state/catalog/conditions.ts'
+import { INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import type { Caller } from '../../../objects/host.ts'
 import { momentOn } from '../../../objects/moment.ts'

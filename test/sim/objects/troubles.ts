@@ -3,7 +3,7 @@
  * themselves. None destroys the last copy of a chunk.
  */
 import { type ChangeRequest, encodeChangeRequest } from '../../../node/members/change-request.ts'
-import type { NewBlob } from '../../../objects/catalog/changes.ts'
+import type { NewBlob } from '../../../node/state/catalog/changes.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import { removeSafely } from '../../../objects/upkeep/removal.ts'
 import { pause } from '../apps/app-context.ts'

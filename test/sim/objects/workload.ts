@@ -2,9 +2,10 @@
  * The requests of clients, made inside a node as a front end does. Every write has an ETag of its
  * own, by which a read knows its bytes.
  */
+
+import type { Condition } from '../../../node/state/catalog/conditions.ts'
+import { CHUNK_BYTES, type Extent, INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import type { Condition } from '../../../objects/catalog/conditions.ts'
-import { CHUNK_BYTES, type Extent, INLINE_BYTES_MAX } from '../../../objects/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import type { Caller } from '../../../objects/host.ts'
 import { gather, type OpenObject } from '../../../objects/store.ts'

@@ -1,7 +1,8 @@
 /** Notes, alerts and the limit of memory, while machines lose power. */
-import { isSender, Ledger } from '../../../node/alerts/ledger.ts'
+
 import { encodeChangeRequest } from '../../../node/members/change-request.ts'
 import { stateRoomOf } from '../../../options/memory.ts'
+import { isSender, Ledger } from '../../../server/alerts/ledger.ts'
 import { wrong } from '../failure.ts'
 import type { Site } from './site.ts'
 

@@ -39,7 +39,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'fallbacks: the version with two copies is not kept',
-    file: 'objects/catalog/objects.ts',
+    file: 'node/state/catalog/objects.ts',
     find: "  if (change.type !== 'putInline') yield* keepFallback(catalog, change, extents)\n",
     replace: '',
     breaks: 'rule 66',
@@ -111,7 +111,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'empty objects: a folder is deleted although it has changed',
-    file: 'objects/catalog/objects.ts',
+    file: 'node/state/catalog/objects.ts',
     find: "    if (!namesAll(catalog, { bucket, key: folder }, objects)) return ['PreconditionFailed']\n",
     replace: '',
     breaks: 'rule 70',

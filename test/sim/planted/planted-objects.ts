@@ -10,7 +10,7 @@ const FENCE = { breaks: 'rule 65', check: 'fence', objectTroubles: ['slow writes
 export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: the files of a pending blob count as unknown',
-    file: 'objects/catalog/catalog.ts',
+    file: 'node/state/catalog/catalog.ts',
     find: ' || this.has(KEYS.pending(blobOf(name)))',
     replace: '',
     breaks,
@@ -28,7 +28,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a put absorbs an object that has changed',
-    file: 'objects/catalog/objects.ts',
+    file: 'node/state/catalog/objects.ts',
     find: 'catalog.summary(bucket, one.key)?.version !== one.version',
     replace: 'catalog.summary(bucket, one.key) === null',
     breaks,
@@ -37,7 +37,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'fence: an overtaken change is applied',
-    file: 'objects/catalog/apply.ts',
+    file: 'node/state/catalog/apply.ts',
     find: "  if (isOvertaken(catalog, change)) return 'overtaken'\n",
     replace: '',
     ...FENCE,
@@ -45,7 +45,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'fence: a delete leaves no version in its slot',
-    file: 'objects/catalog/apply.ts',
+    file: 'node/state/catalog/apply.ts',
     find: '    raiseFences(catalog, change.head)\n',
     replace: '',
     ...FENCE,
@@ -69,7 +69,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'fence: a slow write counts as replaced by a conditional one',
-    file: 'objects/catalog/fences.ts',
+    file: 'node/state/catalog/fences.ts',
     find: 'isEmpty(condition) && !source',
     replace: '!source',
     ...FENCE,
@@ -95,7 +95,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a late PUT commits an abandoned blob',
-    file: 'objects/catalog/blobs.ts',
+    file: 'node/state/catalog/blobs.ts',
     find: '!catalog.has(KEYS.pending(id))',
     replace: 'false',
     breaks,
@@ -104,7 +104,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a point misses the blobs from between its begin and its snapshot',
-    file: 'objects/catalog/blobs.ts',
+    file: 'node/state/catalog/blobs.ts',
     find: 'born > horizon',
     replace: 'born >= horizon',
     breaks,
@@ -113,7 +113,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
-    file: 'objects/catalog/points.ts',
+    file: 'node/state/catalog/points.ts',
     find: 'died >= from',
     replace: 'died > from',
     breaks,
@@ -122,7 +122,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a revived blob stays kept',
-    file: 'objects/catalog/objects.ts',
+    file: 'node/state/catalog/objects.ts',
     find: '!unkeep(catalog, blob)',
     replace: '!catalog.kept(blob)',
     breaks,
@@ -131,7 +131,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: the snapshot of a removed point stays',
-    file: 'objects/catalog/points.ts',
+    file: 'node/state/catalog/points.ts',
     find: 'if (point.stored) discardBlob',
     replace: 'if (false) discardBlob',
     breaks,
@@ -140,7 +140,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a shared segment goes with the point that stored it',
-    file: 'objects/catalog/points.ts',
+    file: 'node/state/catalog/points.ts',
     find: 'Math.max(died, from)',
     replace: 'died',
     breaks,
@@ -176,7 +176,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: the holders are set without a comparison',
-    file: 'objects/catalog/blobs.ts',
+    file: 'node/state/catalog/blobs.ts',
     find: 'chunk?.version !== version',
     replace: 'chunk === null',
     breaks,
@@ -185,7 +185,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a removal relies on a member that is leaving',
-    file: 'objects/catalog/blobs.ts',
+    file: 'node/state/catalog/blobs.ts',
     find: '[member, ...(catalog.store?.leaving ?? [])]',
     replace: '[member]',
     breaks,
@@ -194,7 +194,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: the mark of a removal is set without the check',
-    file: 'objects/catalog/apply.ts',
+    file: 'node/state/catalog/apply.ts',
     find: "      if (lastCopiesOn(catalog, change) > 0) return 'last-copy'\n",
     replace: '',
     breaks,
@@ -203,7 +203,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a blob is committed whose holders have all left',
-    file: 'objects/catalog/blobs.ts',
+    file: 'node/state/catalog/blobs.ts',
     find: 'holders.every((one) => leaving.includes(one))',
     replace: 'false',
     breaks,
@@ -284,7 +284,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects: a copy does not count its references',
-    file: 'objects/catalog/objects.ts',
+    file: 'node/state/catalog/objects.ts',
     find: '      addTo(catalog, KEYS.shared(blob), 1)\n',
     replace: '',
     breaks,

@@ -8,7 +8,7 @@ import { planPrune, prune } from '../../../backup/prune.ts'
 import { readBack } from '../../../backup/read-back.ts'
 import { PATHS, Repository, type StoredBackup, withTwin } from '../../../backup/repository.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
-import { chunksOfExtent } from '../../../objects/catalog/records.ts'
+import { chunksOfExtent } from '../../../node/state/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 

@@ -11,8 +11,8 @@ import { PATHS, Repository } from '../../../backup/repository.ts'
 import type { ReadBack } from '../../../backup/schedule.ts'
 import { masterKeyOf, seal, unseal } from '../../../backup/sealing.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
-import { CONFIG_FILES } from '../../../backup/target.ts'
-import { chunksOfExtent } from '../../../objects/catalog/records.ts'
+import { chunksOfExtent } from '../../../node/state/catalog/records.ts'
+import { CONFIG_FILES } from '../../../protocol/backup-files.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const FIXTURE = fileURLToPath(new URL('../../fixtures/backup-1/target', import.meta.url))

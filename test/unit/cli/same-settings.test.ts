@@ -11,7 +11,7 @@ import * as assert from 'uvu/assert'
 import { failureOf, type Invocation, type Io } from '../../../cli/command.ts'
 import { type CommandSpec, commandsOf, nameOf } from '../../../cli/declaration.ts'
 import { TABLE } from '../../../cli/table.ts'
-import { saveContexts, withContext } from '../../../locate/saved-contexts.ts'
+import { saveContexts, withContext } from '../../../client/locate/saved-contexts.ts'
 import { envNameOf } from '../../../options/config.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 

@@ -13,7 +13,7 @@ import {
   type LocalNode,
   type NodeHooks,
   UsageError,
-} from '../../../node/node.ts'
+} from '../../../server/node.ts'
 import { Counter } from '../../support/counter.ts'
 import { failure, within } from '../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'

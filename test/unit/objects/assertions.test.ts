@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../../base/pure/assert.ts'
-import { chunkName } from '../../../objects/catalog/records.ts'
+import { chunkName } from '../../../node/state/catalog/records.ts'
 import { Copies } from '../../../objects/chunks/copies.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'

@@ -2,9 +2,9 @@
  * What each change of the catalog means, once more and as simply as possible. It has no counters
  * and no reference counts: it searches instead.
  */
-import type { BlobFields, Change, Outcome } from '../../../objects/catalog/changes.ts'
-import type { Condition } from '../../../objects/catalog/conditions.ts'
-import type { ListRequest } from '../../../objects/catalog/listing.ts'
+import type { BlobFields, Change, Outcome } from '../../../node/state/catalog/changes.ts'
+import type { Condition } from '../../../node/state/catalog/conditions.ts'
+import type { ListRequest } from '../../../node/state/catalog/listing.ts'
 import {
   type Attributes,
   type BucketSettings,
@@ -14,7 +14,7 @@ import {
   chunkName,
   type Extent,
   type Mark,
-} from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/records.ts'
 
 export interface ModelObject extends Content {
   readonly bucket: string

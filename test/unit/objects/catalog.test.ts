@@ -9,30 +9,30 @@ import { listenToMarks } from '../../../base/pure/marks.ts'
 import { GATEWAY_LIMITS } from '../../../node/gateway/limits.ts'
 import { checkCommand } from '../../../node/gateway/requests/request-checks.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { KvMachine } from '../../../node/state/kv/kv.ts'
-import { Dice } from '../../../node/testing/dice.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
 import {
   CHANGE_TYPES,
   type Change,
   decodeOutcomes,
   encodeChange,
   growthOfChange,
-} from '../../../objects/catalog/changes.ts'
+} from '../../../node/state/catalog/changes.ts'
 import {
   type ListRequest,
   listObjects,
   listUploads,
   type Page,
-} from '../../../objects/catalog/listing.ts'
+} from '../../../node/state/catalog/listing.ts'
 import {
   CHUNK_BYTES,
   chunkName,
   encodeChunk,
   KEYS,
   MARKS,
-} from '../../../objects/catalog/records.ts'
-import { addTo } from '../../../objects/catalog/rows.ts'
+} from '../../../node/state/catalog/records.ts'
+import { addTo } from '../../../node/state/catalog/rows.ts'
+import { KvMachine } from '../../../node/state/kv/kv.ts'
+import { Dice } from '../../../node/testing/dice.ts'
 import {
   encodeCommand,
   encodeKvOperation,

@@ -1,8 +1,8 @@
 /** What garbage collection ends, and what it leaves for a while. The clock is fake. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName } from '../../../objects/catalog/records.ts'
-import { updateStore } from '../../../objects/catalog/rows.ts'
+import { chunkName } from '../../../node/state/catalog/records.ts'
+import { updateStore } from '../../../node/state/catalog/rows.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { KEEPING_MS } from '../../../objects/upkeep/sweeper.ts'

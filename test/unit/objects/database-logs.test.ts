@@ -8,9 +8,9 @@ import { Replay } from '../../../functions/databases/replay.ts'
 import { statementsIn, withSqlite } from '../../../functions/databases/sqlite-file.ts'
 import { WORKERD_VERSION } from '../../../functions/workerd/binary.ts'
 import { prefixOfStore } from '../../../functions/workerd/data-paths.ts'
+import { listObjects } from '../../../node/state/catalog/listing.ts'
+import { KEYS } from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import { listObjects } from '../../../objects/catalog/listing.ts'
-import { KEYS } from '../../../objects/catalog/records.ts'
 import { putBatch } from '../../../objects/databases/batch-put.ts'
 import {
   ContentReader,

@@ -2,7 +2,7 @@
 import { gzipSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { listObjects } from '../../../objects/catalog/listing.ts'
+import { listObjects } from '../../../node/state/catalog/listing.ts'
 import { messageOf } from '../../../objects/databases/capnp.ts'
 import { EmptyDatabases } from '../../../objects/databases/empty-databases.ts'
 import { pagesFrameOf, snapshotHeadOf, snapshotKeyOf } from '../../../objects/databases/format.ts'

@@ -1,8 +1,8 @@
 /** The expiry of objects and of abandoned uploads, by a fake wall clock. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { listObjects, listUploads } from '../../../objects/catalog/listing.ts'
-import type { LifecycleRule, Pair } from '../../../objects/catalog/records.ts'
+import { listObjects, listUploads } from '../../../node/state/catalog/listing.ts'
+import type { LifecycleRule, Pair } from '../../../node/state/catalog/records.ts'
 import { DAY_MS, Expiry } from '../../../objects/upkeep/expiry.ts'
 import { FakeHost } from './fake-host.ts'
 

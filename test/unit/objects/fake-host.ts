@@ -5,11 +5,11 @@
 
 import { Readable } from 'node:stream'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
+import { type Change, decodeOutcomes, encodeChange } from '../../../node/state/catalog/changes.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { Timeline } from '../../../node/testing/timeline.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
 import type { ChunkDisk, ClusterView, Host, HostSettings } from '../../../objects/host.ts'
 import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { absent, edited, namesIn } from '../../sim/objects/cached-files.ts'

@@ -9,7 +9,7 @@ import { TYPESCRIPT } from '../../runner/run-file.ts'
 
 const PROGRAM = `
   import { stat } from 'node:fs/promises'
-  import { countIoThreads } from '${pathToFileURL(join(ROOT, 'node/objects/io-threads.ts'))}'
+  import { countIoThreads } from '${pathToFileURL(join(ROOT, 'objects/in-node/io-threads.ts'))}'
   await stat('.')
   process.env.UV_THREADPOOL_SIZE = '64'
   process.stdout.write(String(countIoThreads()))

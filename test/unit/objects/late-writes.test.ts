@@ -10,9 +10,9 @@ import {
   type Change,
   decodeChange,
   encodeChange,
-} from '../../../objects/catalog/changes.ts'
-import { isFenced } from '../../../objects/catalog/fences.ts'
-import { INLINE_BYTES_MAX, KEYS } from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/changes.ts'
+import { isFenced } from '../../../node/state/catalog/fences.ts'
+import { INLINE_BYTES_MAX, KEYS } from '../../../node/state/catalog/records.ts'
 import type { Caller } from '../../../objects/host.ts'
 import { momentOn } from '../../../objects/moment.ts'
 import { setLayout } from '../../../objects/native/layout-requests.ts'

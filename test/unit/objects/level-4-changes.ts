@@ -3,10 +3,11 @@
  * restore points, and limits that bind. They follow a real catalog, to which the caller applies
  * each one before it draws the next.
  */
+
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
+import { CHANGES, type Change, type Outcome } from '../../../node/state/catalog/changes.ts'
+import { KEYS } from '../../../node/state/catalog/records.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import { CHANGES, type Change, type Outcome } from '../../../objects/catalog/changes.ts'
-import { KEYS } from '../../../objects/catalog/records.ts'
 import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { CatalogModel } from './catalog-model.ts'
 import { BUCKETS, drawChange, drawText } from './random-changes.ts'

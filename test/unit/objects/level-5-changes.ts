@@ -2,9 +2,10 @@
  * Draws catalog changes that use all of feature level 5: those of level-4-changes.ts, segments of
  * points, spare blobs, and puts that absorb other objects. It is used like `Level4Changes`.
  */
+
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
+import type { Change, Outcome } from '../../../node/state/catalog/changes.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import type { Change, Outcome } from '../../../objects/catalog/changes.ts'
 import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { Level4Changes } from './level-4-changes.ts'
 

@@ -3,13 +3,18 @@
  * fallbacks of files and of a database, and deletes of a whole folder. It is used like
  * `Level4Changes`.
  */
+
+import type { Catalog } from '../../../node/state/catalog/catalog.ts'
+import type { Change, NewBlob, Outcome } from '../../../node/state/catalog/changes.ts'
+import {
+  newestFiles,
+  OWNER_FILE,
+  snapshotKeyOf,
+} from '../../../node/state/catalog/database-files.ts'
+import { fallbacksAfter } from '../../../node/state/catalog/fallbacks.ts'
+import { isFenced } from '../../../node/state/catalog/fences.ts'
+import { KEYS } from '../../../node/state/catalog/records.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
-import type { Catalog } from '../../../objects/catalog/catalog.ts'
-import type { Change, NewBlob, Outcome } from '../../../objects/catalog/changes.ts'
-import { newestFiles, OWNER_FILE, snapshotKeyOf } from '../../../objects/catalog/database-files.ts'
-import { fallbacksAfter } from '../../../objects/catalog/fallbacks.ts'
-import { isFenced } from '../../../objects/catalog/fences.ts'
-import { KEYS } from '../../../objects/catalog/records.ts'
 import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { encodeKvOperation } from '../../../protocol/protocol.ts'
 import { Level5Changes } from './level-5-changes.ts'

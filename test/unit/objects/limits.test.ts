@@ -1,7 +1,7 @@
 /** The quotas of a bucket and the room in the state, through the store of one node. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { BucketSettings } from '../../../objects/catalog/records.ts'
+import type { BucketSettings } from '../../../node/state/catalog/records.ts'
 import { gather, ObjectStore } from '../../../objects/store.ts'
 import { FakeHost } from './fake-host.ts'
 

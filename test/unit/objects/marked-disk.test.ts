@@ -12,9 +12,9 @@ import {
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DiskNotes } from '../../../node/objects/disk-notes.ts'
-import { diskBytesFor, LogReserve } from '../../../node/objects/log-reserve.ts'
-import { MarkedDisk } from '../../../node/objects/marked-disk.ts'
+import { DiskNotes } from '../../../objects/in-node/disk-notes.ts'
+import { diskBytesFor, LogReserve } from '../../../objects/in-node/log-reserve.ts'
+import { MarkedDisk } from '../../../objects/in-node/marked-disk.ts'
 import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
 
 test.after(cleanUp)

@@ -1,7 +1,7 @@
 /** The table takes a pack's index as bytes, and must agree with the decoded entries. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName } from '../../../objects/catalog/records.ts'
+import { chunkName } from '../../../node/state/catalog/records.ts'
 import {
   blocksOf,
   checkedIndex,

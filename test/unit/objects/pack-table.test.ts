@@ -1,7 +1,7 @@
 /** The table of a store's packs. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName } from '../../../objects/catalog/records.ts'
+import { chunkName } from '../../../node/state/catalog/records.ts'
 import { INDEX_BLOCKS, RECORDS_MAX } from '../../../objects/packs/format.ts'
 import { PackTable } from '../../../objects/packs/pack-table.ts'
 

@@ -1,7 +1,7 @@
 /** Uploads share the log operations that begin their blobs, and leave no spare behind. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName, KEYS } from '../../../objects/catalog/records.ts'
+import { chunkName, KEYS } from '../../../node/state/catalog/records.ts'
 import { PendingBlobs } from '../../../objects/chunks/pending-blobs.ts'
 import { ranked } from '../../../objects/chunks/ranking.ts'
 import { abandonLeftovers } from '../../../objects/upkeep/collector.ts'

@@ -1,8 +1,12 @@
 /** Which members hold a chunk, by their zones, capacities and conditions. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import {
+  chunkName,
+  type MemberRecord,
+  type StoreRecord,
+} from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import { chunkName, type MemberRecord, type StoreRecord } from '../../../objects/catalog/records.ts'
 import { Layout } from '../../../objects/chunks/placement.ts'
 import { dataThatFits } from '../../../objects/chunks/ranking.ts'
 

@@ -1,6 +1,6 @@
 /** Changes the catalog of a FakeHost, with files that have sizes and holders but no data. */
-import type { NewBlob } from '../../../objects/catalog/changes.ts'
-import { chunksOfExtent, type Extent } from '../../../objects/catalog/records.ts'
+import type { NewBlob } from '../../../node/state/catalog/changes.ts'
+import { chunksOfExtent, type Extent } from '../../../node/state/catalog/records.ts'
 import type { FakeHost } from './fake-host.ts'
 
 export function createBucket(host: FakeHost): void {

@@ -3,10 +3,10 @@
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { type Change, decodeOutcomes, encodeChange } from '../../../node/state/catalog/changes.ts'
+import { blobOf, KEYS } from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { refuseHopeless } from '../../../objects/admission.ts'
-import { type Change, decodeOutcomes, encodeChange } from '../../../objects/catalog/changes.ts'
-import { blobOf, KEYS } from '../../../objects/catalog/records.ts'
 import type { MemberRoom } from '../../../objects/chunks/own-copies.ts'
 import { PointKeeper } from '../../../objects/points/keeper.ts'
 import { storedPoints } from '../../../objects/points/taking.ts'

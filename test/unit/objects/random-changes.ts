@@ -2,9 +2,9 @@
  * Draws changes of the catalog. Most fit the model's state, and some name what is gone or has
  * changed.
  */
-import type { Dice } from '../../../node/testing/dice.ts'
-import type { Change, ChangeType, NewBlob } from '../../../objects/catalog/changes.ts'
-import type { Condition } from '../../../objects/catalog/conditions.ts'
+
+import type { Change, ChangeType, NewBlob } from '../../../node/state/catalog/changes.ts'
+import type { Condition } from '../../../node/state/catalog/conditions.ts'
 import {
   type BucketSettings,
   blobOf,
@@ -12,7 +12,8 @@ import {
   type Content,
   chunkName,
   MARKS,
-} from '../../../objects/catalog/records.ts'
+} from '../../../node/state/catalog/records.ts'
+import type { Dice } from '../../../node/testing/dice.ts'
 import { ID_DIGITS } from '../../../protocol/object-names.ts'
 import { bytesOf, type CatalogModel } from './catalog-model.ts'
 

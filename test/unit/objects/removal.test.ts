@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chunkName } from '../../../objects/catalog/records.ts'
+import { chunkName } from '../../../node/state/catalog/records.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { removeSafely } from '../../../objects/upkeep/removal.ts'

@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { blobOf, chunkName } from '../../../objects/catalog/records.ts'
+import { blobOf, chunkName } from '../../../node/state/catalog/records.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { runUpkeep } from '../../../objects/upkeep/upkeep.ts'

@@ -3,7 +3,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { defaultPoint } from '../../../backup/undo/default-point.ts'
-import type { Point } from '../../../objects/catalog/records.ts'
+import type { Point } from '../../../node/state/catalog/records.ts'
 import { fewestOf, type Holding } from '../../../objects/points/holdings.ts'
 import { wantedOf } from '../../../objects/points/retention.ts'
 import { DELETE_REASONS, type PointInfo } from '../../../protocol/points.ts'

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CHUNK_BYTES, chunkName, type StoreRecord } from '../../../objects/catalog/records.ts'
+import { CHUNK_BYTES, chunkName, type StoreRecord } from '../../../node/state/catalog/records.ts'
 import { Layout } from '../../../objects/chunks/placement.ts'
 import { ranked } from '../../../objects/chunks/ranking.ts'
 import { type Spread, Spreader } from '../../../objects/chunks/spreader.ts'

@@ -16,7 +16,6 @@ import { diagnose, withVerdictOf } from '../../../diagnosis/diagnosis.ts'
 import { KINDS, specOf } from '../../../diagnosis/kinds.ts'
 import { roomText } from '../../../diagnosis/objects.ts'
 import { zoneText } from '../../../diagnosis/zones.ts'
-import { isSender } from '../../../node/alerts/ledger.ts'
 import { Meter } from '../../../node/metrics/meter.ts'
 import { reportMetrics } from '../../../node/metrics/report.ts'
 import { dutyLosses } from '../../../protocol/admin/plans.ts'
@@ -31,6 +30,7 @@ import type {
   ObjectsStatus,
   UnreachedStatus,
 } from '../../../protocol/status.ts'
+import { isSender } from '../../../server/alerts/ledger.ts'
 import { LocalService } from '../../support/local-service.ts'
 
 type Member = Partial<MemberStatus & MemberReport>

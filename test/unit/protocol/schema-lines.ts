@@ -1,7 +1,7 @@
 /** Lists what members must agree on about catalog and user changes, one fact in each line. */
 import * as assert from 'uvu/assert'
-import { CHANGES, OUTCOMES } from '../../../objects/catalog/changes.ts'
-import { chunkName, KEYS } from '../../../objects/catalog/records.ts'
+import { CHANGES, OUTCOMES } from '../../../node/state/catalog/changes.ts'
+import { chunkName, KEYS } from '../../../node/state/catalog/records.ts'
 import type { Field, Guard } from '../../../protocol/schema.ts'
 import { CHANGE_OUTCOMES, USER_CHANGE, USERS_LEVEL } from '../../../protocol/users.ts'
 

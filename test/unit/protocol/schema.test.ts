@@ -7,13 +7,13 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { flag } from '../../../base/pure/shapes.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { KvMachine } from '../../../node/state/kv/kv.ts'
 import {
   type Change,
   decodeChange,
   decodeOutcomes,
   encodeChange,
-} from '../../../objects/catalog/changes.ts'
+} from '../../../node/state/catalog/changes.ts'
+import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { OBJECTS_LEVEL } from '../../../protocol/objects.ts'
 import {
   choice,

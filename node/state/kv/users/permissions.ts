@@ -47,7 +47,7 @@ export function authorize(
     const content = contentOf(envelope)
     if (rights === null || rights.rank === 'root') return rights
     if (content[0] === USER_CHANGE_CODE) return null
-    // The catalog checks its own changes (objects/catalog/grants.ts).
+    // The catalog checks its own changes (node/state/catalog/grants.ts).
     if (rights.rank === 'writer' || (content[0] === OBJECTS_CODE && as === 'operation'))
       return rights
     if (content[0] === ETCD_CODE)

@@ -86,7 +86,7 @@ for (const [name, start, expected, ...flags] of [
 test('the hint deploys the code anyway, and a program gets the error', async () => {
   const start = `if (!(await env.KV.get('licence'))) throw new Error('boom'); listen()`
   await app.raft('deploy', server('anyway', 'old'))
-  const { Apps } = await import(join(ROOT, 'dist/node/admin.js'))
+  const { Apps } = await import(join(ROOT, 'dist/server/admin.js'))
   const error = await asAdmin(app.node, (admin) =>
     new Apps(admin).deploy(server('anyway', 'new', start)).catch((thrown: Error) => thrown),
   )

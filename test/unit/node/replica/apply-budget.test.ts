@@ -5,13 +5,13 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createNode, defineMachine } from '../../../../node/node.ts'
 import { LIMITS } from '../../../../options/config.ts'
 import {
   encodeCommand,
   encodeKvOperation,
   encodeMultiKeyOperation,
 } from '../../../../protocol/protocol.ts'
+import { createNode, defineMachine } from '../../../../server/node.ts'
 import { start } from '../../../support/raft/raft-replicas.ts'
 import { SESSION_KEY } from '../../../support/session-key.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'

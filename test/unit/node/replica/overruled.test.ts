@@ -5,9 +5,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createNode, type LocalNode } from '../../../../node/node.ts'
 import { createLog } from '../../../../options/log.ts'
 import { randomTopic } from '../../../../protocol/secure/topic.ts'
+import { createNode, type LocalNode } from '../../../../server/node.ts'
 import { within } from '../../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 import { eventually } from '../../../support/wait.ts'

@@ -4,9 +4,9 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { statusScreen } from '../../../../cli/cluster/status-screen.ts'
 import { diagnose } from '../../../../diagnosis/diagnosis.ts'
-import { Ledger } from '../../../../node/alerts/ledger.ts'
-import { createNode, defineMachine } from '../../../../node/node.ts'
 import type { NodeStatus } from '../../../../protocol/status.ts'
+import { Ledger } from '../../../../server/alerts/ledger.ts'
+import { createNode, defineMachine } from '../../../../server/node.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
 const COMMANDS = 30

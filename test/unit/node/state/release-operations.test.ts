@@ -8,14 +8,14 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runWhole } from '../../../../base/pure/slices.ts'
-import { KvMachine } from '../../../../node/state/kv/kv.ts'
-import { Dice } from '../../../../node/testing/dice.ts'
 import {
   CHANGE_TYPES,
   CHANGES,
   decodeOutcomes,
   encodeChange,
-} from '../../../../objects/catalog/changes.ts'
+} from '../../../../node/state/catalog/changes.ts'
+import { KvMachine } from '../../../../node/state/kv/kv.ts'
+import { Dice } from '../../../../node/testing/dice.ts'
 import type { KvRequest } from '../../../../protocol/etcd/messages.ts'
 import { encodeEtcdRequest } from '../../../../protocol/etcd/requests.ts'
 import { type Condition, encodeMultiKeyOperation } from '../../../../protocol/protocol.ts'

@@ -14,7 +14,7 @@ import {
   CHANGES,
   decodeChange,
   decodeOutcomes,
-} from '../../../../objects/catalog/changes.ts'
+} from '../../../../node/state/catalog/changes.ts'
 import { REPLICATED_SETTINGS } from '../../../../options/config.ts'
 import { DOMAIN_NOTE, isDomain } from '../../../../protocol/domains.ts'
 import { RESTART_NOTE } from '../../../../protocol/notes.ts'

@@ -9,10 +9,10 @@ import * as assert from 'uvu/assert'
 import { BACKUP_NOTES, isOutcome, isSchedule, isUsedTarget } from '../../../../backup/schedule.ts'
 import { objectsIn, StateReader } from '../../../../backup/state-reader.ts'
 import { isMember } from '../../../../node/raft/configuration.ts'
+import type { Catalog } from '../../../../node/state/catalog/catalog.ts'
+import { decodeOutcomes } from '../../../../node/state/catalog/changes.ts'
+import { chunksOfExtent } from '../../../../node/state/catalog/records.ts'
 import { decodeTimeEntry, encodeLogTime } from '../../../../node/state/log-clock.ts'
-import type { Catalog } from '../../../../objects/catalog/catalog.ts'
-import { decodeOutcomes } from '../../../../objects/catalog/changes.ts'
-import { chunksOfExtent } from '../../../../objects/catalog/records.ts'
 import {
   BLOCK_BYTES,
   checkedIndex,

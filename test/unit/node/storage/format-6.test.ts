@@ -17,14 +17,14 @@ import { noteStarted } from '../../../../functions/store/last-started.ts'
 import type { FunctionRecord } from '../../../../functions/store/record.ts'
 import { ONE_VOTER_LEVEL } from '../../../../node/members/change-request.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
-import type { Catalog } from '../../../../objects/catalog/catalog.ts'
-import { decodeChange, decodeOutcomes } from '../../../../objects/catalog/changes.ts'
+import type { Catalog } from '../../../../node/state/catalog/catalog.ts'
+import { decodeChange, decodeOutcomes } from '../../../../node/state/catalog/changes.ts'
 import {
   fallbacksAfter,
   isRetained,
   objectsOf,
   retainedChunks,
-} from '../../../../objects/catalog/fallbacks.ts'
+} from '../../../../node/state/catalog/fallbacks.ts'
 import { Copies } from '../../../../objects/chunks/copies.ts'
 import {
   ACCESS_LEVEL,

@@ -9,7 +9,6 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StreamFrame } from '../../../../node/frames.ts'
-import { createNode, type LocalNode } from '../../../../node/node.ts'
 import type { PeerIdentity } from '../../../../node/raft/types.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import {
@@ -19,6 +18,7 @@ import {
   WINDOW_BYTES,
 } from '../../../../node/transport/member-streams.ts'
 import { randomTopic } from '../../../../protocol/secure/topic.ts'
+import { createNode, type LocalNode } from '../../../../server/node.ts'
 import { within } from '../../../support/stand-in-cluster.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 

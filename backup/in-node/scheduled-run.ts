@@ -1,0 +1,119 @@
+/** One tick of the schedule of backups. A node loads this only if there is a schedule. */
+
+import { isAbsolute } from 'node:path'
+import { Cron } from 'croner'
+import type { CommandError } from '../../base/command-error.ts'
+import type { Client } from '../../client/client.ts'
+import { exclusively, type Turn } from '../exclusive.ts'
+import { planPrune, prune } from '../prune.ts'
+import { readBack } from '../read-back.ts'
+import { ownerOf, Repository, type StoredBackup, withTwin } from '../repository.ts'
+import { deleteFreesRoom } from '../room.ts'
+import { BackupRun, requireWhole } from '../run.ts'
+import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from '../schedule.ts'
+import { storeSettings, tiersOf } from '../settings.ts'
+import { kindOf } from '../targets/kinds.ts'
+
+/** The command that sets a schedule waits for two minutes. */
+const ADOPTING_MS_MAX = 90_000
+
+/** `made` is the whole backup. Without one there is a `failure`. */
+type Result = { -readonly [Name in keyof Outcome]: Outcome[Name] | undefined } & {
+  made?: StoredBackup
+}
+
+/** Throws for a malformed expression. One without further ticks gets a time that never comes. */
+export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): number {
+  return (
+    new Cron(cron, { timezone: 'UTC' }).nextRun(new Date(afterMs))?.getTime() ??
+    Number.MAX_SAFE_INTEGER
+  )
+}
+
+/**
+ * Stores the settings on the target, and returns its id. Rejects unless this node can run the
+ * schedule.
+ */
+export async function adoptTarget(schedule: Schedule): Promise<string> {
+  nextTickMs(schedule, schedule.sinceMs)
+  tiersOf(schedule.keep)
+  if (kindOf(schedule.location).name === 'folder' && !isAbsolute(schedule.location))
+    throw new Error(`the folder must be an absolute path, but is ${schedule.location}`)
+  return (await opened(schedule, AbortSignal.timeout(ADOPTING_MS_MAX))).id
+}
+
+async function opened(schedule: Schedule, stop: AbortSignal): Promise<Repository> {
+  const repository = await Repository.open(schedule, { stop })
+  repository.requireOwner(schedule)
+  // A shorter retention is the way out of a full target. The next run stores it.
+  await storeSettings(repository, schedule).catch((error: CommandError) => {
+    if (error.code !== 'disk-full') throw error
+  })
+  return repository
+}
+
+/** Backs up, reads back and prunes. Each of the three has a failure of its own. */
+export async function runScheduled(
+  client: Client,
+  schedule: Schedule,
+  before: Outcome,
+  stop: AbortSignal,
+): Promise<Result> {
+  const result: Result = { ...before, failure: undefined }
+  const { bytesPerSecond, isAppendOnly } = schedule
+  try {
+    const repository = await opened(schedule, stop)
+    const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
+      exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
+    // Damage that is known may have hit other files too.
+    const readsShare = !before.readBack?.damaged.length && !before.readFailure
+    const options = { stop, bytesPerSecond, isAppendOnly, tickMs: before.nextMs, readsShare }
+    const running = new BackupRun(client, repository, options)
+    const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
+      if (isAppendOnly) return
+      const { damaged = [] } = result.readBack ?? {}
+      // Recent backups go early only for room, which a versioned bucket does not give.
+      const isGainful = isFull && (await deleteFreesRoom(repository, turn.signal)) !== false
+      const planning = { ...turn, client, damaged, isFull: isGainful, listing: running.listing }
+      const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
+      // The next run would only send the chunks of this one again.
+      if (isFull && plan.removed.length === 0) return
+      const { freedBytes, versionedBytes } = await prune(repository, plan, turn)
+      if (freedBytes + versionedBytes > 0) result.isVersioned = versionedBytes > 0 || undefined
+      const left = damaged.filter((path) => !plan.unused.some(([gone]) => gone === path))
+      result.readBack &&= { ...result.readBack, damaged: left }
+    }
+    const backup = await running.run().catch(async (error: CommandError) => {
+      if (error.code !== 'disk-full') throw error
+      result.pruneFailure = await inTurn((turn) => pruneOld(turn, true))
+      return running.run()
+    })
+    result.lacksRoom = running.lacksRoom || undefined
+    result.readFailure = await inTurn(async ({ signal }) => {
+      const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
+      const { unreadable, isListingStale, ...found } = await readBack(client, repository, reading)
+      result.readBack = found
+      // If a file of the new backup has vanished, that backup must not displace a whole one.
+      if (isListingStale || running.hasNewChunks) running.listing = undefined
+      return unreadable ?? running.mendFailure
+    })
+    result.pruneFailure = await inTurn(pruneOld)
+    const { damaged = [] } = result.readBack ?? {}
+    result.hasNewDamage = damaged.some(
+      (path) => before.hasNewDamage || !before.readBack?.damaged.includes(path),
+    )
+    const segments = damaged.length > 0 ? await repository.segmentsOf(backup) : []
+    const own = [backup.name, ...segments.map(({ id }) => id)]
+    const isLost = (path: string): boolean => withTwin(path).every((one) => damaged.includes(one))
+    if (damaged.some((path) => own.includes(`${ownerOf(path)}`) && isLost(path)))
+      throw new Error(`the target has damaged backup ${backup.id} right after it was written`)
+    requireWhole(backup)
+    return { ...result, made: backup }
+  } catch (error) {
+    return { ...result, failure: textOf(error as Error) }
+  }
+}
+
+function textOf({ message }: Error): string {
+  return message.replace(/\.$/, '').slice(0, FAILURE_CHARS_MAX)
+}

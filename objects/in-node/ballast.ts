@@ -1,0 +1,37 @@
+/**
+ * A file that holds some room on the disk for chunks. Compaction must write a record before it can
+ * free one, so on a disk that another program has filled, it begins with this room.
+ */
+import { randomBytes } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { isDiskFull } from '../chunks/chunk-files.ts'
+import { fillFile } from '../chunks/file-parts.ts'
+
+/** A new pack with the largest record takes about half of this. */
+const BALLAST_BYTES = 512 * 1024
+
+export class Ballast {
+  readonly #path: string
+  #isWritten = false
+
+  constructor(folder: string) {
+    this.#path = join(folder, 'raft-p2p-ballast')
+  }
+
+  /** Writes the file once, if it takes little of the room that is left. It never rejects. */
+  async keep(roomBytes: number): Promise<void> {
+    if (this.#isWritten || roomBytes < 2 * BALLAST_BYTES) return
+    this.#isWritten = true
+    // Zeros would take no room on a disk that compresses.
+    await fillFile(this.#path, [randomBytes(BALLAST_BYTES)]).catch((error) =>
+      isDiskFull(error) ? this.drop() : undefined,
+    )
+  }
+
+  /** It never rejects. */
+  async drop(): Promise<void> {
+    this.#isWritten = false
+    await rm(this.#path).catch(() => {})
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Makes the bytes of a snapshot file, and tells its framing from its content
+ * (docs/internals/segments.md).
+ */
+
+import { MACHINE } from '../../node/state/applied-state.ts'
+import { ITEMS, OBJECTS } from '../../node/state/kv/snapshot-codec.ts'
+import { cutIntoPieces, FIRST, PieceJoiner, WHOLE } from '../../node/state/pieces.ts'
+import {
+  encodePieceHeader,
+  encodeSnapshotHeader,
+  encodeSnapshotTrailer,
+  SNAPSHOT_TRAILER_BYTES,
+} from '../../node/storage/snapshots/snapshot-format.ts'
+import type { SnapshotMeta } from '../../node/storage/snapshots/snapshots.ts'
+import { ByteReader } from '../../protocol/bytes.ts'
+import type { Span } from '../segments/cutter.ts'
+
+/** The length of a smaller record stays in the content, or framing would outgrow the changes. */
+const LARGE_RECORD_BYTES = 4096
+const LENGTH_BYTES = 4
+/** A piece begins with its part of the state, and its kind (pieces.ts). */
+const TYPE_BYTES = 2
+
+export async function* snapshotSpans(
+  meta: SnapshotMeta,
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  isKeyValue: boolean,
+): AsyncGenerator<Span> {
+  const header = encodeSnapshotHeader(meta)
+  const sizeBytes = header.bytes.length + SNAPSHOT_TRAILER_BYTES
+  const trailer = { pieces: 0, sizeBytes, previous: header.checksum }
+  yield { content: header.bytes }
+  for await (const piece of pieces) {
+    const { bytes, checksum } = encodePieceHeader(piece, trailer.previous)
+    trailer.pieces++
+    trailer.sizeBytes += bytes.length + piece.length
+    trailer.previous = checksum
+    let framing: Uint8Array = Buffer.concat([bytes, piece.subarray(0, TYPE_BYTES)])
+    let at = TYPE_BYTES
+    for (const [start, end] of recordHeads(piece, isKeyValue && piece[0] === MACHINE)) {
+      yield { framing, content: piece.subarray(at, start) }
+      framing = piece.subarray(start, end)
+      at = end
+    }
+    yield { framing, content: piece.subarray(at) }
+  }
+  yield { content: encodeSnapshotTrailer(trailer) }
+}
+
+/** Yields the ranges at the start of a piece's records that are framing. */
+function* recordHeads(piece: Uint8Array, mayHaveItems: boolean): Generator<[number, number]> {
+  // The metadata has no kind: its second byte opens its JSON.
+  if (piece[1] !== WHOLE && piece[1] !== FIRST) return
+  for (const reader = new ByteReader(piece, TYPE_BYTES); reader.remaining > 0; ) {
+    const [start, length] = [reader.at, reader.u32()]
+    if (mayHaveItems && hasItems(piece[reader.at])) yield [start, start + LENGTH_BYTES + 1]
+    else if (length >= LARGE_RECORD_BYTES) yield [start, start + LENGTH_BYTES]
+    reader.skip(Math.min(length, reader.remaining))
+  }
+}
+
+/** Yields pieces with only the keys and the catalog of the key-value machine. */
+export async function* onlyTables(
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const records: Uint8Array[] = []
+  const joiner = new PieceJoiner((record) => void (hasItems(record[0]) && records.push(record)))
+  for await (const piece of pieces) {
+    if (piece[0] === MACHINE) joiner.write(piece.subarray(1))
+    yield* cutIntoPieces(MACHINE, records.splice(0))
+  }
+}
+
+function hasItems(recordType: number | undefined): boolean {
+  return recordType === ITEMS || recordType === OBJECTS
+}

@@ -1,0 +1,149 @@
+/**
+ * Offers a snapshot to a backup, one batch of segments at a time (`StateRequests`). The client
+ * learns their hashes, and asks only for those that its target lacks.
+ */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { integer, isObject, objectOf, oneOf, optional } from '../../base/pure/shapes.ts'
+import { Semaphore } from '../../base/semaphore.ts'
+import type { OpenFiles } from '../../node/gateway/ws/client-connection.ts'
+import type { StateRequests } from '../../protocol/admin/table.ts'
+import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
+import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
+import { type Cutting, SEGMENTS_LEVEL } from '../../protocol/points.ts'
+import { invalid, ObjectError } from '../errors.ts'
+import { type CutSegment, cutSegments, cuttingFor, UNIT_BYTES } from '../segments/cutter.ts'
+import { encodeIndex, type Segment } from '../segments/segment-index.ts'
+import { atLevel, ClientLevel, lowestLevel } from './client-level.ts'
+import type { DownloadParts } from './earlier-snapshot.ts'
+import { catchUp, inNativeForm } from './node-host.ts'
+import { betweenEntries, streamState } from './state-stream.ts'
+
+const isStateRequest = oneOf(['openState', 'nextSegments', 'readSegment'])
+const isCutting = optional(objectOf({ unit: integer(UNIT_BYTES.min, UNIT_BYTES.max), seed: isId }))
+const CUTTING_RULE = `an object with a "unit" of ${UNIT_BYTES.min} to ${UNIT_BYTES.max} and a "seed" of ${ID_DIGITS} hex digits`
+
+interface Open {
+  readonly cutting: Cutting
+  readonly batches: AsyncIterator<CutSegment[], void>
+  batch: (Segment & CutSegment)[]
+  readonly close: () => void
+}
+
+/** Adds these requests to those for files, which a custom state machine lacks. */
+export function withStateDownloads(
+  parts: DownloadParts,
+  openFiles: OpenFiles | undefined,
+): OpenFiles {
+  return (role, user) => {
+    const [files, download] = [openFiles?.(role, user), new StateDownload(parts)]
+    const requireAdmin = (): void => {
+      if (user === undefined ? role() === 'admin' : user.rank === 'root') return
+      throw new ObjectError(
+        'AccessDenied',
+        'this needs the admin role; connect with the topic or the admin token',
+      )
+    }
+    const client = new ClientLevel(parts, requireAdmin)
+    const request = async (message: Uint8Array): Promise<Uint8Array> => {
+      const { head } = decodeMessage(message)
+      if (isObject(head)) client.saw(head)
+      if (!isObject(head) || !isStateRequest(head.type)) {
+        if (files) return files.request(message)
+        throw new ObjectError(
+          'InvalidRequest',
+          'files need the key-value store, but this cluster runs another state machine',
+        )
+      }
+      requireAdmin()
+      return download.run(head)
+    }
+    const refuse = (error: unknown): Promise<never> => Promise.reject(inNativeForm(error))
+    return {
+      request: (message) => request(message).catch(refuse),
+      sawStatus: () => client.saw({ type: 'status' }),
+      earlierSnapshot: (level, signal) => client.snapshot(level, signal).catch(refuse),
+      close() {
+        files?.close()
+        download.close()
+      },
+    }
+  }
+}
+
+class StateDownload {
+  readonly #parts: DownloadParts
+  readonly #order = new Semaphore(1)
+  #open: Open | null = null
+
+  constructor(parts: DownloadParts) {
+    this.#parts = parts
+  }
+
+  /** Any failure ends the download, so that a broken stream cannot pass for a finished one. */
+  run(request: Record<string, unknown>): Promise<Uint8Array> {
+    return this.#order.run(() =>
+      this.#answer(request).catch((error) => {
+        this.#end()
+        throw error
+      }),
+    )
+  }
+
+  close(): void {
+    void this.#order.run(async () => this.#end())
+  }
+
+  async #answer(request: Record<string, unknown>): Promise<Uint8Array> {
+    const { type, cutting, segment, readsLevel = SEGMENTS_LEVEL, wantsLowest } = request
+    if (type === 'openState')
+      return encodeMessage(
+        await atLevel(readsLevel, (level) => this.#begin(cutting, level, wantsLowest === true)),
+      )
+    const open = this.#open
+    if (open === null)
+      throw new ObjectError(
+        'ServiceUnavailable',
+        'the download of the state has ended, after a failure or a lost connection; begin it again',
+      )
+    if (type === 'nextSegments') {
+      const { value } = await open.batches.next()
+      open.batch = (value ?? []).map((one) => ({ ...one, id: randomId() }))
+      return encodeMessage(null, encodeIndex({ cutting: open.cutting, segments: open.batch }))
+    }
+    const found = open.batch.find(({ id }) => id === segment)
+    if (found === undefined) throw invalid('"segment"', 'an id from the last batch', segment)
+    return encodeMessage(null, found.content)
+  }
+
+  async #begin(
+    before: unknown,
+    level: number,
+    wantsLowest: boolean,
+  ): Promise<StateRequests['openState'][1]> {
+    if (!isCutting(before)) throw invalid('"cutting"', CUTTING_RULE, before)
+    this.#end()
+    const { runtime, mayClone } = this.#parts
+    if (!mayClone) return null
+    await catchUp(runtime)
+    const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
+      streamState(
+        { ...this.#parts, sleep },
+        'backup',
+        wantsLowest ? lowestLevel(runtime, level) : level,
+      ),
+    )
+    const cutting = cuttingFor(estimatedBytes, before, randomId())
+    this.#open = { cutting, batches: cutSegments(spans, cutting), batch: [], close }
+    return { clusterId, index, cutting }
+  }
+
+  #end(): void {
+    this.#open?.close()
+    this.#open = null
+  }
+}
+
+function randomId(): string {
+  return randomBytes(ID_DIGITS / 2).toString('hex')
+}

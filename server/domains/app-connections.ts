@@ -1,0 +1,127 @@
+/**
+ * Leads a visitor's decrypted connection to a host of functions: this node's own, or that of the
+ * nearest member which runs the app. The bytes are not parsed on the way.
+ */
+
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
+import { Shares } from '../../base/pure/shares.ts'
+import { splice, takeHead } from '../../base/streams.ts'
+import { VISITOR_PROTOCOL, VISITORS_MAX } from '../../node/transport/member-streams.ts'
+import { domainMark, type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
+import type { StreamingNode } from '../../protocol/member-calls.ts'
+import { ANY_APP } from '../../protocol/proxy.ts'
+import type { MemberStatus } from '../../protocol/status.ts'
+
+export interface AppConnectionsParts {
+  readonly node: StreamingNode & { readonly members: readonly MemberStatus[] }
+  /** Returns the entrance of the host beside this node, if one runs. */
+  readonly entrance: () => Entrance | undefined
+  /** Starts that host if it waits for its first work, and returns whether it did. */
+  readonly wakeHost: () => boolean
+  /** Called when a visitor finds no room, with the origin that has the most connections. */
+  readonly crowded: (place: string, origin: string) => void
+}
+
+/** A stream to a member counts from the moment at which it is asked for. */
+interface Slot {
+  stream?: Promise<Duplex | null>
+}
+
+/** After this time without an answer, the next member is tried. */
+const ANSWER_MS_MAX = 3000
+/** The secret of the entrance and a space come before the words. */
+const WORDS_CHARS_MAX = VISITOR_HEAD_BYTES - 37
+const ACCEPTED = '+'
+const HOST_START_MS_MAX = 10_000
+const HOST_POLL_MS = 50
+
+export class AppConnections {
+  readonly #parts: AppConnectionsParts
+  readonly #slots = new Map<number, Shares<Slot>>()
+  #hostStarting: Promise<void> | undefined
+
+  constructor(parts: AppConnectionsParts) {
+    this.#parts = parts
+    parts.node.handle(VISITOR_PROTOCOL, async (stream) => {
+      const host = await takeHead(
+        stream.on('error', () => {}),
+        VISITOR_HEAD_BYTES,
+      ).then(
+        (head) => this.#toOwnHost(`${head}`.trim()),
+        () => null,
+      )
+      if (host === null) return void stream.destroy()
+      stream.write(ACCEPTED)
+      splice(stream, host)
+    })
+  }
+
+  /**
+   * Returns null if no host takes the connection. `domains` are those that its requests may name,
+   * beginning with its own.
+   */
+  async open(app: string, address: string, domains: readonly string[]): Promise<Duplex | null> {
+    const head = [app, address, ...domains.map(domainMark)].join(' ').slice(0, WORDS_CHARS_MAX)
+    const own = await this.#toOwnHost(head)
+    if (own !== null) return own
+    const others = this.#parts.node.members
+      .filter(({ link }) => link === 'direct')
+      .sort((a, b) => (a.rttMs ?? 0) - (b.rttMs ?? 0))
+      .map(({ memberId }) => memberId)
+    while (others.length > 0) {
+      // Nobody loses a connection while another member may have room.
+      const at = others.findIndex((one) => (this.#slots.get(one)?.size ?? 0) < VISITORS_MAX)
+      const stream = await this.#toMember(others.splice(Math.max(at, 0), 1)[0] as number, address)
+      if (stream !== null && (await greeted(stream, head, ACCEPTED)) !== null) return stream
+    }
+    return null
+  }
+
+  async #toMember(memberId: number, address: string): Promise<Duplex | null> {
+    const [slots, slot] = [this.#slots.get(memberId) ?? new Shares<Slot>(), {} as Slot]
+    this.#slots.set(memberId, slots)
+    slots.set(slot, address)
+    const evicted = slots.size > VISITORS_MAX ? slots.evictFor(slot) : null
+    if (evicted !== null) this.#parts.crowded('on the way to other members', slots.largest)
+    if (evicted === slot) return null
+    slot.stream = Promise.resolve(evicted?.stream)
+      .then((old) => old?.destroy())
+      .then(() => this.#parts.node.connect(memberId, VISITOR_PROTOCOL))
+      .catch(() => null)
+    const stream = await slot.stream
+    if (stream?.destroyed === false) return stream.once('close', () => slots.delete(slot))
+    slots.delete(slot)
+    return null
+  }
+
+  async #toOwnHost(head: string): Promise<Duplex | null> {
+    // A host answers a proxy's visitors even while there is no app. Those of a domain it would
+    // refuse.
+    if (head.startsWith(`${ANY_APP} `)) {
+      if (this.#parts.wakeHost()) this.#hostStarting = this.#untilHostReports()
+      await this.#hostStarting
+    }
+    const entrance = this.#parts.entrance()
+    if (entrance === undefined) return null
+    const { port, secret, proof } = entrance
+    return greeted(connect({ host: '127.0.0.1', port, noDelay: true }), `${secret} ${head}`, proof)
+  }
+
+  async #untilHostReports(): Promise<void> {
+    const endMs = performance.now() + HOST_START_MS_MAX
+    while (this.#parts.entrance() === undefined && performance.now() < endMs)
+      await pause(HOST_POLL_MS, null, { ref: false })
+  }
+}
+
+async function greeted(stream: Duplex, head: string, expected: string): Promise<Duplex | null> {
+  const late = setTimeout(() => stream.destroy(), ANSWER_MS_MAX)
+  stream.on('error', () => {}).write(head.padEnd(VISITOR_HEAD_BYTES))
+  const answer = await takeHead(stream, expected.length).catch(() => '')
+  clearTimeout(late)
+  if (`${answer}` === expected) return stream
+  stream.destroy()
+  return null
+}

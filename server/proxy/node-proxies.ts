@@ -1,0 +1,160 @@
+/**
+ * Serves the links of `raft-p2p proxy`. Their streams lead to ports at which a caller has no rights
+ * but those of its own token or keys.
+ */
+
+import { connect } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { integer } from '../../base/pure/shapes.ts'
+import { splice, takeHead } from '../../base/streams.ts'
+import type { Feature } from '../../node/features.ts'
+import { type Caller, whyExpired } from '../../node/gateway/access/access.ts'
+import type { TokenEpochs } from '../../node/gateway/access/client-tokens.ts'
+import type { NodeObjects } from '../../objects/in-node/node-objects.ts'
+import { ANY_APP, PROXY_ADDRESS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
+import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
+import type { AppConnections } from '../domains/app-connections.ts'
+import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
+
+/** It returns null if this node cannot serve the connection. */
+type Dial = (link: Link) => Promise<Duplex | null>
+
+interface NodeProxiesParts {
+  readonly nodeKey: string
+  readonly name: string
+  readonly isReady: () => boolean
+  readonly tokens: () => TokenEpochs
+  readonly listenForApi: () => Promise<number>
+  /** It is null if the state machine is not the key-value store. */
+  readonly store: { readonly objects: NodeObjects; readonly apps: AppConnections } | null
+}
+
+interface Link {
+  readonly socket: WebSocketOverChannel
+  readonly tunnels: Tunnels
+  caller: Pick<Caller, 'role' | 'epoch' | 'user'>
+  silentTicks: number
+  /** The port at which the proxy serves S3, if it has told that. */
+  s3Port?: number
+}
+
+const isPort = integer(1, 65_535)
+const SILENT_TICKS_MAX = 60
+const CLOSE = { stopping: 1001, unauthorised: 4401 }
+
+export class NodeProxies implements Feature {
+  readonly #parts: NodeProxiesParts
+  readonly #links = new Set<Link>()
+  readonly #services: Readonly<Partial<Record<ProxyService, Dial>>>
+  #isDraining = false
+  #isStrict: boolean
+
+  constructor(parts: NodeProxiesParts) {
+    this.#parts = parts
+    const { listenForApi, store } = parts
+    this.#isStrict = parts.tokens().access === 'strict'
+    this.#services = {
+      api: onLoopback(listenForApi),
+      ...(store && {
+        s3: onLoopback(() => store.objects.listenForProxies()),
+        apps: ({ caller: { user, role }, s3Port }) =>
+          store.apps.open(
+            ANY_APP,
+            s3Port ? `${PROXY_ADDRESS}:${s3Port}` : PROXY_ADDRESS,
+            this.#isStrict && user && role !== 'admin' ? [user.name] : [],
+          ),
+      }),
+    }
+  }
+
+  accept(socket: WebSocketOverChannel, caller: Link['caller']): void {
+    const tunnels = new Tunnels({
+      socket,
+      noted: ({ sentMs, s3Port }) => {
+        if (isPort(s3Port)) link.s3Port = s3Port
+        else this.#report(link, typeof sentMs === 'number' ? sentMs : undefined)
+      },
+      opened: (stream) => void this.#serve(link, stream),
+    })
+    const link: Link = { socket, tunnels, caller, silentTicks: 0 }
+    this.#links.add(link)
+    socket.on('message', (message: Buffer) => {
+      link.silentTicks = 0
+      tunnels.receive(message)
+    })
+    socket.once('close', () => {
+      this.#links.delete(link)
+      tunnels.cut()
+    })
+  }
+
+  tick(): void {
+    for (const link of this.#links) {
+      if (++link.silentTicks > SILENT_TICKS_MAX) link.socket.terminate()
+      // The proxy's own note may wait behind an upload.
+      else if (this.#isStillAdmitted(link)) this.#report(link)
+    }
+  }
+
+  /** It cannot wait for the tick, because a link that misses an epoch is refused. */
+  renewTokens(): void {
+    const wasStrict = this.#isStrict
+    this.#isStrict = this.#parts.tokens().access === 'strict'
+    for (const link of this.#links) {
+      // An open connection to the apps keeps the rights that it began with.
+      if (this.#isStillAdmitted(link) && link.caller.user && this.#isStrict !== wasStrict)
+        link.socket.close(CLOSE.stopping, 'the setting `access` has changed')
+    }
+  }
+
+  drain(): void {
+    this.#isDraining = true
+    for (const link of this.#links) this.#report(link)
+  }
+
+  close(): void {
+    for (const { socket } of this.#links) socket.close(CLOSE.stopping, 'the node is stopping')
+  }
+
+  /** `sentMs` repeats the time in the proxy's note, from which it knows the round trip. */
+  #report({ tunnels }: Link, sentMs?: number): void {
+    const { nodeKey, name, isReady } = this.#parts
+    tunnels.note({ nodeKey, name, sentMs, isReady: !this.#isDraining && isReady() })
+  }
+
+  /** Like any client with the topic, a proxy gets the key of the next epoch. */
+  #isStillAdmitted(link: Link): boolean {
+    const tokens = this.#parts.tokens()
+    const { epoch = 0, clientKey } = tokens
+    if (clientKey && link.caller.epoch === epoch - 1) {
+      link.socket.tellKey(clientKey)
+      link.caller = { ...link.caller, epoch }
+    }
+    const reason = whyExpired(link.caller, tokens)
+    if (reason !== null) link.socket.close(CLOSE.unauthorised, reason)
+    return reason === null
+  }
+
+  async #serve(link: Link, stream: Duplex): Promise<void> {
+    const name = `${await takeHead(stream, SERVICE_BYTES).catch(() => '')}`.trim()
+    const service = PROXY_SERVICES.find((one) => one === name)
+    const dial =
+      service && !this.#isDraining && this.#isStillAdmitted(link) && this.#services[service]
+    const far = dial ? await dial(link).catch(() => null) : null
+    if (far === null) return void stream.destroy()
+    stream.write(ACCEPTED)
+    splice(stream, far)
+  }
+}
+
+/** Dials a port on loopback, which `listen` opens at the first call. */
+function onLoopback(listen: () => Promise<number>): Dial {
+  let port: Promise<number> | undefined
+  return async () => {
+    port ??= listen().catch((error) => {
+      port = undefined
+      throw error
+    })
+    return connect({ host: '127.0.0.1', port: await port, noDelay: true })
+  }
+}

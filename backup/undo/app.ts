@@ -22,7 +22,7 @@ import {
   withEnv,
 } from '../../functions/deploy/shared-data.ts'
 import { StillRunningError, untilStopped } from '../../functions/deploy/stopping.ts'
-import { type Access, earlierTokensOf } from '../../functions/host/access.ts'
+import { type Access, earlierTokensOf } from '../../functions/serving/access.ts'
 import {
   blobsPrefix,
   fileKey,

@@ -3,7 +3,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
-import type { Access } from '../../functions/host/access.ts'
+import type { Access } from '../../functions/serving/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { readPair } from '../../node/gateway/certificate.ts'
 import { type Domain, validityOf } from '../../protocol/domains.ts'

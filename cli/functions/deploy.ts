@@ -14,7 +14,7 @@ import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/dep
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
-import type { Access } from '../../functions/host/access.ts'
+import type { Access } from '../../functions/serving/access.ts'
 import { needsRoot } from '../../functions/store/page-urls.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
 import { pastable } from '../../options/data-flag.ts'

@@ -4,7 +4,6 @@ import type { LogLine } from '../../base/files/log-file.ts'
 import { advice, onMachine, textIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
-import type { Access } from '../../functions/host/access.ts'
 import {
   followLogs,
   type NodeLine,
@@ -13,6 +12,7 @@ import {
 } from '../../functions/host/logs.ts'
 import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
+import type { Access } from '../../functions/serving/access.ts'
 import {
   aimed,
   EXIT,

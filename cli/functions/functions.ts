@@ -25,7 +25,7 @@ import {
   exposureWarning,
   noVariable,
 } from '../../functions/deploy/variables.ts'
-import { type Access, accessOf } from '../../functions/host/access.ts'
+import { type Access, accessOf } from '../../functions/serving/access.ts'
 import { type FunctionRecord, stoppedText } from '../../functions/store/record.ts'
 import {
   addVersion,

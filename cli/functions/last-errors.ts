@@ -4,8 +4,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
-import { accessOf } from '../../functions/host/access.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
+import { accessOf } from '../../functions/serving/access.ts'
 import type { Alarm, NodeStatus } from '../../protocol/status.ts'
 
 /** Lends a connection with the highest role that the caller can have. */

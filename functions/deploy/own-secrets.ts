@@ -19,7 +19,7 @@ import {
   secretIn,
   USER_TOKEN,
 } from '../build/project/secret-files.ts'
-import type { Access } from '../host/access.ts'
+import type { Access } from '../serving/access.ts'
 import { PROJECT_MODULES } from '../workerd/server-program.ts'
 
 interface Published {

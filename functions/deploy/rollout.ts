@@ -4,8 +4,8 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Access } from '../host/access.ts'
 import { hostsOf, type Presence } from '../host/presence.ts'
+import type { Access } from '../serving/access.ts'
 import { engineOf, type FunctionRecord, runsOnFirstRelease } from '../store/record.ts'
 
 export interface HostOutcome {

@@ -2,7 +2,7 @@
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { HYPERDRIVE, hyperdriveOf } from '../bindings/hyperdrive.ts'
-import type { Access } from '../host/access.ts'
+import type { Access } from '../serving/access.ts'
 import { type FunctionRecord, isBinding, keyOf } from '../store/record.ts'
 import { storedSecret } from '../store/secret-value.ts'
 import { addVersion } from '../store/versions.ts'

@@ -21,14 +21,14 @@ import type {
   ToFunction,
 } from '../messages.ts'
 import type { RequestMeter } from '../request-meter.ts'
+import { cutWorkLine } from '../serving/cut-work.ts'
+import { Forwarder } from '../serving/forward.ts'
+import { readLines, startOfCut } from '../serving/printed-lines.ts'
+import { redactorOf } from '../serving/redaction.ts'
+import type { Running, RunningEvents } from '../serving/running.ts'
+import { Watchdog } from '../serving/watchdog.ts'
 import { NO_BINDINGS } from '../store/record.ts'
 import { lateAuthorities } from './authorities.ts'
-import { cutWorkLine } from './cut-work.ts'
-import { Forwarder } from './forward.ts'
-import { readLines, startOfCut } from './printed-lines.ts'
-import { redactorOf } from './redaction.ts'
-import type { Running, RunningEvents } from './running.ts'
-import { Watchdog } from './watchdog.ts'
 
 export interface FunctionProcessParts extends RunningEvents {
   readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>

@@ -20,6 +20,13 @@ import {
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
 import { REKEYING_LEVEL } from '../../protocol/users.ts'
+import {
+  type Access,
+  accessOf,
+  confirmAccess,
+  confirmAlways,
+  keepLease,
+} from '../serving/access.ts'
 import { pageUrls } from '../store/page-urls.ts'
 import {
   decodeRecordText,
@@ -35,7 +42,6 @@ import { findWorkerd } from '../workerd/binary.ts'
 import { answerRequest, REQUESTS_PREFIX } from '../workerd/database-requests.ts'
 import { WorkerdEngine } from '../workerd/engine.ts'
 import { usableFolder } from '../workerd/folder/folders.ts'
-import { type Access, accessOf, confirmAccess, confirmAlways, keepLease } from './access.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { openEntrance } from './entrance.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'

@@ -10,9 +10,9 @@ import { LINE_CHARS_MAX, LogFile, type LogLine, linesSince } from '../../base/fi
 import type { WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import { type Access, grantLease, keepLease } from '../serving/access.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText, isFunctionName } from '../store/record.ts'
-import { type Access, grantLease, keepLease } from './access.ts'
 import { hostsOf } from './presence.ts'
 
 export interface LogBatch {

@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, confirmAccess, grantLease } from './access.ts'
+import { type Access, confirmAccess, grantLease } from '../serving/access.ts'
 
 const RETRY_MS = 250
 

@@ -4,8 +4,8 @@
  */
 
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import type { Access } from '../serving/access.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
-import type { Access } from './access.ts'
 
 export interface Presence {
   /** The name of the node beside the host. */

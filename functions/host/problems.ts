@@ -3,9 +3,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { HostReport } from '../../protocol/host-ports.ts'
+import type { Access } from '../serving/access.ts'
 import { isPaused } from '../store/record.ts'
 import { sharedStores, storeText } from '../store/workerd-bindings.ts'
-import type { Access } from './access.ts'
 import type { DeployedFunction } from './deployed-function.ts'
 
 const REPORT_MS = 1000

@@ -13,12 +13,12 @@ import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.t
 import { Admission } from '../admission.ts'
 import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
+import { refuse } from '../serving/pass-back.ts'
+import type { Running } from '../serving/running.ts'
 import type { DeployedFunction } from './deployed-function.ts'
 import { NoMajority } from './majority.ts'
 import { OwnPort } from './own-port.ts'
-import { refuse } from './pass-back.ts'
 import type { FunctionStatus } from './presence.ts'
-import type { Running } from './running.ts'
 import { listenShared, type SharedAddress } from './shared-port.ts'
 
 export interface RouterParts {

@@ -6,9 +6,9 @@
  * through all of that, so that none of them gets the failure.
  */
 import { setTimeout as pause } from 'node:timers/promises'
+import type { ServerStart } from '../serving/running.ts'
 import { START_CHECK_MS_MAX } from '../workerd/server-program.ts'
 import type { FunctionStatus } from './presence.ts'
-import type { ServerStart } from './running.ts'
 
 /** How long visitors wait for the old code, which never comes if `deploy` was interrupted. */
 const RETURN_MS_MAX = 15_000

@@ -14,8 +14,8 @@ import { askFiles } from '../../client/file-requests.ts'
 import { askRepeatedly, listPages, versionOf } from '../../client/files/requests.ts'
 import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import type { Access } from '../host/access.ts'
 import { hostsOf } from '../host/presence.ts'
+import type { Access } from '../serving/access.ts'
 import { type BlobId, fileKey, filesPrefix } from './blobs.ts'
 
 export interface Upload extends BlobId {

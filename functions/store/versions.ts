@@ -12,7 +12,7 @@ import type { Held } from '../../client/coordination/locks.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
-import { type Access, confirmAccess, earlierTokensOf } from '../host/access.ts'
+import { type Access, confirmAccess, earlierTokensOf } from '../serving/access.ts'
 import type { Upload } from './blob-files.ts'
 import type { BlobId } from './blobs.ts'
 import {

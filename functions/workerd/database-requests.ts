@@ -13,7 +13,7 @@ import { type Client, TIMEOUT_MS_DEFAULT, type WatchEvent } from '../../client/c
 import { askFiles } from '../../client/file-requests.ts'
 import { linkedSignal } from '../../client/signals.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, grantLease, keepLease } from '../host/access.ts'
+import { type Access, grantLease, keepLease } from '../serving/access.ts'
 import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText } from '../store/record.ts'
 import { bucketOf } from './account.ts'

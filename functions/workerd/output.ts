@@ -4,8 +4,8 @@
  */
 import { decodeJsonObject } from '../../base/json.ts'
 import { SourceLookup } from '../built-in/source-lookup.ts'
-import { startOfCut } from '../host/printed-lines.ts'
-import { redactorOf } from '../host/redaction.ts'
+import { startOfCut } from '../serving/printed-lines.ts'
+import { redactorOf } from '../serving/redaction.ts'
 import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 

@@ -4,7 +4,7 @@
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
-import type { Gate } from '../../host/gate.ts'
+import type { Gate } from '../../serving/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
 import { OwnRecord, RECORDS_PREFIX, withExpiry } from './node-records.ts'

@@ -6,9 +6,9 @@
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 import { without } from '../../caller.ts'
-import { AnswerParser } from '../../host/answer-parser.ts'
-import type { Head } from '../../host/pass-back.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../../http-server.ts'
+import { AnswerParser } from '../../serving/answer-parser.ts'
+import type { Head } from '../../serving/pass-back.ts'
 
 export type Edit = (body: string) => string
 /**

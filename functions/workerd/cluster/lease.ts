@@ -10,7 +10,7 @@
  */
 import type { Client } from '../../../client/client.ts'
 import type { Clock } from '../../../client/coordination/clock.ts'
-import type { Gate } from '../../host/gate.ts'
+import type { Gate } from '../../serving/gate.ts'
 
 export interface LeaseParts {
   readonly client: () => Pick<Client, 'grantLease' | 'keepLease' | 'revokeLease'>

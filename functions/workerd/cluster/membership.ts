@@ -9,7 +9,7 @@
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { takeHttpHead } from '../../../base/streams.ts'
-import { type Gate, gateUntil } from '../../host/gate.ts'
+import { type Gate, gateUntil } from '../../serving/gate.ts'
 import type { FunctionRecord } from '../../store/record.ts'
 import { withLocalTime } from './handshake.ts'
 import type { HostLease } from './lease.ts'

@@ -1,6 +1,6 @@
 /**
  * Predicts the `ETag` with which workerd serves an asset, so that the host can answer in its place
- * (host/idle-assets.ts). workerd knows only common types, and the host adds the others.
+ * (../idle-assets.ts). workerd knows only common types, and the host adds the others.
  */
 import { assetTypeOf } from '../../../base/media-types.ts'
 import type { Labels } from '../../bindings/assets.ts'

@@ -7,9 +7,9 @@ import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { takeHead } from '../../../base/streams.ts'
 import { without } from '../../caller.ts'
-import { AnswerParser } from '../../host/answer-parser.ts'
-import type { Gate } from '../../host/gate.ts'
-import { ENDED, passBack, refuseAfter } from '../../host/pass-back.ts'
+import { AnswerParser } from '../../serving/answer-parser.ts'
+import type { Gate } from '../../serving/gate.ts'
+import { ENDED, passBack, refuseAfter } from '../../serving/pass-back.ts'
 import { DECLINED, type Greeting, REPORT_HEADER } from './guests.ts'
 
 export interface OwnerLinkParts {

@@ -148,7 +148,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'functions/workerd/inside/workflow/errors.ts#isNonRetryable': 'looks at an error',
   'functions/workerd/inside/workflow/streams.ts': "shows a step's own output, or its size",
   'functions/workerd/bindings/kv.ts': 'parses the bounded JSON that workerd has made',
-  'functions/host/printed-lines.ts#readLines': 'only splits at line ends: printed-lines.test.ts',
+  'functions/serving/printed-lines.ts#readLines': 'only splits at line ends: printed-lines.test.ts',
   'functions/workerd/bindings/call-messages.ts':
     'both ends are ours; unit/functions/workerd tests the round trip',
   'functions/build/servers/deno-imports.ts': 'URLs in the project that is built',
@@ -214,7 +214,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'cli/d1/import.ts': 'decodes UTF-8, and reports an error with its line',
   'functions/store/record.ts#isPaused': 'looks at a signed record',
   'functions/workerd/config/asset-labels.ts': 'reads a hash of a signed manifest',
-  'functions/host/idle-assets.ts': 'a URL that it cannot read is left to workerd',
+  'functions/workerd/idle-assets.ts': 'a URL that it cannot read is left to workerd',
   'functions/bindings/kv-values.ts': "JSON.parse for a function, which gets the runtime's error",
   'functions/build/project/asset-rules.ts':
     "the user's own files; any error of a line is a warning",

@@ -8,8 +8,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { administer, type Client, connect } from '../../../client/node.ts'
 import type { Apps } from '../../../functions/deploy/apps.ts'
-import { accessOf } from '../../../functions/host/access.ts'
 import { hostsOf } from '../../../functions/host/presence.ts'
+import { accessOf } from '../../../functions/serving/access.ts'
 import {
   cleanUp,
   eventually,

@@ -5,7 +5,7 @@
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { accessOf } from '../../../functions/host/access.ts'
+import { accessOf } from '../../../functions/serving/access.ts'
 import { replacedBy } from '../../../functions/store/record.ts'
 import { presentOf } from '../../../functions/store/versions.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readLines, startOfCut } from '../../../functions/host/printed-lines.ts'
+import { readLines, startOfCut } from '../../../functions/serving/printed-lines.ts'
 import { Output } from '../../../functions/workerd/output.ts'
 
 test('a huge message is cut, also within an escape, and its neighbours stay whole', async () => {

@@ -10,8 +10,8 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
-import { accessOf } from '../../../../functions/host/access.ts'
 import { hostsOf } from '../../../../functions/host/presence.ts'
+import { accessOf } from '../../../../functions/serving/access.ts'
 import { freePort } from '../../../support/free-port.ts'
 import {
   type Answer,

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { administer, type CallOptions, type Client } from '../../../../client/client.ts'
-import { accessOf } from '../../../../functions/host/access.ts'
+import { accessOf } from '../../../../functions/serving/access.ts'
 import { bucketOf } from '../../../../functions/workerd/account.ts'
 import {
   type Answerer,

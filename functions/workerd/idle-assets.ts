@@ -6,11 +6,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Manifest, manifestIn, RULE_LIMITS } from '../bindings/asset-manifest.ts'
 import { StaticAssets } from '../bindings/assets.ts'
 import { cachedBlob, type LoadBlob } from '../bindings/blob-cache.ts'
+import { CORRECTIONS, KNOWN_HASHES, passWhole } from '../serving/pass-back.ts'
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
-import { workerdLabelsOf } from '../workerd/config/asset-labels.ts'
-import { refusalOf } from '../workerd/refusals.ts'
-import { CORRECTIONS, KNOWN_HASHES, passWhole } from './pass-back.ts'
+import { workerdLabelsOf } from './config/asset-labels.ts'
+import { refusalOf } from './refusals.ts'
 
 const DECIDING_HEADERS = ['authorization', 'if-none-match', 'range', 'sec-fetch-mode']
 /** It also skips a redirect to plain HTTP, and one from a folder to an index page. */

@@ -33,7 +33,8 @@ export async function exclusively<T>(
     const status = await currentStatus(client, { signal: stop })
     repository.requireOwner(status)
     if (status.machine !== null) return work({ signal: stop, isAlone: false })
-    let [hasBegun, isLost] = [false, false]
+    let hasBegun = false
+    let isLost = false
     const locked = ({ signal }: Pick<Turn, 'signal'>): Promise<T> => {
       ;[hasBegun, failedClaims] = [true, 0]
       return work({ signal, isAlone: true }).finally(() => {

@@ -24,13 +24,12 @@ export async function withOwnPlaces(
   targets: readonly UsedTarget[],
   { directory, memberId, isMember }: Looking,
 ): Promise<Place[]> {
-  const [{ dev }, places] = [await stat(directory), [] as Place[]]
+  const { dev } = await stat(directory)
+  const places = [] as Place[]
   for (const target of targets) {
     if (!isAbsolute(target.location) || places.some((one) => isSameTarget(one, target))) continue
-    const [before, device] = [
-      known.find((one) => isSameTarget(one, target)),
-      await deviceOf(target),
-    ]
+    const before = known.find((one) => isSameTarget(one, target))
+    const device = await deviceOf(target)
     const isBesideData = device === dev
     const isOpen = !before || before.member === memberId || !isMember(before.member)
     const { location, repository } = target

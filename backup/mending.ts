@@ -26,7 +26,8 @@ export async function mend(repository: Repository, path: string, write: Write): 
 async function isWithdrawn(repository: Repository, path: string): Promise<boolean> {
   const name = `${ownerOf(path)}`
   if (path !== PATHS.manifest(name)) return false
-  const [files, backup] = [await repository.files(), await repository.backup(name)]
+  const files = await repository.files()
+  const backup = await repository.backup(name)
   const segments = await repository.segmentsOf(backup).catch(nullIfDamaged)
   return !files.has(path) && (segments === null || !hasState(files, backup, segments))
 }

@@ -19,7 +19,8 @@ export async function sameBuckets(
   location: string,
 ): Promise<{ bucket: string; prefix: string }[]> {
   if (kindOf(location).name !== 's3' || (await currentStatus(client)).machine !== null) return []
-  const [{ hostname }, folders] = [new URL(location), foldersOf(location)]
+  const { hostname } = new URL(location)
+  const folders = foldersOf(location)
   const buckets = await persistently(() => askFiles(client, 'buckets', {}))
   return buckets.head.flatMap(({ name: bucket }) => [
     ...(folders.startsWith(`${bucket}/`)

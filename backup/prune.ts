@@ -84,13 +84,16 @@ export async function planPrune(
   const all = await repository.backups(names)
   const keptOf = (some: readonly Dated[]): Set<Dated> =>
     keptBackups(next ? [...some, next] : some, tiers, { isFull })
-  const [kept, whole, needed] = [keptOf(all), [] as StoredBackup[], new Set<string>()]
+  const kept = keptOf(all)
+  const whole = [] as StoredBackup[]
+  const needed = new Set<string>()
   const need = (name: string, segments: readonly Segment[], blobs: readonly Extent[]): void => {
     needed.add(name)
     for (const { id } of segments) needed.add(id)
     for (const { blob } of blobs) needed.add(blob)
   }
-  const [begun, remnants] = [namesWithState(files.keys()), [] as StoredBackup[]]
+  const begun = namesWithState(files.keys())
+  const remnants = [] as StoredBackup[]
   const known = new Map<string, Uint8Array>()
   const stored = new Map<string, boolean>()
   const hasChunks = (extent: Extent): boolean => {
@@ -159,7 +162,8 @@ async function sparedFiles(
 ): Promise<Set<string>> {
   const isChunk = (path: string): boolean => path.startsWith('chunks/') && !path.endsWith('.tmp')
   const blobs = new Set(paths.filter(isChunk).map((path) => `${ownerOf(path)}`))
-  const [used, isRunning] = [await usedBlobs(client, [...blobs]), await isBackingUp(client)]
+  const used = await usedBlobs(client, [...blobs])
+  const isRunning = await isBackingUp(client)
   return new Set(
     paths.filter((path) =>
       isChunk(path) ? used.has(`${ownerOf(path)}`) : isRunning && !gone.has(`${ownerOf(path)}`),

@@ -41,7 +41,8 @@ export async function readBack(
   const { before, bytesPerSecond, signal } = reading
   const files = await repository.filesAfter(reading.listing)
   let present: ReturnType<Repository['files']> | undefined
-  const [share, pace] = [shareOf(files, reading), pacer(bytesPerSecond)]
+  const share = shareOf(files, reading)
+  const pace = pacer(bytesPerSecond)
   const damaged = new Set(before?.damaged.filter((path) => files.has(path)))
   let unreadable: Error | undefined
   let isListingStale = false

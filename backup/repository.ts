@@ -256,7 +256,8 @@ export class Repository {
     }: { readonly newOwner?: string; readonly stop?: AbortSignal | undefined } = {},
   ): Promise<Repository> {
     const { location, key } = access
-    const [target, masterOf] = [await targetAt(access, stop), masterKeys(key)]
+    const target = await targetAt(access, stop)
+    const masterOf = masterKeys(key)
     const opened = await openConfig(location, target, masterOf)
     if (opened !== null) return new Repository(location, target, masterOf, opened)
     await requireUnused(location, target, newOwner !== undefined)
@@ -387,7 +388,8 @@ export class Repository {
    * state, because its write may have been delayed until a prune had removed the rest.
    */
   async names(): Promise<string[]> {
-    const [first, states] = [await this.target.list('backups/'), await this.target.list('states/')]
+    const first = await this.target.list('backups/')
+    const states = await this.target.list('states/')
     const names = [...first.keys()].flatMap((path) => (twinOf(path) && ownerOf(path)) || [])
     const others = [...namesWithState(states.keys())].filter((name) =>
       states.has(`${twinOf(PATHS.manifest(name))}`),

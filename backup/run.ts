@@ -145,7 +145,8 @@ export class BackupRun {
   }
 
   async #copyHeld(): Promise<StoredBackup> {
-    const [client, blob] = [this.#client, randomBytes(ID_DIGITS / 2).toString('hex')]
+    const client = this.#client
+    const blob = randomBytes(ID_DIGITS / 2).toString('hex')
     const tokens = async (): Promise<readonly string[]> =>
       (
         (await persistently(() =>
@@ -168,7 +169,8 @@ export class BackupRun {
    * goes on with the state that it has.
    */
   #copy(taken: () => Promise<string[]>): Promise<StoredBackup> {
-    const [repository, { tickMs, stop }] = [this.#repository, this.#options]
+    const repository = this.#repository
+    const { tickMs, stop } = this.#options
     let copied: Copied | undefined
     let tokens: string[] | undefined
     return exclusively(this.#client, repository, stop, async (turn) => {
@@ -191,7 +193,9 @@ export class BackupRun {
   }
 
   async #complete(copied: Copied, tokens: string[], turn: Turn): Promise<StoredBackup> {
-    const [repository, { tickMs }, { signal }] = [this.#repository, this.#options, turn]
+    const repository = this.#repository
+    const { tickMs } = this.#options
+    const { signal } = turn
     const { id, name, blobs, segments: _, ...state } = copied
     let listed = await this.#list()
     if (!this.#readsAll) requireTwins(copied.segments, listed.files, this.#room.omitted)
@@ -222,7 +226,8 @@ export class BackupRun {
       // The manifest itself has cost twins, which `backup verify` must not take for damage.
       manifest = { ...manifest, hasTwins: false }
       // Its twin is replaced too, or mending might prefer the outdated one.
-      const [path, bytes] = [PATHS.manifest(name), encodeManifest(manifest)]
+      const path = PATHS.manifest(name)
+      const bytes = encodeManifest(manifest)
       await this.#sendOne(path, bytes, signal)
         .then(() => this.#write(`${twinOf(path)}`, bytes, signal))
         .catch(() => {})
@@ -299,11 +304,10 @@ export class BackupRun {
     newest: StoredBackup | undefined,
     signal: AbortSignal,
   ): Promise<Copied> {
-    const [name, atMs] = [
-      `${`${id}`.padStart(8, '0')}-${randomBytes(4).toString('hex')}`,
-      Date.now(),
-    ]
-    const [client, repository] = [this.#client, this.#repository]
+    const name = `${`${id}`.padStart(8, '0')}-${randomBytes(4).toString('hex')}`
+    const atMs = Date.now()
+    const client = this.#client
+    const repository = this.#repository
     const copying: Copying = {
       ...{ client, repository, name, signal, stage: this.#stage },
       readsAll: this.#readsAll,

@@ -212,7 +212,8 @@ async function storeSegments<Offered extends Segment>(
   }
   const stored: [Segment, Uint8Array][] = []
   await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, segment]) => {
-    const [{ hash, size, framing }, [id, content]] = [segment, await store(segment)]
+    const { hash, size, framing } = segment
+    const [id, content] = await store(segment)
     // A view of the framing would keep a whole network buffer alive.
     stored[at] = [{ id, hash, size, framing: new Uint8Array(framing) }, content]
   })

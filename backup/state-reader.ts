@@ -59,7 +59,8 @@ export class StateReader {
       if (page.length < ROWS_PAGE_BYTES) return
       from = Buffer.concat([(items.at(-1) as KvItem).key, Uint8Array.of(0)])
     }
-    const [wanted, least] = [keyText(range.prefix), keyText(from)]
+    const wanted = keyText(range.prefix)
+    const least = keyText(from)
     for await (const page of this.#pages(range.table, least)) {
       for (const item of page) {
         const key = keyText(item.key)

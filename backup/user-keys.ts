@@ -18,7 +18,8 @@ export function keyText(key: Uint8Array): string {
 
 /** A write raises the highest revision, and a delete alone lowers the count. */
 export async function keysFingerprint(client: Client): Promise<string> {
-  let [count, revision] = [0, 0]
+  let count = 0
+  let revision = 0
   for await (const item of client.listBytes('', { keysOnly: true })) {
     const key = keyText(item.key)
     if (!isLasting(item) || JOB_PREFIXES.some((prefix) => key.startsWith(prefix))) continue

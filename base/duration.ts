@@ -20,7 +20,9 @@ const PART = /(\d+(?:\.\d+)?|\.\d+) *([a-z]+) */giy
 export function parseDurationMs(text: string): number | null {
   const trimmed = text.trim()
   const whole = /^\d+(\.\d+)?$/.test(trimmed) ? `${trimmed}ms` : trimmed
-  let [ms, readChars, lastUnit] = [0, 0, -1]
+  let ms = 0
+  let readChars = 0
+  let lastUnit = -1
   for (const [part, count, name = ''] of whole.matchAll(PART)) {
     const unit = UNITS.findIndex(([names]) => names.test(name))
     if (unit <= lastUnit) return null

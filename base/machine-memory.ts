@@ -42,7 +42,8 @@ export function memoryCgroups(read: ReadText = readText): string[] {
 }
 
 export function machineMemory(read: ReadText = readText): MachineMemory {
-  const [info, groups] = [read('/proc/meminfo'), memoryCgroups(read)]
+  const info = read('/proc/meminfo')
+  const groups = memoryCgroups(read)
   const lowest = (file: string): number =>
     Math.min(...groups.map((group) => limitIn(read(`${group}/${file}`))))
   const bytes = Math.min(

@@ -32,7 +32,8 @@ process.env.RAFT_P2P_DHT = 'private'
 async function measured(
   command: readonly string[],
 ): Promise<{ stdout: string; seconds: number; peakMb: number }> {
-  const [running, startMs] = [new Running({ command }), performance.now()]
+  const running = new Running({ command })
+  const startMs = performance.now()
   let peakMb = 0
   for (; running.exit === null; await sleep(50)) {
     try {
@@ -46,11 +47,9 @@ async function measured(
 }
 
 async function speed(): Promise<void> {
-  const [cluster, files, target] = [
-    await DiskCluster.of([{}, {}, {}]),
-    temporaryDirectory(),
-    temporaryDirectory(),
-  ]
+  const cluster = await DiskCluster.of([{}, {}, {}])
+  const files = temporaryDirectory()
+  const target = temporaryDirectory()
   const write = async (count: number): Promise<void> => {
     for (let at = 0; at < count; at++) {
       const body = randomBytes(FILES.bytes)
@@ -117,7 +116,8 @@ async function points(): Promise<void> {
     await sleep(IDLE_MS)
     return memoryMb(node.pid)
   }
-  const [without, withPoints] = [await idleAfter(false), await idleAfter(true)]
+  const without = await idleAfter(false)
+  const withPoints = await idleAfter(true)
   const { count, bytes = 0 } = (await node.status()).points ?? {}
   console.log(
     `idle memory with ${count} points of ${(bytes / 1e6).toFixed(0)} MB in all: ${withPoints.toFixed(0)} against ${without.toFixed(0)} MB, ratio ${(withPoints / without).toFixed(2)}; peak ${memoryMb(node.pid, 'peak').toFixed(0)} MB`,

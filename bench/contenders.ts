@@ -192,7 +192,8 @@ async function startEtcd({
   }
   const members = await Promise.all(
     Array.from({ length: nodes }, async (_, at) => {
-      const [client, peer] = [await freePort(), await freePort()]
+      const client = await freePort()
+      const peer = await freePort()
       return {
         name: `n${at + 1}`,
         port: client,

@@ -86,13 +86,15 @@ async function far(): Promise<void> {
   const keys = await asAdmin(leader, (admin) =>
     addUser(admin, 'bench', { write: [{ bucket: '*' }] }),
   )
-  const [endpoint, path] = [await near.door(S3_PORT), '/bench/file']
+  const endpoint = await near.door(S3_PORT)
+  const path = '/bench/file'
   await raw(endpoint, keys, { method: 'PUT', path: '/bench' })
   await eventually('the sizes of the disks', async () =>
     (await leader.status()).objects?.disks.every((one) => one.capacityBytes),
   )
   limit('20mbit')
-  const [before, startMs] = [crossed(), performance.now()]
+  const before = crossed()
+  const startMs = performance.now()
   const { status } = await raw(endpoint, keys, {
     method: 'PUT',
     path,
@@ -114,7 +116,8 @@ async function far(): Promise<void> {
   )
   await inTurns(['20mbit', '10gbit'], ROUNDS, async (rate) => {
     limit(rate)
-    const [download, fromMs] = [beginRaw(endpoint, keys, { path }), performance.now()]
+    const download = beginRaw(endpoint, keys, { path })
+    const fromMs = performance.now()
     download.request.end()
     let bytes = 0
     for await (const piece of await download.response) bytes += piece.length
@@ -139,7 +142,8 @@ const inFiles: Storing = (folder, store, names) => {
 
 /** The pack is sparse after its index, which is all that a start reads. */
 const inPack: Storing = (folder, store, names) => {
-  const [id, size] = [randomBytes(12).toString('hex'), SMALL_BYTES]
+  const id = randomBytes(12).toString('hex')
+  const size = SMALL_BYTES
   const entries = names.map((name, at) => ({
     name,
     size,
@@ -226,7 +230,8 @@ async function upkeep(): Promise<void> {
       `idle with ${count} chunks: ${requestsTo(disk) - requests} requests to the disk and ${(cpuMs(node.pid) - ms).toFixed(0)} ms of CPU time in ${IDLE_MS / 1000} s`,
     )
   }
-  const [body, count] = [randomBytes(SMALL_BYTES), 1500]
+  const body = randomBytes(SMALL_BYTES)
+  const count = 1500
   await inTurns(sides, ROUNDS, async (side) => {
     const fromMs = cpuMs(side.node.pid)
     const rate = await rateOf(side, { count }, (send, at) =>
@@ -256,7 +261,8 @@ async function start(): Promise<void> {
     return cluster
   }
   await inTurns([await filled(inPack), await filled(inFiles)], 3, async (cluster) => {
-    const [node, fromMs] = [cluster.n(1), performance.now()]
+    const node = cluster.n(1)
+    const fromMs = performance.now()
     node.restart()
     await node.ready(120_000)
     const readyMs = performance.now() - fromMs

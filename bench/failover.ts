@@ -50,7 +50,10 @@ async function gapOf(
   loops: number,
   blowMs: () => number,
 ): Promise<number> {
-  let [lastMs, gapMs, count, isOver] = [performance.now(), 0, 0, false]
+  let lastMs = performance.now()
+  let gapMs = 0
+  let count = 0
+  let isOver = false
   const loop = async (): Promise<void> => {
     while (!isOver) {
       const beganMs = performance.now()

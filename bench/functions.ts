@@ -160,7 +160,8 @@ async function idleCost(): Promise<void> {
   const startsMs: number[] = []
   for (const url of urls) startsMs.push(await answerMs(url))
   await allStopped()
-  const [hostMb, grownMb] = [memoryMb(host.hostPid), memoryMb(host.node.pid) - emptyMb]
+  const hostMb = memoryMb(host.hostPid)
+  const grownMb = memoryMb(host.node.pid) - emptyMb
   console.log(
     `${IDLE_FUNCTIONS} idle functions: the host has ${hostMb.toFixed(0)} MB, the node ${grownMb.toFixed(0)} MB more`,
   )

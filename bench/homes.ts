@@ -74,7 +74,8 @@ async function onLine(
   const stop = repeat(town.lines.uplinks, 100)
   const startMs = performance.now()
   const sent = await sentDuring(town, work)
-  const [seconds, most] = [(performance.now() - startMs) / 1000, Math.max(...sent)]
+  const seconds = (performance.now() - startMs) / 1000
+  const most = Math.max(...sent)
   const queues = (await stop()).results.map((all) => all[sent.indexOf(most)]?.queuedMs ?? 0)
   queues.sort((a, b) => a - b)
   return {
@@ -168,7 +169,8 @@ async function app(town: Town): Promise<void> {
 
 async function leader(town: Town): Promise<void> {
   const homes = await moveIn(town)
-  const [nodes, far] = [homes.map(({ node }) => node), homes[2].node]
+  const nodes = homes.map(({ node }) => node)
+  const far = homes[2].node
   // An operator's transfer would be respected, so the far member has to win an election.
   for (let node = await leaderOf(nodes); node !== far; node = await leaderOf(nodes)) {
     await node.kill()

@@ -68,7 +68,9 @@ async function roundsOf({ pids, commitIndex }: Side): Promise<Record<string, num
     pids().reduce((all, pid) => all + read(pid), 0)
   const rounds = []
   while (rounds.length < ROUNDS) {
-    const [entries, usedMs, woken] = [await commitIndex(), sum(cpuMs), sum(wakeUps)]
+    const entries = await commitIndex()
+    const usedMs = sum(cpuMs)
+    const woken = sum(wakeUps)
     await sleep(ROUND_SECONDS * 1000)
     rounds.push({
       '% of one core': (sum(cpuMs) - usedMs) / ROUND_SECONDS / 10,

@@ -95,7 +95,8 @@ try {
   while (Math.min(few.seconds(), many.seconds()) < Number(values.seconds)) {
     await (few.seconds() <= many.seconds() ? few : many).takeTurn()
   }
-  const [small, large] = [few.figures(), many.figures()]
+  const small = few.figures()
+  const large = many.figures()
   console.table({ [`${FEW_KEYS} keys`]: small, [`${values.keys} keys`]: large })
   console.log(`put throughput, as a ratio: ${(large['puts/s'] / small['puts/s']).toFixed(2)}`)
   console.log(`RSS under load: ${large['RSS MB']} MB, at most ${large['peak RSS MB']} MB`)

@@ -39,7 +39,8 @@ const { values, positionals } = parseArgs({
     objects: { type: 'string', default: '1000000' },
   },
 })
-const [seconds, rounds] = [Number(values.seconds), Number(values.rounds)]
+const seconds = Number(values.seconds)
+const rounds = Number(values.rounds)
 
 async function withBucket<T extends Target>(starting: Promise<T>): Promise<T> {
   const target = await starting

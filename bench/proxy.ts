@@ -15,7 +15,8 @@ import { startProxy } from '../test/support/process/proxy.ts'
 import { addUser, asAdmin } from '../test/support/process/s3-cluster.ts'
 import { median } from './figures.ts'
 
-const [ROUNDS, MEGABYTES] = [3, 10]
+const ROUNDS = 3
+const MEGABYTES = 10
 
 process.env.RAFT_P2P_DHT = 'private'
 const town = await buildTown('keep')

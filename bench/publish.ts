@@ -69,7 +69,8 @@ class Series {
    */
   ratio(name: string, own: ContenderName, other: ContenderName): string {
     const ratios = this.#runs.flatMap((run) => {
-      const [above, below] = [run.get(name)?.get(own), run.get(name)?.get(other)]
+      const above = run.get(name)?.get(own)
+      const below = run.get(name)?.get(other)
       return above && below ? above.perSecond / below.perSecond : []
     })
     return ratios.length === 0 ? '' : withRange(ratios)

@@ -87,7 +87,8 @@ try {
     const pids = new Set<number>()
     let waitMs = 0
     for (const scale of [0.1, 1]) {
-      const [requests, fromMs] = [requestsAt(scale), usedMs()]
+      const requests = requestsAt(scale)
+      const fromMs = usedMs()
       for (const request of requests) {
         for (const pid of treeOf(app.node.pid)) pids.add(pid)
         const sent = raw(url, isSigned ? keys : null, request).then(

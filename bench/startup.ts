@@ -27,7 +27,8 @@ function measureCommands(commands: readonly (readonly string[])[]): void {
   const rows = commands.map((args) => ({ args, usedMs: 0, elapsedMs: 0 }))
   for (let round = 0; round < ROUNDS; round++) {
     for (const row of rows) {
-      const [usedMs, startMs] = [processorMs(process.pid).children, performance.now()]
+      const usedMs = processorMs(process.pid).children
+      const startMs = performance.now()
       execFileSync(process.execPath, row.args, { env })
       row.elapsedMs += (performance.now() - startMs) / ROUNDS
       row.usedMs += (processorMs(process.pid).children - usedMs) / ROUNDS
@@ -47,7 +48,8 @@ function startNode(): NodeProcess {
 }
 
 async function measureJoin(): Promise<void> {
-  let [usedMs, residentMiB] = [0, 0]
+  let usedMs = 0
+  let residentMiB = 0
   for (let round = 0; round < NODE_ROUNDS; round++) {
     const node = startNode()
     await node.url()

@@ -215,11 +215,9 @@ async function takeover(): Promise<void> {
       const at = (await agreed(apps.map(({ node }) => node))).findIndex(
         ({ role }) => (role === 'leader') === (round % 2 === 0),
       )
-      const [owner, other, host] = [apps[at], apps[(at + 1) % 3], lab.hosts[at]] as [
-        AppNode,
-        AppNode,
-        NatHost,
-      ]
+      const owner = apps[at] as AppNode
+      const other = apps[(at + 1) % 3] as AppNode
+      const host = lab.hosts[at] as NatHost
       const path = `object-increment/${fault}-${round}`
       for (const app of [owner, ...apps]) await app.until(path)
       if (fault === 'power-loss') host.cut()

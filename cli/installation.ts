@@ -34,7 +34,8 @@ function archiveCommand(env: Io['env']): string | null {
 
 /** Returns what starts this program for an advised command, in the place where that runs. */
 export function commandAt(command: Command, env: Io['env']): string {
-  const [{ on }, fromHost] = [command, commandFromHost(command, env)]
+  const { on } = command
+  const fromHost = commandFromHost(command, env)
   if (on === 'machine') return composeCommand(fromHost ? env : {}) ?? commandElsewhere(env)
   return fromHost ?? (on === 'sudo' ? commandAfterSudo : typedCommand)(env)
 }

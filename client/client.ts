@@ -905,7 +905,8 @@ export class Client implements OperationMethods {
   ): Promise<Page<KvItem>> {
     checkMethod(method, options)
     this.#needKeys()
-    const [list, bounds] = [toList(prefix, range), boundsOf(options)]
+    const list = toList(prefix, range)
+    const bounds = boundsOf(options)
     const query = encodeBriefly(writeKvQuery, bounds === null ? list : rangeOfList(list, bounds))
     return this.#query(query, options, ({ body }) =>
       bounds === null ? decodeKvList(body) : pageAt(bounds.revision, body),

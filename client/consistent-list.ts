@@ -83,7 +83,7 @@ export async function consistentList(
 }
 
 function hasKey(sorted: readonly KvItem[], key: Uint8Array): boolean {
-  for (let [low, high] = [0, sorted.length]; low < high; ) {
+  for (let low = 0, high = sorted.length; low < high; ) {
     const middle = (low + high) >> 1
     const order = compareBytes((sorted[middle] as KvItem).key, key)
     if (order === 0) return true

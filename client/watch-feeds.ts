@@ -197,7 +197,8 @@ export class Subscriber {
   }
 
   #open(): Feed {
-    const [feeds, name] = [this.#feeds, this.#name]
+    const feeds = this.#feeds
+    const name = this.#name
     const equal = feeds.get(name) ?? new Set()
     feeds.set(name, equal)
     return new Feed(this.#dispatcher, this.#watch, this.#position, equal, () => feeds.delete(name))

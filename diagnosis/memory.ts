@@ -16,7 +16,8 @@ function roomOf({ memory }: MemberStatus): number {
 /** Warns of members that the limit does not protect. `limit-state` and `quota` cover the others. */
 export function memoryFindings({ state, members }: NodeStatus): Finding[] {
   return members.flatMap((member) => {
-    const [{ name, role, memory }, room] = [member, roomOf(member)]
+    const { name, role, memory } = member
+    const room = roomOf(member)
     if (!state || !memory || room >= state.bytesMax || state.bytes < WARNED_FROM * room) return []
     const effect =
       role === 'voter'
@@ -68,7 +69,8 @@ export function fullStateAdvice(
 ): Partial<Pick<Finding, 'members' | 'problem' | 'steps'>> {
   const { state } = status
   if (state === null) return {}
-  const [name, cause] = [limitingName(status), stateLimitText(status)]
+  const name = limitingName(status)
+  const cause = stateLimitText(status)
   const origin = isBeyondRoom(status)
     ? `that it may fill, which is already more than ${cause} has room for`
     : `that ${cause} leaves for data`

@@ -100,10 +100,8 @@ function roomMeanwhile(status: NodeStatus, roomBytes: number): string | null {
   const objects = objectsOf(status)
   if (objects === null || roomBytes > 0) return null
   const usable = usableOf(status, objects)
-  const [present, down] = [
-    usable.filter(({ link }) => link !== 'down'),
-    usable.filter(({ link }) => link === 'down'),
-  ]
+  const present = usable.filter(({ link }) => link !== 'down')
+  const down = usable.filter(({ link }) => link === 'down')
   if (down.length === 0 || !takeUploads(present, objects)) return null
   const leastBytes = Math.min(
     ...objects.disks

@@ -24,7 +24,8 @@ const isStored = objectOf({
 })
 
 export function writeLaunch(disk: Disk, directory: string, stored: StoredLaunch): void {
-  const [path, bytes] = [`${directory}/${LAUNCH_FILE}`, encodeJson({ directory, ...stored })]
+  const path = `${directory}/${LAUNCH_FILE}`
+  const bytes = encodeJson({ directory, ...stored })
   // An unchanged file needs no room on a full disk.
   if (!Buffer.from(bytes).equals(disk.read(path) ?? new Uint8Array(0))) disk.replace(path, bytes)
 }

@@ -70,7 +70,8 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   if (size <= CHUNK_BYTES || isAppState(catalog, to)) return
   // Garbage is about to make room, so what a member holds now counts only without any.
   const hasGarbage = catalog.garbage('', 1).length > 0
-  const [layout, pointBytes] = [layoutOf(catalog, host), bytesOfPoints(catalog)]
+  const layout = layoutOf(catalog, host)
+  const pointBytes = bytesOfPoints(catalog)
   const roomOn = (memberId: number): number => {
     const { capacity, diskBytes } = layout.member(memberId)
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)

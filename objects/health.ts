@@ -79,7 +79,8 @@ function lackOf(layout: Layout, { holders }: HolderSet): number {
 
 /** The size of the copies that repair has yet to make, and of the chunks that have only one. */
 export function missingBytesOf(host: Host, catalog: Catalog): [all: number, oneCopy: number] {
-  const [layout, sets] = [layoutOf(catalog, host), catalog.holderSets()]
+  const layout = layoutOf(catalog, host)
+  const sets = catalog.holderSets()
   const hasOne = ({ holders }: HolderSet): boolean =>
     holders.filter((one) => layout.counts(one)).length === 1
   return [
@@ -89,7 +90,8 @@ export function missingBytesOf(host: Host, catalog: Catalog): [all: number, oneC
 }
 
 function copiesOf(layout: Layout, catalog: Catalog): Omit<ObjectsStatus, 'disks'> {
-  const [sets, wanted] = [catalog.holderSets(), layout.copiesWanted()]
+  const sets = catalog.holderSets()
+  const wanted = layout.copiesWanted()
   const countOf = ({ holders }: HolderSet): number =>
     holders.filter((one) => layout.counts(one)).length
   const isReadable = ({ holders }: HolderSet): boolean => holders.some((one) => layout.isSound(one))
@@ -154,7 +156,8 @@ function roomOf(
   catalog: Catalog,
   disks: readonly DiskStatus[],
 ): RoomStatus {
-  const [usedBytes, bytesMax] = [catalog.table.bytes, catalogBytesMax(host, catalog)]
+  const usedBytes = catalog.table.bytes
+  const bytesMax = catalogBytesMax(host, catalog)
   const metadataBytes = Math.max(0, bytesMax - usedBytes)
   const cramped = crampedOf(host, layout)
   if (isQuorumCramped(layout, cramped))

@@ -836,7 +836,8 @@ export function overruledFlags(
 ): Text[] {
   return REPLICATED_SETTINGS.flatMap((name) => {
     const flag = flagOf(name)
-    const [mine, theirs] = [options[name], settings[name]]
+    const mine = options[name]
+    const theirs = settings[name]
     if (name === 'access' && mine !== null && mine !== 'open' && theirs === undefined)
       return [
         advice`--access ${mine} holds only on this node; set it for all: ${onCluster(`config set access=${mine}`)}`,

@@ -212,7 +212,8 @@ export function headBytesOf(bytes: Uint8Array): number {
 /** Reads the head of an envelope. Throws MalformedError. */
 export function principalIn(envelope: Uint8Array): Principal {
   const reader = new ByteReader(envelope, 1)
-  const [length, generation] = [reader.u16(), reader.u32()]
+  const length = reader.u16()
+  const generation = reader.u32()
   let key = ''
   for (let at = 0; at < length; at++) key += String.fromCharCode(reader.u8())
   return { key, generation }

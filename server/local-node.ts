@@ -612,7 +612,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** Adds the features that need the key-value store. */
   #addStoreFeatures(): { objects: NodeObjects; functions: NodeFunctions; apps: AppConnections } {
-    const [features, options, { directory }] = [this.#features, this.#options, this]
+    const features = this.#features
+    const options = this.#options
+    const { directory } = this
     const common = { runtime: this.#runtime, node: this, log: this.#log }
     const objects = features.add(
       new NodeObjects({
@@ -654,7 +656,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   /** Adds the features that work with any state machine. */
   #addCommonFeatures(): void {
-    const [features, runtime, log] = [this.#features, this.#runtime, this.#log]
+    const features = this.#features
+    const runtime = this.#runtime
+    const log = this.#log
     features.add(
       new NodeBackups({
         runtime,

@@ -56,7 +56,8 @@ async function runAll(
   ])
   const isIsolated = !options['no-namespaces'] && canIsolate()
   if (!isIsolated) console.log('The files share one network and one process table.')
-  const [rules, run] = [rulesOf(options), runOf(options)]
+  const rules = rulesOf(options)
+  const run = runOf(options)
   // Tests start thousands of short processes, which would each compile the product anew.
   const shared = { NODE_COMPILE_CACHE: scratchIn(CACHE), TEST_SCRYPT_CACHE: scratchIn(CACHE) }
   const results: Result[] = []

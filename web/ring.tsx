@@ -77,12 +77,14 @@ export function Ring(props: RingProps) {
       <svg viewBox="0 0 100 100" aria-hidden="true">
         <circle class="ring-orbit" cx="50" cy="50" r={RADIUS} />
         {links.map((link) => {
-          const [from, to] = [places.get(link.from), places.get(link.to)]
+          const from = places.get(link.from)
+          const to = places.get(link.to)
           const isOfLeader = leaders.includes(link.from) || leaders.includes(link.to)
           return from && to && <Link {...{ from, to, isOfLeader }} state={link.state} />
         })}
         {messages.map((message) => {
-          const [from, to] = [places.get(message.from), places.get(message.to)]
+          const from = places.get(message.from)
+          const to = places.get(message.to)
           return from && to && <Message {...{ from, to, message }} margin={nodeSize / 2} />
         })}
       </svg>

@@ -63,7 +63,8 @@ export class TwinCheck {
   async #check(path: string, hasTwin: boolean): Promise<void> {
     if (this.#seen.has(path)) return
     this.#seen.add(path)
-    const [repository, twin] = [this.#repository, `${twinOf(path)}`]
+    const repository = this.#repository
+    const twin = `${twinOf(path)}`
     const damagesOf = () => Promise.all([this.#damageOf(path), this.#damageOf(twin)])
     let [first, second] = await damagesOf()
     if ((first === null) === (second === null)) return

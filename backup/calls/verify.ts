@@ -64,7 +64,8 @@ export async function verifyBackups(
     if (found.length === 0 || !(await repository.names()).includes(name)) continue
     for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
   }
-  const [unreadable, repairFailure] = [[...unread.values()], chunks.failure ?? twins.failure]
+  const unreadable = [...unread.values()]
+  const repairFailure = chunks.failure ?? twins.failure
   return {
     isWhole: damaged.length + twins.damaged.length + unreadable.length + newer.length === 0,
     backups: names.length,
@@ -134,7 +135,8 @@ async function checkBackup(
   name: string,
   checks: Checks,
 ): Promise<Omit<BackupDamage, 'backup'>[]> {
-  const [{ stage, signal }, { seen, twins, damageOf }] = [options, checks]
+  const { stage, signal } = options
+  const { seen, twins, damageOf } = checks
   signal?.throwIfAborted()
   const backup = await repository.backup(name)
   await twins.checkBackup(backup)

@@ -57,8 +57,10 @@ export function parseKeyLine(text: string): KeyLine {
     if (fields.has('sha256')) {
       return { kind: 'trailer', count: fields.number('count'), sha256: fields.text('sha256') }
     }
-    const [key, value] = [toBytes(fields.bytes('key')), toBytes(fields.bytes('value'))]
-    const [mediaType, ttlMs] = [fields.text('mediaType', ''), fields.number('ttlMs', 0)]
+    const key = toBytes(fields.bytes('key'))
+    const value = toBytes(fields.bytes('value'))
+    const mediaType = fields.text('mediaType', '')
+    const ttlMs = fields.number('ttlMs', 0)
     // `get --json` and `list --json` print a revision. It is ignored, because an imported key gets
     // a new one.
     fields.number('revision', 0)

@@ -94,7 +94,8 @@ export class NodeBackups implements Feature {
   }
 
   status(): { backup?: BackupStatus } {
-    const [{ schedule, outcome, goodMs, targets }, nowMs] = [this.#stored, Date.now()]
+    const { schedule, outcome, goodMs, targets } = this.#stored
+    const nowMs = Date.now()
     const others = targets.flatMap((one) =>
       one.atMs === undefined || (schedule && isSameTarget(one, schedule))
         ? []
@@ -141,11 +142,9 @@ export class NodeBackups implements Feature {
 
   /** Resolves when a run that it starts has ended. It never rejects. */
   async tick(): Promise<void> {
-    const [{ runtime, memberId }, { schedule, outcome }, nowMs] = [
-      this.#parts,
-      this.#stored,
-      Date.now(),
-    ]
+    const { runtime, memberId } = this.#parts
+    const { schedule, outcome } = this.#stored
+    const nowMs = Date.now()
     const isMine =
       schedule?.clusterId === runtime.clusterId &&
       (isShared(schedule) ? runtime.isLeader : schedule.member === memberId())
@@ -227,7 +226,8 @@ export class NodeBackups implements Feature {
 
   /** It looks again after each backup and each change of the members, and never rejects. */
   async #notePlaces(): Promise<void> {
-    const [{ runtime, directory, memberId }, ids] = [this.#parts, this.#memberIds]
+    const { runtime, directory, memberId } = this.#parts
+    const ids = this.#memberIds
     const { schedule, targets } = this.#stored
     const all = [...(schedule ? [schedule] : []), ...targets]
     const facts =
@@ -316,7 +316,8 @@ export class NodeBackups implements Feature {
       client.close(),
     )
     if (signal.aborted || this.#stored.schedule?.sinceMs !== schedule.sinceMs) return
-    const [endedMs, target] = [Date.now(), schedule.location]
+    const endedMs = Date.now()
+    const target = schedule.location
     if (made) {
       log('info', 'backup.made', { target, id: made.id, index: made.index })
       await this.#note('good', made.atMs)

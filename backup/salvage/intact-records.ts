@@ -20,7 +20,8 @@ export const LOST = null
 
 const PIECE_MAGIC = 'RP2P'
 /** A piece begins with its part of the state and its kind, and a record with its length. */
-const [TYPE_BYTES, LENGTH_BYTES] = [2, 4]
+const TYPE_BYTES = 2
+const LENGTH_BYTES = 4
 /** An item has four numbers of 8 bytes, and the lengths of its media type, key and value. */
 const ITEM_HEAD_BYTES = 41
 
@@ -62,7 +63,8 @@ export function* piecesIn(file: Patchy): Generator<Patchy | typeof LOST> {
 export function* recordsIn(
   pieces: Iterable<Patchy | typeof LOST>,
 ): Generator<Patchy | typeof LOST> {
-  let [large, missing] = [[] as Patchy[], 0]
+  let large = [] as Patchy[]
+  let missing = 0
   for (const piece of pieces) {
     const kind = piece?.bytes[1]
     if (piece === LOST || kind === WHOLE || kind === FIRST) missing = 0
@@ -113,12 +115,15 @@ export interface EncodedItem {
  * end of the record, or to the next loss.
  */
 export function* itemsIn(record: Patchy, after: Uint8Array): Generator<EncodedItem | typeof LOST> {
-  const [{ bytes }, view] = [record, viewOf(record.bytes)]
+  const { bytes } = record
+  const view = viewOf(record.bytes)
   /** Returns the end of a plausible item, or null. */
   const endOf = (at: number): number | null => {
     if (!isKnown(record, at, at + ITEM_HEAD_BYTES)) return null
     const numberAt = (field: number): bigint => view.getBigUint64(at + 8 * field)
-    const [revision, created, version] = [numberAt(0), numberAt(1), numberAt(2)]
+    const revision = numberAt(0)
+    const created = numberAt(1)
+    const version = numberAt(2)
     const fits =
       bytes[0] === OBJECTS
         ? revision + created + version + numberAt(3) === 0n

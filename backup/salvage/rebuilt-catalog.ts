@@ -29,7 +29,8 @@ export async function rebuildCatalog(
   const keysAt = (prefix: string): string[] => Array.from(table.scan(prefix), ({ key }) => key)
   for (const key of keysAt('')) if (!kept.some((one) => key.startsWith(one))) table.delete(key)
 
-  const [blobs, reset] = [new Set<string>(), [] as string[]]
+  const blobs = new Set<string>()
+  const reset = [] as string[]
   for (const key of keysAt(objectPrefix)) {
     const { size, isInline, extents, version, modifiedMs } = decodeObject(
       table.get(key) as Uint8Array,

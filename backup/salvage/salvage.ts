@@ -227,7 +227,8 @@ function intactIn(file: Patchy): Intact {
   const small: Uint8Array[] = []
   /** The types of the records between which something is lost. */
   const lost: [from: number, to: number][] = []
-  let [last, isLost] = [LEASES, false]
+  let last = LEASES
+  let isLost = false
   const loseUpTo = (type: number): void => {
     lost.push([last, type])
     if (last <= ITEMS && type >= ITEMS) tables.keys.lose()

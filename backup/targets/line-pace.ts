@@ -40,7 +40,8 @@ export class LineRate {
     base.add(rttMs, nowMs)
     const rate = this.bytesPerSecond
     base.paced({ rate, isLeast: rate < 2 * BYTES_PER_SECOND.min }, rttMs, nowMs)
-    const [spareMs, riseMs] = [base.targetMs - rttMs, rttMs - (this.#lastMs ?? rttMs)]
+    const spareMs = base.targetMs - rttMs
+    const riseMs = rttMs - (this.#lastMs ?? rttMs)
     this.#lastMs = rttMs
     this.#calm = spareMs > 2 * (rttMs - base.ms - base.wanderMs) ? this.#calm + 1 : 0
     // A queue that rises by a tenth of the time shows a rate that is a tenth too high.
@@ -60,7 +61,8 @@ export class LineRate {
 
   /** The delays at half of the rate that ends the start were not caused by this sender. */
   #noteStart(rttMs: number): void {
-    const [start, { bytesPerSecond, base }] = [this.#start, this]
+    const start = this.#start
+    const { bytesPerSecond, base } = this
     if (start === null) return
     start.push({ rttMs, bytesPerSecond })
     const queued = start.filter((one) => base.isQueued(one.rttMs))
@@ -88,7 +90,8 @@ export class LinePace {
       if (base.ms >= LAN_MS) this.#probeIfDue()
       if (!Number.isFinite(base.ms)) await this.#probing
       if (base.ms < LAN_MS || !Number.isFinite(base.ms)) return yield body.subarray(at)
-      const [{ bytesPerSecond }, nowMs] = [this.#rate, performance.now()]
+      const { bytesPerSecond } = this.#rate
+      const nowMs = performance.now()
       const piece = body.subarray(at, at + Math.ceil((bytesPerSecond * PIECE_MS) / 1000))
       const pauseMs = drainingMs(nowMs)
       await sleep(

@@ -88,7 +88,8 @@ export class S3Target implements Target {
   }
 
   async #listIn(bucket: string, folder: string): Promise<Map<string, number>> {
-    const [sizes, prefix] = [new Map<string, number>(), this.#folders.slice(bucket.length)]
+    const sizes = new Map<string, number>()
+    const prefix = this.#folders.slice(bucket.length)
     const query = `/${encodePath(bucket.slice(0, -1))}?list-type=2&prefix=${percentEncode(prefix + folder)}`
     for (let more = ''; ; ) {
       const xml = (await this.#send('GET', query + more))?.bytes ?? Buffer.alloc(0)

@@ -24,7 +24,8 @@ export function defaultPoint(all: readonly PointInfo[], subject: Subject): Point
 
 /** Whether the point was taken before a delete of some of the subject. */
 export function isBeforeDeleteIn(point: PointInfo, subject: Subject): boolean {
-  const [deleted, name] = [deletedBy(point), nameOf(subject)]
+  const deleted = deletedBy(point)
+  const name = nameOf(subject)
   return deleted !== null && (name.startsWith(deleted) || deleted.startsWith(name))
 }
 

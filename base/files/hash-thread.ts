@@ -42,7 +42,8 @@ function onThread(fd: number, signal: AbortSignal): Promise<string> {
 }
 
 async function onEventLoop(fd: number, signal: AbortSignal): Promise<string> {
-  const [hash, bytes] = [createHash('sha256'), Buffer.alloc(SLICE_BYTES)]
+  const hash = createHash('sha256')
+  const bytes = Buffer.alloc(SLICE_BYTES)
   for (let at = 0; ; ) {
     signal.throwIfAborted()
     const { bytesRead } = await promisify(read)(fd, bytes, 0, bytes.length, at)

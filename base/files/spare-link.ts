@@ -24,7 +24,8 @@ export function linkToSpare(path: string, bytes: Uint8Array): void {
   const earlier = spareOf(path)
   // The folder in memory comes first, because a service may have temporary files of its own.
   for (const folder of spareFolders().reverse()) {
-    const [spare, draft] = [`${folder}/rp2p-${randomBytes(12).toString('hex')}`, `${path}.tmp`]
+    const spare = `${folder}/rp2p-${randomBytes(12).toString('hex')}`
+    const draft = `${path}.tmp`
     try {
       writeFileSync(spare, bytes, { flag: 'wx', mode: 0o600 })
       removeQuietly(draft)

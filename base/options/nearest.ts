@@ -8,7 +8,8 @@ export function nearestName(name: string, known: readonly string[]): string | un
   const plain = (word: string): string => word.replaceAll(/[-_]/g, '').toLowerCase()
   const given = plain(name).slice(0, 64)
   const near = known.flatMap((one) => {
-    const [meant, stem] = [plain(one), plain(one.replace(/Ms$/, ''))]
+    const meant = plain(one)
+    const stem = plain(one.replace(/Ms$/, ''))
     const typos = distance(given, meant)
     const hasStem = given.startsWith(stem) || (given.length > 2 && meant.startsWith(given))
     return hasStem || typos <= Math.min(2, meant.length / 3) ? [{ one, typos }] : []

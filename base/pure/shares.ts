@@ -16,7 +16,8 @@ export class Shares<T> {
 
   /** The origin that holds the most. */
   get largest(): string {
-    let [found, most] = ['', 0]
+    let found = ''
+    let most = 0
     for (const [origin, { length }] of this.#held)
       if (length > most) [found, most] = [origin, length]
     return found

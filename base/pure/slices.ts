@@ -48,7 +48,8 @@ export function* sortedIndices(
   comparedBytes = 0,
 ): Sliced<Uint32Array> {
   const pace = new Pace()
-  let [from, into] = [new Uint32Array(count), new Uint32Array(count)]
+  let from = new Uint32Array(count)
+  let into = new Uint32Array(count)
   for (let at = 0; at < count; at++) from[at] = at
   const isInOrder = (a: number, b: number): boolean =>
     compare(from[a] as number, from[b] as number) <= 0
@@ -56,7 +57,9 @@ export function* sortedIndices(
     for (let start = 0; start < count; start += 2 * width) {
       const middle = Math.min(start + width, count)
       const end = Math.min(middle + width, count)
-      let [left, right, at] = [start, middle, start]
+      let left = start
+      let right = middle
+      let at = start
       const needsMerge = middle < end && !isInOrder(middle - 1, middle)
       while (needsMerge && left < middle && right < end) {
         into[at++] = from[isInOrder(left, right) ? left++ : right++] as number

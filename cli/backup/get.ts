@@ -36,7 +36,8 @@ export const get: Run = async (invocation) => {
     throw new UsageError(
       `backup get needs a path and a file, and with a key the target before them, but has ${counted(args.length, 'argument')}`,
     )
-  const [path, file] = [pathOf(args.at(-2)), expandHome(args.at(-1) ?? '')]
+  const path = pathOf(args.at(-2))
+  const file = expandHome(args.at(-1) ?? '')
   const [repository, backup] = await openBackup(invocation, args.slice(0, -2))
   let wanted: ObjectPath | null = path
   return withIntactState(

@@ -64,11 +64,10 @@ export const restore: Run = async (given) => {
         ...rest.losses,
       )
     const complete: RestoreSource['complete'] = async (old, made) => {
-      const [catalog, { path, objectsDir, isDrill, invites }] = [
-        old.applied.changes?.catalog,
-        destination,
-      ]
-      const [isStateOnly, lines] = [switchFlag(invocation, 'state-only'), [] as Text[]]
+      const catalog = old.applied.changes?.catalog
+      const { path, objectsDir, isDrill, invites } = destination
+      const isStateOnly = switchFlag(invocation, 'state-only')
+      const lines = [] as Text[]
       if (catalog) {
         const tokens = backup.tokens.map((one) => FORMER_TOKEN + one)
         setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...tokens])

@@ -88,7 +88,8 @@ async function withWebhook(
 ): Promise<number> {
   const webhook = await withClient(invocation, 'admin', work, OPERATOR)
   if (webhook === null) return report(invocation, null, [NONE])
-  const [{ host }, { afterMs }] = [new URL(webhook.url), webhook]
+  const { host } = new URL(webhook.url)
+  const { afterMs } = webhook
   return report(invocation, { host, afterMs }, [
     `${host} gets a message when a warning has lasted ${durationText(afterMs)}, and one when it has ended.`,
     ...notes,

@@ -91,7 +91,8 @@ export const doctor: Run = async (invocation) => {
 }
 
 function checkService(unit: Unit): Check {
-  const [missing, authorities] = [missingFile(unit), unit.env.NODE_EXTRA_CA_CERTS]
+  const missing = missingFile(unit)
+  const authorities = unit.env.NODE_EXTRA_CA_CERTS
   if (missing !== null) {
     const renew = step(
       'Bring it back. If Node or raft-p2p has moved, renew the unit, which keeps its settings',

@@ -28,7 +28,8 @@ export const listMembers: ReadLine = (line) => {
 export function changeMember(operation: MemberOperationName): ReadLine {
   return (line) => {
     const words = line.words()
-    const [loseData, dryRun] = [takeSwitch(words, '--lose-data'), takeSwitch(words, '--dry-run')]
+    const loseData = takeSwitch(words, '--lose-data')
+    const dryRun = takeSwitch(words, '--dry-run')
     if (loseData && operation !== 'remove' && operation !== 'replace')
       throw new UsageError(
         `--lose-data is for members replace and members remove, not for members ${operation}`,

@@ -81,10 +81,12 @@ async function fill(database: Database, input: LargeExport, advance: Advance): P
     new CommandError('command-failed', `${input.name}: ${what}. Nothing was changed`)
   const decoder = new TextDecoder('utf-8', { fatal: true })
   const originals: [string, string][] = []
-  let [text, line] = ['', 1]
+  let text = ''
+  let line = 1
   const lineAt = (at: number): number => line + text.slice(0, at).split('\n').length - 1
   const run = (piece?: Buffer): void => {
-    let [start, end] = [0, 0]
+    let start = 0
+    let end = 0
     try {
       text += decoder.decode(piece, { stream: piece !== undefined })
       for (const one of statementsOf(text, piece !== undefined)) {

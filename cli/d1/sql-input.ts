@@ -26,7 +26,8 @@ export async function withSql<T>(
   const command = textFlag(invocation, 'command') ?? undefined
   if (command !== undefined && invocation.args[1] !== undefined)
     throw new UsageError('the SQL is given twice: as an argument and by --command')
-  const [sql, file] = [command ?? invocation.args[1], textFlag(invocation, 'file')]
+  const sql = command ?? invocation.args[1]
+  const file = textFlag(invocation, 'file')
   if ((sql === undefined) === (file === null))
     throw new UsageError(
       `d1 execute takes SQL or --file, but got ${file === null ? 'neither' : 'both'}`,

@@ -70,7 +70,8 @@ async function vacuum(
   name: string,
   prefix: string,
 ): Promise<number> {
-  const [{ client }, bucket] = [access, bucketOf(name)]
+  const { client } = access
+  const bucket = bucketOf(name)
   const { folders, storedBytes } = await changedIn(access, { bucket, key: prefix })
   const value = { name, databases: folders.size, bytesBefore: 0, bytesAfter: 0 }
   if (folders.size === 0) return report(invocation, value, ['There is nothing to vacuum.'])
@@ -85,7 +86,8 @@ async function vacuum(
       const place = { stallMs: stallMsOf(invocation), client, folder, advance }
       const open = (key: string): StoredObject => new StoredObject(place, { bucket, key })
       // Most of the first is fetched while the function runs. That is void after an undo.
-      const [{ version }, [first = '']] = [await presentOf(access, name), folders]
+      const { version } = await presentOf(access, name)
+      const [first = ''] = folders
       const early = open(first)
       await early.fetch()
       await whilePaused(invocation.io, access, name, async (confirm, paused) => {

@@ -65,11 +65,9 @@ export interface Destination {
 /** It changes nothing. */
 export async function destinationOf(given: Invocation): Promise<Destination> {
   if (switchFlag(given, 'drill')) return drillDestination(given)
-  const [invocation, invites, { env }] = [
-    withNodeSettings(given),
-    switchFlag(given, 'take-over'),
-    given.io,
-  ]
+  const invocation = withNodeSettings(given)
+  const invites = switchFlag(given, 'take-over')
+  const { env } = given.io
   // Read the topic first, so that a malformed one is an error even when `--data` names the
   // directory.
   const named = (await topicHere(invocation)) ?? (invites ? await topicOfSettings(given) : null)
@@ -126,7 +124,8 @@ async function freeSlot(discoveryKey: string): Promise<string> {
 
 /** The environment and the config file describe the living node, so only flags count here. */
 function drillDestination(given: Invocation): Destination {
-  const [data, apart] = [textFlag(given, 'data'), textFlag(given, 'objects-dir')]
+  const data = textFlag(given, 'data')
+  const apart = textFlag(given, 'objects-dir')
   if (switchFlag(given, 'take-over'))
     throw new UsageError('--drill and --take-over exclude each other')
   if (data === null)
@@ -225,7 +224,8 @@ export async function settle(
 
 /** Says how to start the restored node, and those of the other machines. */
 export function startLines(invocation: Invocation, destination: Destination): Text[] {
-  const [{ path, objectsDir, isDrill, invites }, { env }] = [destination, invocation.io]
+  const { path, objectsDir, isDrill, invites } = destination
+  const { env } = invocation.io
   const given: Invocation['flags'] = {
     ...invocation.flags,
     'objects-dir': objectsDir,
@@ -257,7 +257,8 @@ export function startLines(invocation: Invocation, destination: Destination): Te
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
     : ''
   // It drops these too, and the nodes would then announce themselves on the public DHT.
-  const [dht, bootstrap] = [env.RAFT_P2P_DHT, invocation.flags.bootstrap ?? env.RAFT_P2P_BOOTSTRAP]
+  const dht = env.RAFT_P2P_DHT
+  const bootstrap = invocation.flags.bootstrap ?? env.RAFT_P2P_BOOTSTRAP
   const discovery =
     dht === 'off' ? ' --dht off' : bootstrap ? ` --bootstrap ${pastable(`${bootstrap}`)}` : ''
   const fresh = advice`sudo ${authorities}${afterSudo('service')}`

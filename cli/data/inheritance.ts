@@ -31,7 +31,8 @@ export function withNotes(old: OldState, changes: Readonly<Record<string, unknow
  * After a rotation the topic alone admits no node, so this adds an invitation and returns its key.
  */
 export function withInvitation(old: OldState): [OldState, key: string | null] {
-  const [given, at] = [old.record.access, { nowMs: old.applied.logTimeMs, level: FEATURE_LEVEL }]
+  const given = old.record.access
+  const at = { nowMs: old.applied.logTimeMs, level: FEATURE_LEVEL }
   // A revocation that was under way would cancel the invitation when it completes.
   const access = given?.revoking ? revokedAccess(given, randomId() + randomId(), at) : given
   if (access === undefined || access.epoch === 0) return [old, null]

@@ -82,8 +82,10 @@ export async function restoreFrom(
   given: Invocation,
   open: (invocation: Invocation, destination: Destination) => Promise<RestoreSource>,
 ): Promise<number> {
-  const [invocation, destination] = [withNodeSettings(given), await destinationOf(given)]
-  const [{ path, isDrill }, floor] = [destination, floorOf(invocation)]
+  const invocation = withNodeSettings(given)
+  const destination = await destinationOf(given)
+  const { path, isDrill } = destination
+  const floor = floorOf(invocation)
   const { snapshot: source, complete, what = [], fields } = await open(invocation, destination)
   const planFor = (offer: BackupFile['offer'] | null): Text[] => [
     `${path} becomes the first node of a new cluster, with the data of ${offer ? `cluster ${offer.clusterId} at index ${offer.index}` : source.name}.`,
@@ -123,7 +125,8 @@ export async function restoreFrom(
     const [state, key] = destination.invites ? withInvitation(placed) : [placed, null]
     const name = textFlag(invocation, 'name')
     const identity = newIdentity({ makeKeyPair: newKeyPair, host: hostname() })
-    const [catalog, isHeld] = [old.applied.changes?.catalog, !completed?.resumesCollection]
+    const catalog = old.applied.changes?.catalog
+    const isHeld = !completed?.resumesCollection
     const parts = {
       disk: nodeDisk,
       directory: path,

@@ -20,11 +20,9 @@ export async function targetOf(
   name: string,
   before: Target | null,
 ): Promise<Target> {
-  const [app, bucket, isS3] = [
-    textFlag(invocation, 'app'),
-    textFlag(invocation, 'bucket'),
-    switchFlag(invocation, 's3'),
-  ]
+  const app = textFlag(invocation, 'app')
+  const bucket = textFlag(invocation, 'bucket')
+  const isS3 = switchFlag(invocation, 's3')
   if ([app !== null, bucket !== null, isS3].filter(Boolean).length > 1)
     throw new UsageError(`a domain takes only ${ONE_TARGET}`)
   if (isS3) return { kind: 's3', to: '' }
@@ -91,7 +89,8 @@ function ownCertificate(
   name: string,
 ): Record<'cert' | 'key', string> {
   const pair = readPair(files)
-  const [leaf, key] = [new X509Certificate(pair.cert), createPrivateKey(pair.key)]
+  const leaf = new X509Certificate(pair.cert)
+  const key = createPrivateKey(pair.key)
   if (!leaf.checkPrivateKey(key))
     throw new UsageError(`${files.cert} and ${files.key} do not belong together`)
   if (

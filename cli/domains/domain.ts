@@ -60,7 +60,8 @@ export const list: Run = async (invocation) => {
 
 export const add: Run = async (invocation) => {
   const name = nameIn(invocation)
-  const [chosen, isWildcard] = [challengeIn(invocation, name), name.startsWith('*')]
+  const chosen = challengeIn(invocation, name)
+  const isWildcard = name.startsWith('*')
   const source = sourceOf(invocation, name)
   return withAccess(invocation, async (access) => {
     const { client } = access

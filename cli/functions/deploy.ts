@@ -173,7 +173,8 @@ export function printWarnings({ io }: Invocation, { warnings }: Pick<Project, 'w
 
 /** Parses the flags `--cron`, `--watch` and `--retries`. */
 export async function triggersOf(invocation: Invocation): Promise<Choices> {
-  const [cron, watch] = [textFlag(invocation, 'cron'), textFlag(invocation, 'watch')]
+  const cron = textFlag(invocation, 'cron')
+  const watch = textFlag(invocation, 'watch')
   const texts = cron === null || cron === NONE ? [] : [...new Set(cron.split('\n'))]
   const crons = texts.map((text) => ({ text, expression: text }))
   for (const one of crons) await checkCron(one, '--cron')
@@ -188,7 +189,8 @@ export async function triggersOf(invocation: Invocation): Promise<Choices> {
 }
 
 async function choicesOf(invocation: Invocation): Promise<Choices> {
-  const [port, host] = [textFlag(invocation, 'port'), textFlag(invocation, 'host')]
+  const port = textFlag(invocation, 'port')
+  const host = textFlag(invocation, 'host')
   const keeper = textFlag(invocation, 'share-with')
   return {
     ...(await triggersOf(invocation)),

@@ -41,7 +41,8 @@ type Offer = readonly [word: string, help: string]
 
 export function completion(shell: ShellName, table: readonly Entry[]): Run {
   return async (invocation) => {
-    const [script, words] = [SCRIPTS[shell], invocation.args]
+    const script = SCRIPTS[shell]
+    const words = invocation.args
     if (words.length === 0) return report(invocation, { script }, [script])
     const contexts = () => loadContexts(invocation.io.env).contexts.map(({ name }) => name)
     const offers = offersFor(table, words, contexts)

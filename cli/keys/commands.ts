@@ -166,7 +166,8 @@ export const KEY_COMMANDS: readonly Entry[] = [
       takesKey: true,
       read(line) {
         const words = line.words()
-        const [keysOnly, all] = [takeSwitch(words, '--keys-only'), takeSwitch(words, '--all')]
+        const keysOnly = takeSwitch(words, '--keys-only')
+        const all = takeSwitch(words, '--all')
         const { prefix, named } = rangeFrom(words, 'LIST', ['LIMIT'])
         const limit = named.LIMIT === undefined ? null : wholeNumber(named.LIMIT, 'LIMIT')
         return { prefix, limit, keysOnly, all }

@@ -56,7 +56,8 @@ export async function standForElection(
   const leadership = await client.elect(name, value, { ...options, signal: view.signal })
   const { signal, token } = leadership
   const ended = new Promise((resolve) => signal.addEventListener('abort', resolve))
-  const [where, shown] = [escapeControls(name), escapeControls(value)]
+  const where = escapeControls(name)
+  const shown = escapeControls(value)
   const untilCancelled = `"${shown}" leads "${where}" until Ctrl-C`
   if (view.json) await view.print(jsonLine({ value, token }))
   else if (view.isShell) await view.print(success(view, untilCancelled))

@@ -36,7 +36,8 @@ function tableOfProc(): ProcessRow[] {
     // last `)`.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
     const [state, parent, group, session, , foreground] = fields
-    const [threads, start] = [fields[17], fields[19]]
+    const threads = fields[17]
+    const start = fields[19]
     if (start === undefined || (state === 'Z' && Number(threads) <= 1)) return []
     const ids = { pid: Number(name), parent: Number(parent), session: Number(session) }
     const environment = (): string => readText(`/proc/${name}/environ`)

@@ -43,7 +43,8 @@ export function keepInvitation(root: string, invitation: string): void {
 
 /** Returns the kept invitation if it is to the cluster of this directory, and else its topic. */
 export function storedTopic(root: string, data: string): string | null {
-  const [kept, topic] = [keptInvitation(root), readTopic(nodeDisk, data)]
+  const kept = keptInvitation(root)
+  const topic = readTopic(nodeDisk, data)
   if (kept === null) return topic
   const { text, clusterId } = parseTopic(kept)
   const own = identityOf(data)?.clusterId

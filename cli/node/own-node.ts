@@ -321,7 +321,8 @@ function mayRejoin(invocation: Invocation, path: string, notes: string[]): Promi
 }
 
 function archiveForRejoin(invocation: Invocation, path: string): ReturnType<typeof report> {
-  const [clusterId, isLastCopy] = [identityOf(path)?.clusterId ?? null, hasLastCopy(path)]
+  const clusterId = identityOf(path)?.clusterId ?? null
+  const isLastCopy = hasLastCopy(path)
   const isPreview = isPreviewDirectory(nodeDisk, path)
   const wasRemoved = standingIn(nodeDisk, path) === 'removed'
   const archived = archive(nodeDisk, path)
@@ -356,7 +357,8 @@ function inviteAgain(
   { path, archived }: Readonly<Record<'path' | 'archived', string>>,
   clusterId: string | null,
 ): Text[] {
-  const [topic, service] = [readTopic(nodeDisk, path), serviceCommand(io.env, path)]
+  const topic = readTopic(nodeDisk, path)
+  const service = serviceCommand(io.env, path)
   let file: string | null = null
   try {
     file = topic && clusterId && writeInvitation(nodeDisk, archived, `${topic}.${clusterId}`)
@@ -386,7 +388,8 @@ function inviteAgain(
 
 /** `start --new` applies no kept flags, so the command has them. */
 function beginAnew({ io }: Invocation, path: string): Text {
-  const [root, words] = [dataRoot(io.env), `start --new ${dataFlag(path)}`]
+  const root = dataRoot(io.env)
+  const words = `start --new ${dataFlag(path)}`
   const ofJoin = flagsOfJoin(path)
   if (ofJoin === undefined && !hasKeptFlags(root, path))
     return advice`To begin an empty cluster, add the node's usual flags to: ${locally(words)}`

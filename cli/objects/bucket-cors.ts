@@ -5,7 +5,8 @@ import { bucketOf } from './paths.ts'
 import { withFiles } from './requests.ts'
 
 export const cors: Run = async (invocation) => {
-  const [bucket, given] = [bucketOf(invocation.args[0]), invocation.args.slice(1).map(originOf)]
+  const bucket = bucketOf(invocation.args[0])
+  const given = invocation.args.slice(1).map(originOf)
   const isAllowed = !switchFlag(invocation, 'remove')
   if (!isAllowed && given.length === 0)
     throw new UsageError('--remove needs an origin, but none was given')

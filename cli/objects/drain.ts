@@ -19,7 +19,7 @@ const STUCK_MS = 30_000
 const LINE_MS = 10_000
 
 export async function planOf(client: Client, change: LayoutChange): Promise<LayoutPlan> {
-  for (let [after, movingBytes] = ['', 0]; ; ) {
+  for (let after = '', movingBytes = 0; ; ) {
     const { next, ...page } = await callAdmin(client, 'layout.plan', { ...change, after })
     movingBytes += page.movingBytes
     if (next === null) return { ...page, movingBytes }
@@ -35,7 +35,9 @@ export async function untilDrained(
   const { io, json } = invocation
   const total = bytesOn(await client.status(), members)
   await withProgress(invocation, { label: 'draining', unit: 'bytes', total }, async (advance) => {
-    let [left, movedMs, lineMs] = [total, performance.now(), 0]
+    let left = total
+    let movedMs = performance.now()
+    let lineMs = 0
     while (left > 0) {
       if (!io.stderr.isTTY && !json && performance.now() >= lineMs) {
         io.stderr.write(`draining: ${sizeText(left)} of ${sizeText(total)} left\n`)

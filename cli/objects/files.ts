@@ -139,7 +139,8 @@ const removeFolder: Run = async (invocation) => {
               )
               if (files.length === 0) continue
               // The versions also keep a repeated or delayed request from removing a newer upload.
-              const [keys, versions] = [files.map(({ key }) => key), files.map(versionOf)]
+              const keys = files.map(({ key }) => key)
+              const versions = files.map(versionOf)
               const request = { bucket: path.bucket, keys, versions }
               const kept =
                 (await repeatedly(() => callAdmin(client, 'files.remove', request), {})) ?? []
@@ -191,7 +192,8 @@ async function planRemoval(
   path: ObjectPath,
   planned: PlannedVersions,
 ): Promise<Plan> {
-  let [removed, bytes] = [0, 0]
+  let removed = 0
+  let bytes = 0
   for await (const { files } of pagesOf(client, path, '', true)) {
     removed += files.length
     for (const file of files) {

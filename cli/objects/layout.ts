@@ -130,7 +130,8 @@ function capacityLines(
   [before, after]: readonly [number | null, number | null] = [null, null],
 ): string[] {
   if (after === null) return []
-  const [old, next] = [before === null ? null : sizeText(before), sizeText(after)]
+  const old = before === null ? null : sizeText(before)
+  const next = sizeText(after)
   const change =
     old === null
       ? `is then ${next}`

@@ -38,7 +38,8 @@ export function ask<Name extends 'buckets.list' | 'files.list' | 'files.where' |
 }
 
 export async function filesAt(client: Client, { bucket, key }: ObjectPath): Promise<FileInfo[]> {
-  const [all, query] = [[] as FileInfo[], { bucket, prefix: key, withMetadata: true }]
+  const all = [] as FileInfo[]
+  const query = { bucket, prefix: key, withMetadata: true }
   for await (const { files } of listPages((page) => ask(client, 'files.list', page), query))
     all.push(...files)
   return all

@@ -86,7 +86,8 @@ export const salvage: Run = (invocation) => {
         `point ${id} has the newest versions, in case ${down.join(' or ')} returns`,
       )
     }
-    const [salvaged, changed]: [typeof offers, typeof offers] = [[], []]
+    const salvaged: typeof offers = []
+    const changed: typeof offers = []
     for (const offer of offers) {
       const { bucket, key, version } = offer
       try {

@@ -34,7 +34,8 @@ export async function openSource(io: Io, file: string): Promise<Source> {
       chunks: contentOf(file, handle, now),
     }
   }
-  const [size, metadata] = [Number(opened.size), metadataOf(opened)]
+  const size = Number(opened.size)
+  const metadata = metadataOf(opened)
   return { name: file, isRepeatable: true, size, metadata, read, close: () => handle.close() }
 }
 

@@ -138,7 +138,8 @@ export function unquote(
   // The buffer is large enough: no character or escape yields more than three bytes per UTF-16 code
   // unit.
   const bytes = Buffer.allocUnsafe(3 * (endOfQuote(line, start) - start))
-  let [at, size] = [start + 1, 0]
+  let at = start + 1
+  let size = 0
   while (at < line.length && line[at] !== '"') {
     if (line[at] === '\\') {
       const escaped = readEscape(line, at + 1)

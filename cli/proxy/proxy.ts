@@ -67,7 +67,8 @@ export async function runProxy(
   wanted: Ports,
   ready: (ports: Ports) => unknown,
 ): Promise<number> {
-  const [pool, stop] = [await poolOf(target), new AbortController()]
+  const pool = await poolOf(target)
+  const stop = new AbortController()
   const running = pool.run().catch((error) => stop.abort(error))
   try {
     const ports: Ports = {}
@@ -116,9 +117,11 @@ async function follow(
   reached: () => unknown,
 ): Promise<void> {
   const endMs = performance.now() + timeoutOf(invocation)
-  let [said, admittedMs] = ['', performance.now()]
+  let said = ''
+  let admittedMs = performance.now()
   for (; !signal.aborted; await pause(POLL_MS)) {
-    const [node, nowMs] = [pool.links[0]?.node, performance.now()]
+    const node = pool.links[0]?.node
+    const nowMs = performance.now()
     if (node || !pool.failure?.refusal) admittedMs = nowMs
     if (said === '' && !node) {
       const isLate = nowMs >= endMs && !pool.needsMoreTime

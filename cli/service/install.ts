@@ -47,7 +47,8 @@ import { installedIn, type Unit, unitIn, unitText } from './unit.ts'
 export const install: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
   const plan = await planOf(invocation, systemd)
-  const [{ data, user }, unit] = [plan.unit, unitText(plan.unit)]
+  const { data, user } = plan.unit
+  const unit = unitText(plan.unit)
   if (switchFlag(invocation, 'print')) {
     invocation.io.stderr.write(`This unit reads the topic from ${systemd.topicPath}.\n`)
     return report(invocation, { unit }, [unit.trimEnd()])

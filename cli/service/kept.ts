@@ -74,7 +74,8 @@ export function settingsOf(unit: Unit): Map<string, string> {
 export function droppedFrom(text: string, after: Unit): string[] {
   const before = unitIn(text)
   if (before === null) return []
-  const [usual, settings] = [unitText(before).split('\n'), settingsOf(after)]
+  const usual = unitText(before).split('\n')
+  const settings = settingsOf(after)
   return [
     ...[...settingsOf(before)].flatMap(([name, word]) => (settings.has(name) ? [] : word)),
     ...programOf(before)

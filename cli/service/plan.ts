@@ -159,7 +159,8 @@ export function accountOf(
   { isSystem }: Systemd,
   before: Installed | null,
 ): Account {
-  const [{ env }, own] = [invocation.io, ownUser()]
+  const { env } = invocation.io
+  const own = ownUser()
   const wanted =
     textFlag(invocation, 'run-as') ??
     (isSystem ? (before?.user ?? env.SUDO_USER) : null) ??

@@ -113,7 +113,8 @@ export class Service {
   /** Waits until the cluster can spare the node, and no other member restarts. */
   async takeTurn(): Promise<void> {
     if (!(await this.node()).live) return
-    let [seen, seenMs] = ['', performance.now()]
+    let seen = ''
+    let seenMs = performance.now()
     await this.#until(
       'the cluster cannot spare this node',
       `Nothing was changed. To restart it anyway: ${this.#systemd.restartCommand}`,
@@ -148,7 +149,8 @@ export class Service {
     const other = await this.node()
     if (other.live) await stopNode(other)
     systemd.control('start', UNIT)
-    const [pid, endMs] = [systemd.pid(), performance.now() + LISTEN_MS_MAX]
+    const pid = systemd.pid()
+    const endMs = performance.now() + LISTEN_MS_MAX
     for (let node = await this.node(); node.endpoint === null; node = await this.node()) {
       await pause(POLL_MS)
       refuseRemoved(this.#data)
@@ -193,7 +195,7 @@ export class Service {
     hint: Text,
     check: (client: Client, status: NodeStatus) => Promise<string | null>,
   ): Promise<void> {
-    for (let [polls, shown] = [0, '']; ; await pause(POLL_MS)) {
+    for (let polls = 0, shown = ''; ; await pause(POLL_MS)) {
       const reason = await this.ask(async (client) => check(client, await client.status())).catch(
         ({ message }: Error) => message,
       )

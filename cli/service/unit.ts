@@ -106,7 +106,8 @@ export function programOf({ command }: Unit): readonly string[] {
 
 /** Returns the flags of the unit's `join` by name. A switch has the text `true`. */
 export function joinFlagsOf(unit: Unit): Record<string, string> {
-  const [words, flags] = [unit.command.slice(programOf(unit).length), {} as Record<string, string>]
+  const words = unit.command.slice(programOf(unit).length)
+  const flags = {} as Record<string, string>
   for (const [at, one] of words.entries()) {
     const [, name, value] = /^--([^=]+)(?:=(.*))?$/.exec(one) ?? []
     if (name === undefined) continue

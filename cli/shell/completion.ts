@@ -65,10 +65,8 @@ function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotComma
 
 /** Completes an action, or a flag of a command that the command line runs. */
 function laterWords(words: readonly string[]): Completion {
-  const [partial = '', [first = '', ...more]] = [
-    words.at(-1),
-    words.map((one) => one.toLowerCase()),
-  ]
+  const partial = words.at(-1) ?? ''
+  const [first = '', ...more] = words.map((one) => one.toLowerCase())
   const entry = commandOf(first)?.entry
   if (entry === undefined) return NOTHING
   const offered = PASSED_COMMANDS.includes(entry)

@@ -50,7 +50,8 @@ export class LongValues {
     this.#lines.push(line)
     this.#count(line)
     if (this.#depth > 0) return []
-    const [text, start] = [this.#take(), this.#argumentAt]
+    const text = this.#take()
+    const start = this.#argumentAt
     if (start === null) return [{ text }]
     const end = text.length - line.length + bracketsOf(line).search(/[\]}][^\]}]*$/) + 1
     const word = wordFor(Buffer.from(text.slice(start, end)), 'always')

@@ -67,7 +67,8 @@ function check(
 ) {
   const task = { label: 'checking', unit: 'bytes', total: input.sizeBytes } as const
   return withProgress(invocation, task, async (advance) => {
-    let [total, existing] = [0, 0]
+    let total = 0
+    let existing = 0
     let ttlLine: number | null = null
     try {
       for await (const batch of batchesOf(keysIn(input.first(advance), input.name))) {

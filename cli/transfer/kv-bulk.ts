@@ -45,11 +45,9 @@ interface BulkEntry {
 }
 
 export const importBulk: Run = async (invocation) => {
-  const [[file = '-'], id, binding] = [
-    invocation.args,
-    textFlag(invocation, 'namespace'),
-    textFlag(invocation, 'binding'),
-  ]
+  const [file = '-'] = invocation.args
+  const id = textFlag(invocation, 'namespace')
+  const binding = textFlag(invocation, 'binding')
   if (id !== null && binding !== null)
     throw new UsageError('import takes --namespace or --binding, but got both')
   const text =
@@ -71,7 +69,8 @@ export const importBulk: Run = async (invocation) => {
       })
       if (!(await mayProceed(invocation, importPlan(file, living.length, existing)))) return EXIT.ok
     }
-    let [keys, expired] = [0, 0]
+    let keys = 0
+    let expired = 0
     const put = async (entry: BulkEntry): Promise<void> => {
       const options = optionsOf(entry)
       if (options === null) return void expired++

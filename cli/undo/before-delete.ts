@@ -90,7 +90,8 @@ export class DeleteGuard {
     isDryRun: boolean,
   ): Promise<WayBack> {
     const { kind, name } = this.#doomed
-    const [what, isWithoutPoint] = [`${kind} ${name}`, this.#isWithoutPoint]
+    const what = `${kind} ${name}`
+    const isWithoutPoint = this.#isWithoutPoint
     const request = { what, isDryRun, isWithoutPoint }
     const by = isConfirmed ? 'confirmed' : 'script'
     return wayBackFrom(client as Client, { ...request, kind: by }, { signal })

@@ -58,7 +58,8 @@ export const acknowledge: Run = (invocation) =>
 
 export const remove: Run = (invocation) =>
   withPoints(invocation, async (client, all) => {
-    const [allHolds, words] = [await holdsOf(client), invocation.args]
+    const allHolds = await holdsOf(client)
+    const words = invocation.args
     const names = ['all', ...all.map(({ id }) => `${id}`), ...(allHolds ?? []).map(holdName)]
     const unknown = words.find((word) => !names.includes(word))
     if (unknown !== undefined)

@@ -49,10 +49,8 @@ async function perform(
   invocation: Invocation,
 ): Promise<number> {
   const [name = ''] = invocation.args
-  const [read, write] = [
-    grantsOf(action, invocation, 'read'),
-    grantsOf(action, invocation, 'write'),
-  ]
+  const read = grantsOf(action, invocation, 'read')
+  const write = grantsOf(action, invocation, 'write')
   const hasGrants = read.length + write.length > 0
   if (action === 'grant' && !hasGrants)
     throw new UsageError(
@@ -141,11 +139,10 @@ function planOf(action: string, user: UserInfo, takesOnlyGrants: boolean): Plan 
 }
 
 function grantsOf(action: string, { flags }: Invocation, access: 'read' | 'write'): GrantedKeys[] {
-  const [prefixes = [], ranges = [], buckets = []] = [
-    flags[access],
-    flags[`${access}-range`],
-    flags[`${access}-bucket`],
-  ] as (readonly string[] | undefined)[]
+  const listOf = (flag: string) => (flags[flag] ?? []) as readonly string[]
+  const prefixes = listOf(access)
+  const ranges = listOf(`${access}-range`)
+  const buckets = listOf(`${access}-bucket`)
   // An empty prefix, as from an unset shell variable, would grant all keys.
   if (prefixes.includes('') && action !== 'revoke')
     throw new UsageError(

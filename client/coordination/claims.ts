@@ -69,7 +69,8 @@ export async function putClaim(
 async function claimAtOnce(db: LeaseClient, wanted: WantedClaim, wait: Wait): Promise<Claim> {
   const { clock } = wait
   const { prefix, ttlMs } = wanted
-  const [queue, value] = [toBytes(prefix), toBytes(wanted.value)]
+  const queue = toBytes(prefix)
+  const value = toBytes(wanted.value)
   const places = Math.min(wanted.places, PERMITS_MAX)
   const { id, token, isHeld, elapsedMs } = await wait.retried(async () => {
     const elapsedMs = clock.measure()

@@ -17,7 +17,8 @@ export interface Clock {
 export const SYSTEM_CLOCK: Clock = {
   now: () => Date.now(),
   measure() {
-    const [startMs, startDateMs] = [performance.now(), Date.now()]
+    const startMs = performance.now()
+    const startDateMs = Date.now()
     // On Linux the monotonic clock stops while the machine is suspended. The wall clock does not,
     // but it may be set back.
     return () => Math.max(performance.now() - startMs, Date.now() - startDateMs)

@@ -179,7 +179,8 @@ class Start {
     before: KvItem | undefined,
     options: { ttlMs: number; markMs: number; isDelegated: boolean },
   ): Promise<Run | null> {
-    const [db, wait] = [this.#db, this.#wait]
+    const db = this.#db
+    const wait = this.#wait
     if (before !== undefined && !this.isOwn(before)) this.#isFirst = false
     const kept = await KeptLease.grant(db, options.ttlMs, wait)
     this.#kept = kept
@@ -200,7 +201,9 @@ class Start {
    * have begun there.
    */
   async takeBack(): Promise<void> {
-    const [db, kept, { run, runner }] = [this.#db, this.#kept, this.#keys]
+    const db = this.#db
+    const kept = this.#kept
+    const { run, runner } = this.#keys
     const retry = { clock: this.#wait.clock, signal: db.ended }
     const cleanUp: CleanUpOptions = { [CLEAN_UP]: true }
     const unmark = async (): Promise<void> => {
@@ -227,7 +230,9 @@ class Start {
    * the lease has ended. It is safe to retry.
    */
   async #mark(lease: number, before: KvItem | undefined, markMs: number): Promise<number | null> {
-    const [db, { run, runner }, { signal }] = [this.#db, this.#keys, this.#wait]
+    const db = this.#db
+    const { run, runner } = this.#keys
+    const { signal } = this.#wait
     try {
       const { succeeded, revision, results } = await expiring(db, markMs, (expiry) =>
         db.txn(

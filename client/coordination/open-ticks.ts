@@ -60,7 +60,9 @@ export class OpenTicks {
    * except after the signal has aborted, which may be its cause.
    */
   async run({ at }: Times, work: () => unknown): Promise<void> {
-    const [db, clock, signal] = [this.#db, this.#clock, this.#signal]
+    const db = this.#db
+    const clock = this.#clock
+    const signal = this.#signal
     const key = this.#prefix + at.toISOString()
     const errors: unknown[] = []
     const runIfOpen = async (): Promise<void> => {

@@ -189,7 +189,8 @@ class Registrant {
     }
     const tick = { at, previous: new Date(previousMs) }
     this.#unanswered = tick
-    const [stamp, more] = [{ timeMs: +at, note: this.#own }, open ? [open.stepFor(tick)] : []]
+    const stamp = { timeMs: +at, note: this.#own }
+    const more = open ? [open.stepFor(tick)] : []
     const token = await replaceStamp(db, this.#keys.newest, seen, stamp, ...more)
     if (token === null) return 'again'
     this.#unanswered = null

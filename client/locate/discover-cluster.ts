@@ -44,7 +44,8 @@ export async function discoverCluster(
   await Promise.race(searches.map((search) => search.settled))
   const index = searches.findIndex((search) => search.urls().length > 0)
   for (const other of searches) if (other !== searches[index]) other.release()
-  const [topic, found] = [topics[index], searches[index]]
+  const topic = topics[index]
+  const found = searches[index]
   if (topic === undefined || found === undefined) return null
   let search = found
   let unused: NodeJS.Timeout | null = setTimeout(() => {

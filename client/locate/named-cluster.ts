@@ -34,7 +34,8 @@ export function givenOptions({ io, config }: Wanted, flags: Wanted['flags'] = {}
  * the environment and config file are ignored.
  */
 export function namedCluster(wanted: Wanted): NamedCluster {
-  const [data, connect] = [textFlag(wanted, 'data'), textFlag(wanted, 'connect')]
+  const data = textFlag(wanted, 'data')
+  const connect = textFlag(wanted, 'connect')
   const topic = topicOfFlags(wanted)
   const byFlag = (data ?? connect ?? topic ?? textFlag(wanted, 'context')) !== null
   if (byFlag) return { data, connect, topic }
@@ -59,7 +60,8 @@ export function clusterOfSettings(wanted: Wanted, given = givenOptions(wanted)):
 }
 
 export function topicOfFlags(wanted: Wanted): TopicSource | null {
-  const [text, file] = [textFlag(wanted, 'topic'), textFlag(wanted, 'topic-file')]
+  const text = textFlag(wanted, 'topic')
+  const file = textFlag(wanted, 'topic-file')
   if (text !== null && file !== null) {
     throw new UsageError('--topic and --topic-file exclude each other')
   }

@@ -108,7 +108,8 @@ export class NamedTopic {
 
   /** Refuses the data directory of another topic, as `join` does. */
   async checkDirectory(path: string): Promise<void> {
-    const [{ text }, known] = [parseTopic(await this.here()), readTopic(nodeDisk, path)]
+    const { text } = parseTopic(await this.here())
+    const known = readTopic(nodeDisk, path)
     if (known === null || known === text) return
     const hint = `Name either the directory or the topic. The directory's own is in ${topicPath(path)}`
     throw new CommandError('wrong-cluster', `the data in ${path} belongs to another topic`, hint)

@@ -78,7 +78,8 @@ export class Sender {
     // A peer that does not read is alive all the same.
     if (windowBytes < DATA_BYTES_MAX) this.#waitingMs = nowMs
     const edges = [this.#acked, ack, ...sacks]
-    let [bytes, newest] = [0, undefined as Sent | undefined]
+    let bytes = 0
+    let newest = undefined as Sent | undefined
     // The ranges must ascend, so that one packet costs at most one pass over the window.
     for (let at = 0, seq = this.#acked; at < edges.length; at += 2) {
       const [start = 0, end = 0] = edges.slice(at, at + 2)

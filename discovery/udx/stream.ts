@@ -92,7 +92,8 @@ export class UdxStream extends Duplex {
 
   receive(packet: Packet, socket: StreamSocket, port: number, host: string): void {
     if (this.destroyed || (socket !== this.socket && this.#firewall(socket, port, host))) return
-    const [receiver, nowMs] = [this.#receiver, performance.now()]
+    const receiver = this.#receiver
+    const nowMs = performance.now()
     if (packet.flags & FLAGS.destroy) {
       if (seqDistance(packet.seq, receiver.ack) < 0) return
       this.#isReset = true

@@ -63,7 +63,8 @@ export class FileStore {
     const node = await createNode(options, { machine: mirror.machine, folders: ['chunks'] })
     try {
       const chunks = new Chunks(join(node.directory, 'chunks'))
-      const [db, peers] = [await node.client(), new Peers(node)]
+      const db = await node.client()
+      const peers = new Peers(node)
       return new FileStore({
         node,
         db,
@@ -239,7 +240,8 @@ export class FileStore {
   async #repairAlways() {
     const { db, mirror, settings } = this.#parts
     const { signal } = this.#closing
-    const [placement, repair] = [new Placement(this.#parts), new Repair(this.#parts, this.#copies)]
+    const placement = new Placement(this.#parts)
+    const repair = new Repair(this.#parts, this.#copies)
     while (!signal.aborted) {
       try {
         await mirror.refresh(db)

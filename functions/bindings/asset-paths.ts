@@ -47,7 +47,8 @@ export function fallbackAt(
 /** The file that is served at this path without a redirect. */
 function fileAt(path: string, handling: Handling, exists: Exists): string | undefined {
   const isFolder = path.endsWith('/')
-  const [page, index] = [`${isFolder ? path.slice(0, -1) : path}.html`, `${path}index.html`]
+  const page = `${isFolder ? path.slice(0, -1) : path}.html`
+  const index = `${path}index.html`
   const candidates = {
     none: [path],
     'auto-trailing-slash': isFolder ? [index] : [path, page],

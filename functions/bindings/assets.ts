@@ -118,10 +118,12 @@ export class StaticAssets {
   ): Correction | null {
     if (this.#site === null || ![200, 304, 404].includes(status)) return null
     const { files } = this.#site
-    const [etag = '', type] = [answered('etag')?.replace(/^W\//, ''), answered('content-type')]
+    const etag = answered('etag')?.replace(/^W\//, '') ?? ''
+    const type = answered('content-type')
     const isOf = (path: string): boolean =>
       Object.hasOwn(files, path) && this.labelsOf(files[path] as AssetFile, path).etag === etag
-    const [isHtml, sizeBytes] = [type?.startsWith('text/html'), sizeInTag(etag)]
+    const isHtml = type?.startsWith('text/html')
+    const sizeBytes = sizeInTag(etag)
     const isUntyped = type === undefined && sizeBytes !== null && status === 200
     if (!isHtml && !isUntyped && !isOf(INDEX)) return null
     const path = decoded(url().pathname)

@@ -33,7 +33,8 @@ export function match(pattern: Pattern, text: string): Map<string, string> | nul
   // For each piece and position, this holds where the piece ends if the rest matches too, or -1.
   const ends = pattern.map(() => new Int32Array(text.length + 2).fill(-1))
   for (const [index, piece] of [...pattern.entries()].reverse()) {
-    const [own, next] = [ends[index] as Int32Array, ends[index + 1]]
+    const own = ends[index] as Int32Array
+    const next = ends[index + 1]
     const ending = (at: number): number => ((next ? next[at] !== -1 : at === text.length) ? at : -1)
     for (let at = text.length; at >= 0; at--) {
       if (typeof piece === 'string')

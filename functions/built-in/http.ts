@@ -89,7 +89,8 @@ function failed(error: unknown): Response {
  */
 function inTime(result: Promise<unknown>, { socket }: IncomingMessage): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    let [seconds, bytesRead] = [0, 0]
+    let seconds = 0
+    let bytesRead = 0
     const timer = setInterval(() => {
       if (bytesRead !== socket.bytesRead) [seconds, bytesRead] = [0, socket.bytesRead]
       if (++seconds < ANSWER_SECONDS_MAX) return

@@ -62,7 +62,9 @@ export class SourceLookup {
       mark.line++
       mark.fields[0] = 0
     }
-    let [field, value, shift] = [0, 0, 0]
+    let field = 0
+    let value = 0
+    let shift = 0
     for (; mark.offset < text.length; mark.offset++) {
       if (text[mark.offset] === ';' || text[mark.offset] === ',') break
       const digit = DIGITS.indexOf(text[mark.offset] as string)

@@ -10,7 +10,9 @@ import { bodyBytes } from './body.ts'
 export const MESSAGE_BYTES_MAX = 32 * 2 ** 20
 const BLOBS = { flag: 'websocket_standard_binary_type', since: '2026-03-17' }
 const REASON_BYTES_MAX = 123
-const [OPEN, CLOSING, CLOSED] = [1, 2, 3]
+const OPEN = 1
+const CLOSING = 2
+const CLOSED = 3
 const NO_CODE = 1005
 const BROKEN = 1006
 
@@ -39,7 +41,8 @@ export class PairedSocket extends EventTarget {
   #waiting: (Message | Closing)[] | null = []
 
   static pair(): [PairedSocket, PairedSocket] {
-    const [one, other] = [new PairedSocket(), new PairedSocket()]
+    const one = new PairedSocket()
+    const other = new PairedSocket()
     one.#peer = other
     other.#peer = one
     return [one, other]

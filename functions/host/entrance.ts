@@ -18,7 +18,8 @@ export async function openEntrance(
   adopt: (socket: Socket) => void,
   signal: AbortSignal,
 ): Promise<Entrance> {
-  const [secret, proof] = [randomUUID(), randomUUID()]
+  const secret = randomUUID()
+  const proof = randomUUID()
   const server = createServer({ noDelay: true }, async (socket) => {
     const late = setTimeout(() => socket.destroy(), HEAD_MS_MAX).unref()
     const head = await takeHead(

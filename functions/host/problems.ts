@@ -67,8 +67,9 @@ export async function reportToNode(
   find: () => HostReport,
   signal: AbortSignal,
 ): Promise<never> {
-  for (let [round, sent] = [0, '']; ; await pause(REPORT_MS, null, { signal })) {
-    const [report, before] = [find(), sent]
+  for (let round = 0, sent = ''; ; await pause(REPORT_MS, null, { signal })) {
+    const report = find()
+    const before = sent
     sent = JSON.stringify(report)
     if (round++ % REPEAT_ROUNDS === 0 || sent !== before)
       await callAdmin(client, 'functions.report', report).catch(() => {})

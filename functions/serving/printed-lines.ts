@@ -12,7 +12,8 @@ const CUT_CHARS_MAX = 4000
 const NEWLINE = 0x0a
 
 export function readLines(input: Readable, take: (line: string, isCut: boolean) => void): void {
-  let [parts, bytes] = [[] as Buffer[], 0]
+  let parts = [] as Buffer[]
+  let bytes = 0
   const add = (part: Buffer): void => {
     if (bytes < LINE_BYTES_MAX) parts.push(part.subarray(0, LINE_BYTES_MAX - bytes))
     bytes += part.length

@@ -17,7 +17,8 @@ export async function passUpgrade(
   hop: Duplex,
   gate: Gate | undefined,
 ): Promise<void> {
-  const [sent, received] = [new PassThrough(), new PassThrough()]
+  const sent = new PassThrough()
+  const received = new PassThrough()
   const giveUp = (): void => void hop.end()
   sent.write(early)
   caller.once('close', () => hop.destroy())

@@ -15,7 +15,8 @@ export async function noteStarted(
   { name, version, codeOf }: FunctionRecord,
   revision: number,
 ): Promise<void> {
-  const [key, text] = [keyOfStarted(name), JSON.stringify({ version, codeOf })]
+  const key = keyOfStarted(name)
+  const text = JSON.stringify({ version, codeOf })
   if ((await client.get(key)) === text) return
   await client.txn({ if: [[keyOf(name), 'revision', '=', revision]], do: [['put', key, text]] })
 }

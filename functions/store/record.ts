@@ -245,7 +245,8 @@ export function openRecord(
   adminToken: string,
 ): FunctionRecord | null {
   const end = sealed.indexOf('\n')
-  const [signature, json] = [sealed.slice(0, end), sealed.slice(end + 1)]
+  const signature = sealed.slice(0, end)
+  const json = sealed.slice(end + 1)
   const expected = Buffer.from(signatureOf(json, adminToken))
   const given = Buffer.from(signature)
   if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null

@@ -51,7 +51,8 @@ export async function prepareAccount(
   client: Client,
   { name, bindings }: Pick<FunctionRecord, 'name' | 'bindings'>,
 ): Promise<void> {
-  const [user, bucket] = [userOf(name), bucketOf(name)]
+  const user = userOf(name)
+  const bucket = bucketOf(name)
   const known = (await usersOf(client)).find((one) => one.name === user)
   const granted = new Set(known?.grants.map(({ keys }) => JSON.stringify(keys)))
   const namespaces = Object.values(bindings.kv).flatMap(prefixesOfNamespace)

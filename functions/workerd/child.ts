@@ -132,7 +132,8 @@ export class WorkerdChild {
   /** Sends a request to inside/control.ts. Rejects with the text and `status` of its error. */
   async ask(path: string, body: string | Uint8Array = ''): Promise<Buffer> {
     const answer = await this.open(path, body)
-    const [status, bytes] = [answer.statusCode, await buffer(answer)]
+    const status = answer.statusCode
+    const bytes = await buffer(answer)
     if (status !== 200) throw Object.assign(new Error(`${bytes}`), { status })
     return bytes
   }

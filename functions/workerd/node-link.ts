@@ -49,7 +49,8 @@ export class NodeLink {
 
   /** Returns the function's keys for the S3 port on loopback. Call `ports` first. */
   async bucketKeysOf(name: string): Promise<BucketKeys> {
-    const [user, secret] = [userOf(name), this.#ports?.bucketSecret]
+    const user = userOf(name)
+    const secret = this.#ports?.bucketSecret
     if (secret !== undefined) return loopbackKeysOf(user, secret)
     return (await askFiles(this.admin(), 'credentials', { user })).head
   }

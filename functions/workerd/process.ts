@@ -348,7 +348,8 @@ export class WorkerdProcess implements Running {
 
   /** Follows the reports of a retired process, and ends it when its work is done. */
   async #finish(): Promise<void> {
-    const [open, membership] = [this.#open, this.#membership]
+    const open = this.#open
+    const membership = this.#membership
     let hasObjects = membership !== null
     const reports = createInterface({ input: await this.#child.open('/reports') })
     reports.on('error', () => {})

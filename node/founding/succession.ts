@@ -25,7 +25,7 @@ export function copyId(id: string): string {
 
 /** Whether `later` was made from `earlier`, by one or more recoveries and restores. */
 export function succeeds(later: string, earlier: string): boolean {
-  for (let [id, count] = [earlier, 0]; count < GENERATIONS_MAX; count++) {
+  for (let id = earlier, count = 0; count < GENERATIONS_MAX; count++) {
     id = successorId(id, later)
     if (id === later) return true
   }

@@ -51,7 +51,8 @@ function anewText(path: string): string {
 export function claimTopic(path: string, topic: string): void {
   checkTopic(path, topic)
   const { text } = parseTopic(topic)
-  const [known, former] = [readTopic(nodeDisk, path), formerTopics(nodeDisk, path)]
+  const known = readTopic(nodeDisk, path)
+  const former = formerTopics(nodeDisk, path)
   if (known !== text) {
     if (known !== null) setFormerTopics(nodeDisk, path, [...former, known])
     moveInvitation(nodeDisk, path, text)
@@ -82,7 +83,8 @@ export function drillCommand(path: string): Text {
 
 /** An invitation also fits the clusters that were made from the invited one. */
 export function checkInvite(path: string, identity: IdentityRecord, topic: string): void {
-  const [{ clusterId }, invited] = [identity, parseTopic(topic).clusterId]
+  const { clusterId } = identity
+  const invited = parseTopic(topic).clusterId
   if (invited === null || clusterId === null || invited === clusterId) return
   if (
     [clusterId, copyId(clusterId)].some((id) => succeeds(id, invited)) ||

@@ -24,7 +24,8 @@ const WAY_OUT =
 
 /** `givenBytes` is the value of `--memory`. */
 export function memoryGauge(givenBytes: number | null): () => MachineMemory {
-  let [memory, dueMs] = [{ bytes: givenBytes ?? 0, swapBytes: 0 }, 0]
+  let memory = { bytes: givenBytes ?? 0, swapBytes: 0 }
+  let dueMs = 0
   return () => {
     if (givenBytes === null && performance.now() >= dueMs) {
       memory = machineMemory()
@@ -71,10 +72,8 @@ export function checkStoredData(
 /** The log keeps many spare segments, in which no record has a valid checksum. */
 function holdsEntries(path: string): boolean {
   if (!path.endsWith('.wal')) return false
-  const [head, file] = [
-    new Uint8Array(SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES),
-    openSync(path, 'r'),
-  ]
+  const head = new Uint8Array(SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES)
+  const file = openSync(path, 'r')
   try {
     readSync(file, head)
   } finally {

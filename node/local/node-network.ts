@@ -59,7 +59,8 @@ export class NodeNetwork implements Feature, Surroundings {
 
   hint({ source, nodeKey, url }: Hint): void {
     if (source !== 'lan' || nodeKey === null) return
-    const [address, before] = [bareHost(url), this.#heard.get(nodeKey)?.address]
+    const address = bareHost(url)
+    const before = this.#heard.get(nodeKey)?.address
     // A node with both IP versions is heard twice, and the advice must not alternate.
     const shown = address.includes(':') && before?.includes('.') ? before : address
     this.#heard.set(nodeKey, { address: shown, atMs: performance.now() })

@@ -30,7 +30,8 @@ export class NodePurge implements Feature {
   }
 
   tick(): void {
-    const [runtime, purge] = [this.#runtime, this.#purge]
+    const runtime = this.#runtime
+    const purge = this.#purge
     if (purge === null || this.#isNoting || !runtime.readiness().ready) return
     const self = this.#memberId()
     if (!purge.pending.includes(self)) return

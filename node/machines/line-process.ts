@@ -132,7 +132,8 @@ function openPipes(): { readonly own: Ends; readonly theirs: Ends } {
   const { O_RDONLY, O_WRONLY, O_NONBLOCK } = constants
   const folder = makePipeFolder()
   try {
-    const [input, output] = [join(folder, 'input'), join(folder, 'output')]
+    const input = join(folder, 'input')
+    const output = join(folder, 'output')
     execFileSync('mkfifo', [input, output], { env: { PATH: systemPath() } })
     // A pipe opens for writing only while it has a reader.
     const reader = openSync(input, O_RDONLY | O_NONBLOCK)

@@ -137,7 +137,8 @@ export class Program {
    * does not have this journal loaded.
    */
   follow(journal: Journal, what: string): boolean {
-    const [process, command] = [this.#process, journal.commands.at(-1)]
+    const process = this.#process
+    const command = journal.commands.at(-1)
     if (this.#loaded !== journal || process === null || command === undefined) return true
     try {
       if (Buffer.compare(ask(process, command.request).result, command.result) === 0) return true

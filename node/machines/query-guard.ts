@@ -111,7 +111,8 @@ export class QueryGuard {
    */
   #hasChanged(program: Program, journal: Journal): boolean {
     this.#program.compact(journal)
-    const [right, found] = [journal.snapshot, program.snapshot(journal)]
+    const right = journal.snapshot
+    const found = program.snapshot(journal)
     if (found.equals(right)) return false
     // Two snapshots of one state may differ, as in the order of a hash table or in a timestamp.
     const rightAgain = program.reprint(right)

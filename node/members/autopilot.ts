@@ -330,7 +330,8 @@ function rename({ input: { record, nameOf } }: Situation): Decision | null {
   if (featureLevelOf(record) < RENAMING_LEVEL) return null
   const { members } = record.configuration
   for (const member of members) {
-    const [{ memberId }, name] = [member, nameOf?.(member)]
+    const { memberId } = member
+    const name = nameOf?.(member)
     if (!name || members.some((one) => one.name === name)) continue
     return {
       changes: [{ type: 'rename', memberId, name }],

@@ -449,7 +449,8 @@ export class MemberChanges<Requester> {
   }
 
   readonly #isAlive = (member: Member): boolean => {
-    const [{ self, tracker }, peer] = [this.#parts.raft, peerIdOf(member)]
+    const { self, tracker } = this.#parts.raft
+    const peer = peerIdOf(member)
     return !this.unfit.has(peer) && (peer === self || tracker.isHeard(peer))
   }
 

@@ -62,7 +62,9 @@ export class Deduplication {
         `a command of the preview must have version ${COMMAND_VERSION}, but has ${payload[0]}`,
       )
     const kind = reader.u8()
-    const [id, sequence, firstOutstanding] = [reader.u64(), reader.u64(), reader.u64()]
+    const id = reader.u64()
+    const sequence = reader.u64()
+    const firstOutstanding = reader.u64()
     if (kind === COMMAND.keyed) return this.#keyed(reader, sequence, run)
     if (kind === COMMAND.operation) {
       if (this.#admit(id, { sequence, firstOutstanding })) run(reader.rest())
@@ -152,7 +154,9 @@ export class Deduplication {
     while (reader.remaining > 0) {
       const type = reader.u8()
       if (type === RECORD.session) {
-        const [id, floor, lastUsedMs] = [reader.u64(), reader.u64(), reader.u64()]
+        const id = reader.u64()
+        const floor = reader.u64()
+        const lastUsedMs = reader.u64()
         this.#restoring = { floor, lastUsedMs: reader.flag() ? null : lastUsedMs, ran: new Set() }
         this.#sessions.set(id, this.#restoring)
       } else if (type === RECORD.reply && this.#restoring !== null) {

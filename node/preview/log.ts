@@ -71,7 +71,9 @@ function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const isIntact = view.getUint32(CHECKED_BYTES) === crc32(bytes.subarray(0, CHECKED_BYTES))
   if (!isIntact || view.getBigUint64(0) !== MAGIC) return 'its header is damaged'
-  const [version, number, sizeBytes] = [view.getUint16(8), readU64(view, 32), readU64(view, 40)]
+  const version = view.getUint16(8)
+  const number = readU64(view, 32)
+  const sizeBytes = readU64(view, 40)
   if (version !== VERSION || number === null || sizeBytes === null) {
     return 'it was written by a different version than the other segments'
   }

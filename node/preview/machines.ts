@@ -114,7 +114,9 @@ function restoreKeys(): Restorer {
     if (type === OLD.items) {
       writer.u8(NEW.items)
       while (reader.remaining > 0) {
-        const [revision, key, value] = [reader.u64(), reader.bytes(), reader.bytes()]
+        const revision = reader.u64()
+        const key = reader.bytes()
+        const value = reader.bytes()
         const unknown = { createRevision: revision, version: 1, lease: 0, mediaType: '' }
         writeItem(writer, { key, value, revision, ...unknown })
         lastRevision = Math.max(lastRevision, revision)

@@ -631,7 +631,8 @@ export class Replica {
       due = due.filter(({ request }) => !isStaleRead(request))
     }
     if (due.length === 0) return
-    const [{ role }, { leader }] = [this.#raft, this.#comparison]
+    const { role } = this.#raft
+    const { leader } = this.#comparison
     if (leader === null) {
       for (const pending of due) this.#noLeader(pending)
       return
@@ -663,7 +664,8 @@ export class Replica {
   #passOn(writes: readonly Write[], mayWait = true): void {
     if (writes.length === 0) return
     const { leader } = this.#comparison
-    const [renewals, others]: [Pending[], Pending[]] = [[], []]
+    const renewals: Pending[] = []
+    const others: Pending[] = []
     for (const { bytes, command, requester } of writes) {
       if (requester.type === 'peer') {
         const refused = this.#leads

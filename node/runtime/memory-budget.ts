@@ -60,7 +60,8 @@ export class MemoryBudget {
 
   /** Takes in the newest reports. */
   refresh(): void {
-    const [record, reports] = [this.#parts.record(), this.#parts.reports()]
+    const record = this.#parts.record()
+    const reports = this.#parts.reports()
     this.#record = record
     if (record === null) return
     const { members, voters } = record.configuration

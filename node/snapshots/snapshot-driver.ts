@@ -303,9 +303,11 @@ export class SnapshotDriver {
    * index but the present state. Call the returned function now and then, until it returns null.
    */
   purge(): () => PurgeNeed {
-    const [replica, { logStorage }] = [this.#replica, this.#parts]
+    const replica = this.#replica
+    const { logStorage } = this.#parts
     if (replica === null) throw new Error('bug: a purge before the state is loaded')
-    const [{ log }, retired] = [replica.raft, logStorage.retire?.()]
+    const { log } = replica.raft
+    const retired = logStorage.retire?.()
     const { commitIndex } = log
     return () => {
       const left = retired?.() ?? null

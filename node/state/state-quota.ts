@@ -119,7 +119,8 @@ export class StateQuota {
     const applied = this.#parts.applied()
     const share = applied.reserveShareOf(command)
     if (share === 0) return 0
-    const [{ machineBytes }, reserveBytes] = [applied, reserveBytesOf(limitBytes)]
+    const { machineBytes } = applied
+    const reserveBytes = reserveBytesOf(limitBytes)
     if (this.#reserve.limitBytes !== limitBytes) {
       const isOutgrown = machineBytes > limitBytes + reserveBytes
       this.#reserve = { limitBytes, fromBytes: isOutgrown ? machineBytes : limitBytes }

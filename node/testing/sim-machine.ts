@@ -440,7 +440,8 @@ export class SimProcess implements EndpointOwner {
   #makeRuntime(transport: Transport, identity: Identity): Runtime {
     const { options, dice, disk, world } = this.machine
     const { hooks } = world
-    const [{ gauges }, { memoryBytes }] = [options, this.machine]
+    const { gauges } = options
+    const { memoryBytes } = this.machine
     const storage = storageIn(disk, DATA_DIRECTORY, {
       storageId: identity.record.storageId,
       segmentBytes: options.segmentBytes ?? SEGMENT_BYTES,

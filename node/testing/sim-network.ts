@@ -258,7 +258,8 @@ export class SimNetwork {
   // --- links -------------------------------------------------------------------------------------
 
   #dialLater(a: number, b: number, delayUs: number): void {
-    const [first, second] = [this.#endpoints.get(a), this.#endpoints.get(b)]
+    const first = this.#endpoints.get(a)
+    const second = this.#endpoints.get(b)
     this.#timeline.after(delayUs, () => {
       // If either machine has restarted meanwhile, its new process dials by itself.
       if (first !== undefined && this.#endpoints.get(a) !== first) return
@@ -268,7 +269,8 @@ export class SimNetwork {
   }
 
   #dial(a: number, b: number): void {
-    const [first, second] = [this.#endpoints.get(a), this.#endpoints.get(b)]
+    const first = this.#endpoints.get(a)
+    const second = this.#endpoints.get(b)
     if (first === undefined || second === undefined || this.hasLink(a, b)) return
     const { isCopy } = this.#hooks
     const isKept = isCopy?.(first.owner) || isCopy?.(second.owner)
@@ -330,7 +332,8 @@ export class SimNetwork {
   }
 
   #refusesCluster(wire: Wire, a: EndpointOwner, b: EndpointOwner): boolean {
-    const [mine, other] = [a.clusterId, b.clusterId]
+    const mine = a.clusterId
+    const other = b.clusterId
     if (mine === null || other === null || mine === other) return false
     const reason: RefusalReason = 'wrong-cluster'
     for (const [end, peer] of [

@@ -74,7 +74,8 @@ export class MemberPosts {
     const peer = this.#parts.members().find(({ memberId }) => memberId === member)
     if (peer === undefined) return Promise.reject(new Error(`there is no member ${member}`))
     this.#lastId = (this.#lastId + 1) >>> 0
-    const [line, id] = [this.#lineTo(peer), this.#lastId]
+    const line = this.#lineTo(peer)
+    const id = this.#lastId
     let leftBytes = pieces.reduce((sum, { length }) => sum + length, 0)
     let event: Event = 'post'
     for (const piece of pieces) {

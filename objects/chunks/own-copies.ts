@@ -105,7 +105,8 @@ export class OwnCopies {
     const host = this.#host
     const { self } = host.view()
     const { roomBytes = 0, lackBytes = 0 } = this.disk.space ?? {}
-    const [{ freeingBytes }, log] = [this, host.logRoom()]
+    const { freeingBytes } = this
+    const log = host.logRoom()
     const leftBytes = await host.read((catalog) => {
       const { capacity } = catalog.member(self)
       return typeof capacity === 'number'
@@ -214,7 +215,8 @@ export class OwnCopies {
   }
 
   #store(file: ChunkFile, pieces: Pieces): Promise<void> {
-    const [{ name, size, crc }, claim] = [file, file.isAppState ? 'apps' : 'files'] as const
+    const { name, size, crc } = file
+    const claim = file.isAppState ? 'apps' : 'files'
     if (size > PACKED_BYTES_MAX || this.#host.settings().featureLevel < PACKS_LEVEL)
       return this.disk.write(pathOf(file), pieces, claim)
     if (this.unlisted.has(name) || this.suspects.has(name)) this.#doubled.add(name)

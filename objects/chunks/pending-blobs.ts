@@ -63,12 +63,15 @@ export class PendingBlobs {
 
   /** A batch has twice as many spares as the one before has served, unless that was long ago. */
   #take(): PendingBlob {
-    const [host, last, spare] = [this.#host, this.#batch, this.#spares.pop()]
+    const host = this.#host
+    const last = this.#batch
+    const spare = this.#spares.pop()
     if (last !== null && spare !== undefined) {
       last.usedCount++
       return { id: spare, begun: last.begun }
     }
-    const [{ featureLevel, awayMs }, nowMs] = [host.settings(), host.nowMs()]
+    const { featureLevel, awayMs } = host.settings()
+    const nowMs = host.nowMs()
     const isBusy = last !== null && nowMs < last.endMs + (last.usedCount > 1 ? SPARE_MS : 0)
     const length =
       isBusy && featureLevel >= SPARE_BLOBS_LEVEL ? Math.min(SPARES_MAX, 2 * last.usedCount) : 0

@@ -210,7 +210,8 @@ export class Layout {
   copiesRequired(isOfApp: boolean): number {
     const majority = Math.floor(this.copiesWanted() / 2) + 1
     if (!isOfApp) return majority
-    const [safe, reachable] = [this.#copiesLikeKeys, reachableIds(this.members)]
+    const safe = this.#copiesLikeKeys
+    const reachable = reachableIds(this.members)
     const unable = reachable.filter(
       (one) =>
         this.store.full.includes(one) || !this.isSound(one) || !takesChunks(this.member(one)),

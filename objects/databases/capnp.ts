@@ -84,7 +84,8 @@ export class Struct {
   structs(): Struct[] {
     const [place, words] = this.#list(ELEMENTS.composite)
     const list = part(place.segment, place.at, WORD * (words + 1))
-    const [count, size] = [list.readUInt32LE(0) >>> 2, list.readUInt32LE(4)]
+    const count = list.readUInt32LE(0) >>> 2
+    const size = list.readUInt32LE(4)
     if (count > words) throw new RangeError(`a list of ${words} words has ${count} elements`)
     const step = WORD * ((size & 0xffff) + (size >>> 16))
     return Array.from(
@@ -102,10 +103,8 @@ export class Struct {
 
 /** workerd builds each value in place, so a far pointer leads to an ordinary one. */
 function follow(from: Place, kind: number): [Place, size: number] {
-  const [first, second] = [
-    from.segment.readUInt32LE(from.at),
-    from.segment.readUInt32LE(from.at + 4),
-  ]
+  const first = from.segment.readUInt32LE(from.at)
+  const second = from.segment.readUInt32LE(from.at + 4)
   const place = (first & 7) === KINDS.far ? placeIn(from.segments, second, first >>> 3) : from
   const low = place.segment.readInt32LE(place.at)
   if ((low & 3) !== kind)

@@ -46,7 +46,8 @@ export class EmptyDatabases {
   }
 
   async sweep(after: string): Promise<FileRequests['sweep'][1]> {
-    const [store, bucket] = [this.#store, this.#bucket]
+    const store = this.#store
+    const bucket = this.#bucket
     if (store.host.settings().featureLevel < WHOLE_FOLDER_LEVEL) return null
     const page = { bucket, prefix: DATABASES_PREFIX, delimiter: '', after, limit: PAGE_FILES }
     const { entries, next } = await store.list(this.#caller, page)
@@ -63,7 +64,8 @@ export class EmptyDatabases {
 
   /** Returns `owned` if the object is empty, but its owner may still write. */
   async #deleteIfEmpty(folder: string): Promise<'owned' | undefined> {
-    const [store, bucket] = [this.#store, this.#bucket]
+    const store = this.#store
+    const bucket = this.#bucket
     const page = { bucket, prefix: folder, delimiter: '', after: '', limit: BATCH_MAX }
     const listed = await store.host.read((catalog) => listObjects(catalog, page))
     // Whatever is read from here on has the listed version, or else the delete is refused.

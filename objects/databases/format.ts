@@ -114,10 +114,8 @@ export function pagesFrameOf(session: number, frame: PagesFrame): Buffer {
 
 function frameOf(frame: Struct): Frame {
   const field = (at: number): number => frame.data.readUInt32LE(at)
-  const [type, head] = [
-    frame.data.readUInt16LE(12),
-    { first: field(4), last: field(4), lane: field(8) },
-  ]
+  const type = frame.data.readUInt16LE(12)
+  const head = { first: field(4), last: field(4), lane: field(8) }
   switch (type) {
     case FRAME_TYPES.create:
       return { ...head, type: 'create', name: frame.struct().text() }

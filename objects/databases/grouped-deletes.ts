@@ -44,7 +44,8 @@ export class GroupedDeletes {
   }
 
   #begin(caller: Caller, bucket: string): Group {
-    const [objects, callers]: [Deleted[], Caller[]] = [[], []]
+    const objects: Deleted[] = []
+    const callers: Caller[] = []
     const all = { ...caller, hasGivenUp: () => callers.some((one) => one.hasGivenUp?.()) }
     const outcomes = this.#store.host
       .sleep(GATHER_MS)

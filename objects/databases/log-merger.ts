@@ -97,7 +97,8 @@ export class LogMerger {
 
   /** Notes an object that workerd has stored. It resolves after any merge, and never rejects. */
   async stored(caller: Caller, path: ObjectPath): Promise<void> {
-    const [{ host }, file] = [this.#store, databaseFileOf(path.key)]
+    const { host } = this.#store
+    const file = databaseFileOf(path.key)
     if (file === null || host.settings().featureLevel < ABSORBING_LEVEL) return this.#merging
     const id = `${path.bucket}/${file.folder}${file.session}`
     let log = this.#logs.get(id) ?? { count: 0, after: '' }
@@ -125,7 +126,8 @@ export class LogMerger {
     const prefix = newest.slice(0, newest.lastIndexOf('/') + 1)
     const page = { bucket, prefix, delimiter: '', after: log.after, limit: 4 * BATCHES_MAX }
     const { entries } = await this.#store.host.read((catalog) => listObjects(catalog, page))
-    let [run, previous] = [new Run(), log.after]
+    let run = new Run()
+    let previous = log.after
     for (const { key, version, size } of entries.filter((one) => one.key < newest)) {
       const frames = size > SMALL_BYTES_MAX ? [] : await this.#pagesIn(caller, { bucket, key })
       if (!run.takes(frames)) {

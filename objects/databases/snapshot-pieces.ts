@@ -74,20 +74,25 @@ export class SnapshotUpload {
       store,
       (layout, { length }) => length >= layout.copiesRequired(true),
     )
-    const [{ bucket }, key] = [request, `${SNAPSHOT_FOLDER.exec(request.key)}`]
+    const { bucket } = request
+    const key = `${SNAPSHOT_FOLDER.exec(request.key)}`
     this.#path = { bucket, key, upload: digestOf(`${bucket}/${key}`).slice(0, ID_DIGITS) }
   }
 
   /** If a shared blob is deleted meanwhile, this fails with 503, and workerd tries again. */
   async put(compressed: Bytes): Promise<Content> {
-    const [store, caller, path] = [this.#store, this.#caller, this.#path]
+    const store = this.#store
+    const caller = this.#caller
+    const path = this.#path
     const { attributes } = this.#request
     const summary = { createdMs: store.timestamp(), activeMs: store.timestamp() }
     await store.change(caller, { type: 'createUpload', ...path, summary, attributes })
     // A previous snapshot that cannot be read only makes this one slower.
     const previous = await this.#previousPieces().catch(() => [])
-    const [written, open] = [[] as Promise<Piece>[], new Set<Promise<Piece>>()]
-    let [crc, length] = [0, 0]
+    const written = [] as Promise<Piece>[]
+    const open = new Set<Promise<Piece>>()
+    let crc = 0
+    let length = 0
     for await (const bytes of piecesOf(compressed)) {
       crc = crc32(bytes, crc)
       length += bytes.length
@@ -118,7 +123,8 @@ export class SnapshotUpload {
   }
 
   async #pieceOf(bytes: Buffer, number: number, previous: Piece | undefined): Promise<Piece> {
-    const [{ host }, digest] = [this.#store, digestOf(bytes)]
+    const { host } = this.#store
+    const digest = digestOf(bytes)
     const part = await host.read((catalog) => catalog.part(this.#path.upload, number))
     for (const known of [previous, part && { ...part, digest: part.etag }])
       if (known?.digest === digest && (await this.#isDurable(known))) return known
@@ -134,7 +140,8 @@ export class SnapshotUpload {
   }
 
   #write(bytes: Buffer, number: number, digest: string): Promise<Piece> {
-    const [store, part] = [this.#store, { ...this.#path, number }]
+    const store = this.#store
+    const part = { ...this.#path, number }
     // A piece also serves the next attempt, so it is stored even if workerd has given this one up.
     const caller = { ...this.#caller, hasGivenUp: undefined }
     const content = { size: bytes.length, etag: digest, modifiedMs: store.timestamp() }
@@ -151,7 +158,9 @@ export class SnapshotUpload {
 
   /** workerd names its snapshots so that the newest is listed first. */
   async #previousPieces(): Promise<Piece[]> {
-    const [store, caller, { bucket, key: prefix }] = [this.#store, this.#caller, this.#path]
+    const store = this.#store
+    const caller = this.#caller
+    const { bucket, key: prefix } = this.#path
     const { entries } = await store.read(caller, 'read', this.#path, (catalog) =>
       listObjects(catalog, { bucket, prefix, delimiter: '', after: '', limit: 1 }),
     )

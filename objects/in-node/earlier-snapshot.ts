@@ -59,7 +59,8 @@ async function converted(
   file: AsyncIterable<Uint8Array>,
   level: number,
 ): Promise<Source> {
-  const [reading, parts] = [new SnapshotReading(size), file[Symbol.asyncIterator]()]
+  const reading = new SnapshotReading(size)
+  const parts = file[Symbol.asyncIterator]()
   const waiting: Uint8Array[] = []
   const readMore = async (): Promise<void> => {
     const { value, done } = await parts.next()
@@ -84,9 +85,11 @@ async function converted(
 
 async function stored(directory: string, source: Source, signal: AbortSignal): Promise<Backup> {
   const { clusterId, index, term, spans } = source
-  const [file, hash] = [await openNameless(directory), createHash('sha256')]
+  const file = await openNameless(directory)
+  const hash = createHash('sha256')
   const close = (): void => void file.close().catch(() => {})
-  let [batch, sizeBytes] = [new ByteWriter(), 0]
+  let batch = new ByteWriter()
+  let sizeBytes = 0
   const flush = async (): Promise<void> => {
     signal.throwIfAborted()
     hash.update(batch.since(0))

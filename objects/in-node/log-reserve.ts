@@ -49,7 +49,8 @@ export class LogReserve {
 
   /** It follows the state between two samples. */
   get room(): LogRoom {
-    const [disk, isShared] = [this.#sample?.disk, this.#isShared]
+    const disk = this.#sample?.disk
+    const isShared = this.#isShared
     if (disk === undefined || !(disk.blocks > 0)) return { lackBytes: 0, isShared }
     const marginBytes = Math.min(CRAMPED_MARGIN_BYTES_MAX, 2 * spareBytesOf(disk))
     return {

@@ -97,7 +97,8 @@ export class MarkedDisk implements ChunkDisk {
 
   /** Marks a folder that lacks this node's marker, or throws why an operator must decide. */
   async #adopt(expected: string | null): Promise<void> {
-    const [known, names] = [this.#notes.disk, await this.#names()]
+    const known = this.#notes.disk
+    const names = await this.#names()
     const wasElsewhere = known?.isApart === true && known.path !== this.path
     if (this.#isDefault && !wasElsewhere) {
       // The folder was copied here for a restore, or was deleted. A mount point would still exist.
@@ -133,7 +134,8 @@ export class MarkedDisk implements ChunkDisk {
   }
 
   async #remember(id: string): Promise<void> {
-    const [own, parent] = [await lstat(this.path), await stat(dirname(this.path))]
+    const own = await lstat(this.path)
+    const parent = await stat(dirname(this.path))
     const isApart = !this.#isDefault || own.isSymbolicLink() || own.dev !== parent.dev
     const disk = { id, path: this.path, isApart }
     if (JSON.stringify(disk) !== JSON.stringify(this.#notes.disk)) this.#notes.disk = disk

@@ -135,7 +135,8 @@ export class NodeHost implements Host {
   async catchUpDurably(): Promise<void> {
     await this.catchUp()
     const log = this.#parts.runtime.replica?.raft.log
-    const [index, endMs] = [log?.appliedIndex ?? 0, this.nowMs() + LIMITS.requestTimeoutMs]
+    const index = log?.appliedIndex ?? 0
+    const endMs = this.nowMs() + LIMITS.requestTimeoutMs
     while ((log?.stableIndex ?? -1) < index) {
       if (this.nowMs() > endMs)
         throw clusterError(errorBody('timeout', 'the log was not synced in time'))

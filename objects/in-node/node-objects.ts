@@ -195,7 +195,8 @@ export class NodeObjects implements Feature {
     this.#hasComparedFlags = true
     const { self } = this.#host.view()
     for (const flag of ['zone', 'capacity'] as const) {
-      const [given, known] = [this.#parts.options[flag], this.#catalog?.member(self)[flag]]
+      const given = this.#parts.options[flag]
+      const known = this.#catalog?.member(self)[flag]
       if (given === null || known === undefined || given === known) continue
       const [mine, theirs] = [given, known].map((one) => (one === '' ? 'none' : one))
       const text = advice`--${flag} ${mine} is ignored: the cluster has it at ${theirs}; change it with: ${onCluster(`layout set ${self} --${flag} ${mine}`)}`
@@ -208,7 +209,8 @@ export class NodeObjects implements Feature {
   }
 
   status(sight: Sight): Pick<NodeStatus, 'objects' | 'zones' | 'points' | 's3Url'> {
-    const [catalog, s3Url] = [this.#catalog, this.#url()]
+    const catalog = this.#catalog
+    const s3Url = this.#url()
     const upkeep = { repair: this.#progress.status, isListing: this.#store.copies.own.isListing }
     return {
       ...(catalog && healthOf(this.#host, catalog, sight, upkeep)),

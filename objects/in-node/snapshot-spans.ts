@@ -53,7 +53,8 @@ function* recordHeads(piece: Uint8Array, mayHaveItems: boolean): Generator<[numb
   // The metadata has no kind: its second byte opens its JSON.
   if (piece[1] !== WHOLE && piece[1] !== FIRST) return
   for (const reader = new ByteReader(piece, TYPE_BYTES); reader.remaining > 0; ) {
-    const [start, length] = [reader.at, reader.u32()]
+    const start = reader.at
+    const length = reader.u32()
     if (mayHaveItems && hasItems(piece[reader.at])) yield [start, start + LENGTH_BYTES + 1]
     else if (length >= LARGE_RECORD_BYTES) yield [start, start + LENGTH_BYTES]
     reader.skip(Math.min(length, reader.remaining))

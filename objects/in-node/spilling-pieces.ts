@@ -58,7 +58,8 @@ export class SpillingPieces {
   }
 
   async #writeRest(directory: string): Promise<void> {
-    const [file, sizes] = [await openNameless(directory), [] as number[]]
+    const file = await openNameless(directory)
+    const sizes = [] as number[]
     this.#spilled = { file, sizes, offset: 0 }
     let batch = new ByteWriter()
     for (let next = this.#pieces.next(); !next.done; next = this.#pieces.next()) {
@@ -86,7 +87,8 @@ export async function openNameless(directory: string): Promise<NamelessFile> {
   const path = join(directory, `state-${randomUUID()}.tmp`)
   const file = await open(path, 'wx+', 0o600)
   const writer = writerOf(file.fd, path)
-  let [size, appended] = [0, Promise.resolve()]
+  let size = 0
+  let appended = Promise.resolve()
   let closed: Promise<void> | undefined
   // Another file may get the descriptor's number, so no write may outlast it or follow its end.
   const close = (): Promise<void> => {

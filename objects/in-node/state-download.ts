@@ -36,7 +36,8 @@ export function withStateDownloads(
   openFiles: OpenFiles | undefined,
 ): OpenFiles {
   return (role, user) => {
-    const [files, download] = [openFiles?.(role, user), new StateDownload(parts)]
+    const files = openFiles?.(role, user)
+    const download = new StateDownload(parts)
     const requireAdmin = (): void => {
       if (user === undefined ? role() === 'admin' : user.rank === 'root') return
       throw new ObjectError(

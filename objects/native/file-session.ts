@@ -167,7 +167,8 @@ export class FileSession {
           withAttributes: request.withMetadata === true,
         })
         const files = await store.host.read((catalog) => {
-          const [{ bucket }, settings] = [request, catalog.bucket(request.bucket)]
+          const { bucket } = request
+          const settings = catalog.bucket(request.bucket)
           return entries.map((one) => ({
             ...infoOf(one.key, one),
             ...(request.listsVersions && { version: one.version }),
@@ -308,7 +309,8 @@ async function removeFiles(
 }
 
 function grantsIn(bucket: string, caller: Caller): BucketInfo['grants'] {
-  const [root, { read, write }] = [`${bucket}/`, caller.rights()]
+  const root = `${bucket}/`
+  const { read, write } = caller.rights()
   const within = (paths: readonly string[]): string[] =>
     [...new Set(paths)]
       .filter((path) => path.startsWith(root) || root.startsWith(path))

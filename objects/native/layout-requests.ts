@@ -27,7 +27,8 @@ export async function planLayout(
   { settings, after }: FileRequests['planLayout'][0],
 ): Promise<FileRequests['planLayout'][1]> {
   const [before, layout] = await layoutsOf(host, memberIds, settings)
-  let [movingBytes, next]: [number, string | null] = [0, after]
+  let movingBytes: number = 0
+  let next: string | null = after
   for (
     const endMs = host.nowMs() + PAGE_MS_MAX;
     next !== null && host.nowMs() < endMs;
@@ -89,7 +90,8 @@ async function layoutsOf(
       ? { ...store, isWeighted: true, full: store.full.filter((one) => !grows(one)) }
       : store,
   )
-  const [left, wanted] = [after.keepers.length, after.copiesWanted()]
+  const left = after.keepers.length
+  const wanted = after.copiesWanted()
   if (isDraining && left < wanted)
     throw unsafe(
       `a drain needs ${wanted} other members for the copies of each chunk, but would leave ${left}; let another machine join first`,

@@ -105,13 +105,16 @@ export class Salvage {
   }
 
   async #look(): Promise<Situation> {
-    const [{ host }, bucket, unit] = [this.#store, this.#bucket, this.#unit]
+    const { host } = this.#store
+    const bucket = this.#bucket
+    const unit = this.#unit
     await host.catchUp()
     return host.read((catalog) => {
       const layout = layoutOf(catalog, host)
       const store = layout.store.id
       const files = this.#isDatabase ? newestFiles(catalog, bucket, unit) : []
-      const [newest, kept] = [new Map<string, Stored>(), new Map<string, Stored>()]
+      const newest = new Map<string, Stored>()
+      const kept = new Map<string, Stored>()
       for (const key of this.#isDatabase ? files.map((one) => one.key) : [unit]) {
         const object = catalog.object(bucket, key)
         if (object === null) continue
@@ -165,7 +168,9 @@ export class Salvage {
     }
     const count = await readable([...newest.values()])
     if (count === newest.size) return 'complete'
-    const [start, last, position] = [files.slice(0, count), files[count - 1], fallback?.position]
+    const start = files.slice(0, count)
+    const last = files[count - 1]
+    const position = fallback?.position
     const isNewer = fallback !== null && !(last && position && !isBefore(last, position))
     if (!isNewer || (await readable([...kept.values()])) < kept.size)
       return last === undefined ? null : planOf(new Map(), start)
@@ -191,7 +196,8 @@ export class Salvage {
     key: string,
     { object, chunks }: Stored,
   ): Promise<void> {
-    const [store, { attributes, inline, isInline }] = [this.#store, object]
+    const store = this.#store
+    const { attributes, inline, isInline } = object
     const version = newest.get(key)?.object.version ?? all.find((one) => one.key === key)?.version
     if (version === object.version) return
     async function* bytes(): AsyncGenerator<Uint8Array> {
@@ -213,7 +219,8 @@ export class Salvage {
 
   /** Writes a record without an owner, by which the next takeover reads the session `from`. */
   async #reopen(from: number, lastSession: number): Promise<void> {
-    const [store, caller] = [this.#store, this.#caller]
+    const store = this.#store
+    const caller = this.#caller
     const path = { bucket: this.#bucket, key: this.#unit + OWNER_FILE }
     for (let attempt = 1; ; attempt++) {
       const { object, read, close } = await store.open(caller, path)
@@ -222,7 +229,8 @@ export class Salvage {
         .finally(close)
       const epoch = Math.max(Number(record?.epoch) || 0, lastSession, from) + 1
       const bytes = encodeJson({ node: '', epoch, from })
-      const [{ attributes, version }, size] = [object, bytes.length]
+      const { attributes, version } = object
+      const size = bytes.length
       try {
         const payload = { size, bytes: [bytes], digest: () => ({ size, etag: hash('md5', bytes) }) }
         return void (await store.put(

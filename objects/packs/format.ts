@@ -53,7 +53,8 @@ export function zeroBlocks(count: number): Uint8Array[] {
 }
 
 export function encodeRecord(pack: string, block: number, chunk: PackedChunk): Uint8Array[] {
-  const [header, size] = [Buffer.allocUnsafe(HEADER_BYTES), chunk.size]
+  const header = Buffer.allocUnsafe(HEADER_BYTES)
+  const size = chunk.size
   writeEntry(header, CHECKED_AT, { name: chunk.name, block, size })
   header.writeUInt32BE(chunk.crc, HEADER_BYTES - 4)
   const padding = ZEROS.subarray(0, blockCountOf(size) * BLOCK_BYTES - HEADER_BYTES - size)

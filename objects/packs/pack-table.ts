@@ -14,7 +14,10 @@ import {
 } from './format.ts'
 
 /** A row has three words of the blob's id, and then these. The row of a deleted record is zeros. */
-const [NUMBER_AND_BLOCK, SIZE, NEXT, ROW_WORDS] = [3, 4, 5, 6]
+const NUMBER_AND_BLOCK = 3
+const SIZE = 4
+const NEXT = 5
+const ROW_WORDS = 6
 /**
  * A *link* names a row: its pack's slot, and below that this many bits. The link 0 ends a chain.
  */
@@ -125,7 +128,8 @@ export class PackTable {
       ]
       const [words, linkAt] = this.#linkTo(name)
       if (words[linkAt] !== 0) return entries.subarray(at)
-      const [block, size] = [entries.readUInt16BE(at + 14), entries.readUInt32BE(at + 16)]
+      const block = entries.readUInt16BE(at + 14)
+      const size = entries.readUInt32BE(at + 16)
       this.#addRow(pack, name, block, size)
       pack.blocks = Math.max(pack.blocks, block + blockCountOf(size))
     }
@@ -157,7 +161,8 @@ export class PackTable {
     const [words, linkAt] = this.#linkTo(wordsOf(name))
     const link = words[linkAt] as number
     if (link === 0) return null
-    const [pack, at] = [this.#packOf(link), rowAt(link)]
+    const pack = this.#packOf(link)
+    const at = rowAt(link)
     const place = placeAt(pack, at, name)
     words[linkAt] = pack.rows[at + NEXT] as number
     pack.rows.fill(0, at, at + ROW_WORDS)
@@ -174,7 +179,8 @@ export class PackTable {
 
   /** Returns the names that begin with these two digits. */
   namesIn(shard: string): string[] {
-    const [first, names] = [Number.parseInt(shard, 16) * SHARD_CHAINS, [] as string[]]
+    const first = Number.parseInt(shard, 16) * SHARD_CHAINS
+    const names = [] as string[]
     for (let link of this.#chains.subarray(first, first + SHARD_CHAINS)) {
       for (; link !== 0; link = this.#packOf(link).rows[rowAt(link) + NEXT] as number)
         names.push(nameAt(this.#packOf(link), rowAt(link)))

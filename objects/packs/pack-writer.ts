@@ -125,7 +125,8 @@ export class PackWriter {
   }
 
   async #write({ records, blocks }: Batch, claim: RoomClaim): Promise<void> {
-    const [{ table }, open] = [this.reader, this.#open]
+    const { table } = this.reader
+    const open = this.#open
     const fits =
       open !== null &&
       open.blocks + blocks <= BLOCKS_MAX &&

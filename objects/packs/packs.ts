@@ -64,7 +64,8 @@ export class Packs {
       const searched = this.#searched()
       await (isImpatient ? Promise.race([searched, this.#host.sleep(PATIENCE_MS)]) : searched)
     }
-    const [host, load] = [this.#host, this.#current]
+    const host = this.#host
+    const load = this.#current
     if (isImpatient && load.writer === undefined) {
       const leftMs = Math.max(0, load.startMs + PATIENCE_MS - host.nowMs())
       if (!(await Promise.race([load.ended, host.sleep(leftMs)]))) throw new Error(SLOW_DISK)
@@ -74,7 +75,8 @@ export class Packs {
 
   /** A disk that is mounted late and read-only stays failed, so no full pass finds its packs. */
   #searched(): Promise<void> {
-    const [load, nowMs] = [this.#load, this.#host.nowMs()]
+    const load = this.#load
+    const nowMs = this.#host.nowMs()
     const search = async (): Promise<void> => {
       if ((await load?.writer?.reader.hasUnknownPacks()) && this.#load === load)
         this.#loadAgain().ended.catch(() => {})
@@ -86,12 +88,15 @@ export class Packs {
 
   /** A failed disk is still read, by the table from before. */
   get #current(): Load {
-    const [load, { fault, generation }] = [this.#load, this.#disk]
+    const load = this.#load
+    const { fault, generation } = this.#disk
     return load && (fault !== null || load.generation === generation) ? load : this.#loadAgain()
   }
 
   #loadAgain(): Load {
-    const [host, disk, before] = [this.#host, this.#disk, this.#load]
+    const host = this.#host
+    const disk = this.#disk
+    const before = this.#load
     const read = async (): Promise<PackWriter> => {
       await (await before?.ended.catch(() => null))?.stop()
       const reader = new PackReader(disk, this.#store)

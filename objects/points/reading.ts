@@ -39,7 +39,8 @@ export class ChunkReader {
   }
 
   async read(name: string): Promise<Uint8Array> {
-    const [store, blob] = [this.#store, blobOf(name)]
+    const store = this.#store
+    const blob = blobOf(name)
     const stored = await this.#stored(blob)
     if (stored?.snapshotBytes === undefined) return fetchChunk(store, name)
     const chunks = chunksOfExtent({ blob, size: stored.snapshotBytes })
@@ -102,7 +103,8 @@ export function findChunk(
   name: string,
 ): Promise<{ layout: Layout; file: Chunk & { store: string } }> {
   return host.read((catalog) => {
-    const [chunk, layout] = [catalog.chunk(name), layoutOf(catalog, host)]
+    const chunk = catalog.chunk(name)
+    const layout = layoutOf(catalog, host)
     if (chunk === null) throw pointGone()
     return { layout, file: { ...chunk, store: layout.store.id } }
   })

@@ -112,10 +112,8 @@ export class PointSession {
         return this.#reviveAll(request, new ByteReader(body))
       case 'lostChunks':
         return host.read((catalog) => {
-          const [layout, page] = [
-            layoutOf(catalog, host),
-            catalog.chunks('', request.after, PAGE_CHUNKS),
-          ]
+          const layout = layoutOf(catalog, host)
+          const page = catalog.chunks('', request.after, PAGE_CHUNKS)
           const isLost = ({ name, holders }: Chunk): boolean =>
             !holders.some((one) => layout.isSound(one)) && !catalog.has(KEYS.garbage(blobOf(name)))
           return {

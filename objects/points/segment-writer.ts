@@ -61,7 +61,8 @@ export class SegmentWriter {
 
   /** It runs once at the end, because each entry costs every member a flush. */
   async #share(ids: string[]): Promise<void> {
-    const [{ host }, point] = [this.#store, this.#point]
+    const { host } = this.#store
+    const point = this.#point
     while (ids.length > 0) {
       const blobs = ids.splice(0, BATCH_MAX)
       if ((await propose(host, { type: 'shareSegments', point, blobs })) === 'done') continue
@@ -80,7 +81,8 @@ export class SegmentWriter {
    * Placement goes by the first eight digits, so two of those stay random.
    */
   async #add(content: Uint8Array): Promise<string> {
-    const [{ host, transfers }, point] = [this.#store, this.#point]
+    const { host, transfers } = this.#store
+    const point = this.#point
     const id = `000${point.slice(-3)}${host.randomId().slice(6)}`
     await transfers.write(id, [content], ({ blob }) =>
       changePoint(host, { type: 'storeSegment', point, blob, size: content.length }),

@@ -24,13 +24,15 @@ export async function authenticate(
   keys: Keys,
   head: RequestHead,
 ): Promise<{ caller: Caller; verifier: Verifier | null }> {
-  const [nowMs, v2Key] = [keys.store.host.wallClockMs(), head.query.get('AWSAccessKeyId')]
+  const nowMs = keys.store.host.wallClockMs()
+  const v2Key = head.query.get('AWSAccessKeyId')
   if (
     v2Key !== undefined &&
     !head.headers.has('authorization') &&
     !head.query.has('X-Amz-Signature')
   ) {
-    const [texts, signature = ''] = [signedTextsOf(head, nowMs), head.query.get('Signature')]
+    const texts = signedTextsOf(head, nowMs)
+    const signature = head.query.get('Signature') ?? ''
     const { caller } = await keyThatSigned(keys, v2Key, (secret) =>
       texts.some((one) => matchesV2(secret, one, signature)),
     )
@@ -59,7 +61,8 @@ export async function signerOf(keys: Keys, fields: ReadonlyMap<string, string>):
       name === 'policy' ? 'AccessDenied' : 'InvalidArgument',
     )
   }
-  const [policy, isV4] = [field('policy'), fields.has('x-amz-credential')]
+  const policy = field('policy')
+  const isV4 = fields.has('x-amz-credential')
   const [accessKey, scope] = isV4
     ? splitAt(field('x-amz-credential'), '/')
     : [field('awsaccesskeyid'), '']

@@ -24,7 +24,9 @@ export async function* decodeAwsChunked(
   trailers: Map<string, string>,
 ): AsyncGenerator<Uint8Array> {
   let state: 'size' | 'data' | 'data end' | 'trailers' = 'size'
-  let [text, signature, left] = ['', '', 0]
+  let text = ''
+  let signature = ''
+  let left = 0
   let digest = verifier && createHash('sha256')
   const endChunk = (): void => {
     if (digest !== null) verifier?.requireNext('PAYLOAD', digest.digest('hex'), signature)

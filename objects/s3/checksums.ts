@@ -174,7 +174,8 @@ export async function combineChecksums(
 function crcShifter(polynomial: bigint, bits: number): (crc: bigint, size: number) => bigint {
   const one = 1n << BigInt(bits - 1)
   const times = (a: bigint, b: bigint): bigint => {
-    let [product, term] = [0n, b]
+    let product = 0n
+    let term = b
     for (let bit = one; bit > 0n; bit >>= 1n) {
       if (a & bit) product ^= term
       term = (term >> 1n) ^ (term & 1n ? polynomial : 0n)

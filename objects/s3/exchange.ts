@@ -145,7 +145,8 @@ export class S3Exchange {
   }
 
   #drained(): Promise<void> {
-    const [response, { socket }] = [this.#response, this.request]
+    const response = this.#response
+    const { socket } = this.request
     return new Promise((resolve) => {
       const done = (): void => {
         clearTimeout(timer)

@@ -58,7 +58,10 @@ async function* parse(
   form: { fields: Map<string, string>; fileName: string },
 ): AsyncGenerator<Uint8Array> {
   const ready: Uint8Array[] = []
-  let [problem, otherBytes, hasBegun, hasEnded] = ['', 0, false, false]
+  let problem = ''
+  let otherBytes = 0
+  let hasBegun = false
+  let hasEnded = false
   const fail = (text: string) => (): void => {
     problem ||= text
   }

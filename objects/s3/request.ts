@@ -60,7 +60,8 @@ export function parseHead(
 ): RequestHead {
   const headers = new Map<string, string>()
   for (let at = 0; at < rawHeaders.length; at += 2) {
-    const [name, value] = [(rawHeaders[at] as string).toLowerCase(), rawHeaders[at + 1] as string]
+    const name = (rawHeaders[at] as string).toLowerCase()
+    const value = rawHeaders[at + 1] as string
     headers.set(name, headers.has(name) ? `${headers.get(name)},${value}` : value)
   }
   const [rawPath, rawQuery] = splitAt(url.replace(/^https?:\/\/[^/]*/i, ''), '?')

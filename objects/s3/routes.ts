@@ -106,7 +106,8 @@ export const ROUTES: Readonly<Record<string, Operation>> = {
 }
 
 export function operationOf(head: RequestHead): Operation {
-  const [{ method, bucket, key, query }, selectors] = [head, selectorsOf(head)]
+  const { method, bucket, key, query } = head
+  const selectors = selectorsOf(head)
   const route = `${method} /${bucket && 'bucket'}${key && '/key'}${selectors.length > 0 ? `?${selectors.join('&')}` : ''}`
   const operation = ROUTES[route]
   requireNullVersion(query.get('versionId'))

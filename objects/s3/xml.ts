@@ -76,7 +76,8 @@ export class Element {
   }
 
   static *#parsing(bytes: Uint8Array, root: string): Sliced<Element> {
-    const [parser, document] = [new SaxesParser(), new Element('')]
+    const parser = new SaxesParser()
+    const document = new Element('')
     const decoder = new TextDecoder('utf-8', { fatal: true })
     const open = [document]
     let nodes = 0

@@ -44,7 +44,8 @@ export async function* cutSegments(
   before: readonly Known[] = [],
 ): AsyncGenerator<CutSegment[]> {
   const cutter = new Cutter(cutting, before)
-  let [batch, bytes] = [[] as CutSegment[], 0]
+  let batch = [] as CutSegment[]
+  let bytes = 0
   for await (const span of spans) {
     for (const segment of cutter.add(span)) {
       batch.push(segment)
@@ -127,7 +128,8 @@ class Cutter {
   }
 
   #cut(): CutSegment {
-    const [content, framing] = [this.#content.slice(0, this.#length), this.#framing.finish()]
+    const content = this.#content.slice(0, this.#length)
+    const framing = this.#framing.finish()
     this.#framing = new ByteWriter()
     this.#length = 0
     this.#rolling = 0
@@ -136,8 +138,11 @@ class Cutter {
 
   /** Rolls the hash over new bytes. After the first unit, one position in a unit is a boundary. */
   #findBoundary(start: number, end: number): number | null {
-    const [bytes, entering, leaving] = [this.#content, this.#entering, this.#leaving]
-    const [unit, window] = [this.#unit, this.#window]
+    const bytes = this.#content
+    const entering = this.#entering
+    const leaving = this.#leaving
+    const unit = this.#unit
+    const window = this.#window
     const threshold = Math.floor(2 ** 32 / unit)
     let rolling = this.#rolling
     for (let at = Math.max(start, unit - window); at < end; at++) {

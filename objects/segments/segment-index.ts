@@ -37,7 +37,8 @@ export function decodeIndex(bytes: Uint8Array): SegmentIndex {
   const cutting = { unit: reader.u32(), seed: toHex(reader.raw(ID_DIGITS / 2)) }
   const segments: Segment[] = []
   while (reader.remaining > 0) {
-    const [id, hash] = [toHex(reader.raw(ID_DIGITS / 2)), toHex(reader.raw(HASH_BYTES))]
+    const id = toHex(reader.raw(ID_DIGITS / 2))
+    const hash = toHex(reader.raw(HASH_BYTES))
     segments.push({ id, hash, size: reader.u32(), framing: reader.bytes() })
   }
   return { cutting, segments }
@@ -49,7 +50,8 @@ export function writeFraming(writer: ByteWriter, offset: number, bytes: Uint8Arr
 
 /** Returns the segment's part of the snapshot. Padding after the content is ignored. */
 export function framed(segment: Segment, content: Uint8Array): Uint8Array {
-  const [reader, writer] = [new ByteReader(content), new ByteWriter(framedSize([segment]))]
+  const reader = new ByteReader(content)
+  const writer = new ByteWriter(framedSize([segment]))
   for (const [offset, bytes] of insertsOf(segment))
     writer.raw(reader.raw(offset - reader.at)).raw(bytes)
   return writer.raw(reader.raw(segment.size - reader.at)).finish()

@@ -47,7 +47,8 @@ export class Compactor {
 
   /** Calls must not overlap. */
   async run({ id }: Pick<StoreRecord, 'id'>): Promise<void> {
-    const [host, own] = [this.#host, this.#own]
+    const host = this.#host
+    const own = this.#own
     if (own.disk.space === null || own.disk.fault !== null) return
     const writer = await own.packsOf(id).loaded()
     const { table } = writer.reader
@@ -84,7 +85,8 @@ export class Compactor {
   }
 
   #isDue(writer: PackWriter, pack: Pack): boolean {
-    const [{ deletedMs, retryMs }, nowMs] = [this.#progressOf(pack), this.#host.nowMs()]
+    const { deletedMs, retryMs } = this.#progressOf(pack)
+    const nowMs = this.#host.nowMs()
     if (pack.isDoubted || nowMs < retryMs) return false
     const pace = this.#isShort ? 'short' : nowMs < deletedMs + QUIET_MS ? 'busy' : 'quiet'
     // The index of a closed pack counts as free, so that tiny packs are merged.
@@ -93,7 +95,8 @@ export class Compactor {
   }
 
   #progressOf(pack: Pack): Progress {
-    const [{ liveBlocks }, nowMs] = [pack, this.#host.nowMs()]
+    const { liveBlocks } = pack
+    const nowMs = this.#host.nowMs()
     const known = this.#progress.get(pack) ?? {
       liveBlocks,
       deletedMs: nowMs,
@@ -108,7 +111,8 @@ export class Compactor {
 
   /** A pack that fails holds up no other. */
   async #attempt(pack: Pack, work: () => Promise<void>): Promise<void> {
-    const [host, progress] = [this.#host, this.#progressOf(pack)]
+    const host = this.#host
+    const progress = this.#progressOf(pack)
     if (host.nowMs() < progress.retryMs) return
     await host.sleep(0)
     await work().catch((error: NodeJS.ErrnoException) => {
@@ -124,7 +128,9 @@ export class Compactor {
   /** Moves the last records of the pack, and cuts them off. */
   async #step(writer: PackWriter, pack: Pack): Promise<void> {
     await writer.close(pack)
-    const [{ reader }, { places }, progress] = [writer, pack, this.#progressOf(pack)]
+    const { reader } = writer
+    const { places } = pack
+    const progress = this.#progressOf(pack)
     const last = places.at(-1)
     if (last === undefined) return writer.settle(pack)
     // A nearly full disk may still have room for one record.

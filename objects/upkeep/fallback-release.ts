@@ -12,7 +12,8 @@ const PAUSE_MS_PER_UNIT = 1
 export async function releaseFallbacks(host: Host): Promise<void> {
   for (let last: Fallback | undefined; host.view().isLeader; ) {
     const [page, needless] = await host.read((catalog) => {
-      const [page, layout] = [[] as Fallback[], layoutOf(catalog, host)]
+      const page = [] as Fallback[]
+      const layout = layoutOf(catalog, host)
       for (const one of fallbacksAfter(catalog, last)) if (page.push(one) === PAGE_UNITS) break
       return [page, page.filter((one) => isNeedless(catalog, layout, one))] as const
     })

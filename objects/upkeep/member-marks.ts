@@ -104,7 +104,8 @@ export class MemberMarks {
 
   async #isFull(layout: Layout): Promise<boolean> {
     const { self, store } = layout
-    const [{ capacity }, { space }] = [layout.member(self), this.#own.disk]
+    const { capacity } = layout.member(self)
+    const { space } = this.#own.disk
     const wasFull = store.full.includes(self)
     if (!takesChunks(layout.member(self))) return false
     if (space === null) return wasFull

@@ -41,9 +41,11 @@ export class RepairProgress {
 
   /** Undefined unless copies are missing, and repair advances or has only just begun. */
   get status(): ObjectsStatus['repair'] {
-    const [first, last] = [this.#samples[0], this.#samples.at(-1)]
+    const first = this.#samples[0]
+    const last = this.#samples.at(-1)
     if (first === undefined || last === undefined) return undefined
-    const [bytes, ms] = [last.doneBytes - first.doneBytes, last.atMs - first.atMs]
+    const bytes = last.doneBytes - first.doneBytes
+    const ms = last.atMs - first.atMs
     if (ms >= WINDOW_MS && (bytes === 0 || this.#leavesOneCopy)) return undefined
     return { bytesLeft: this.#bytesLeft, bytesPerSecond: bytes && Math.ceil((1000 * bytes) / ms) }
   }

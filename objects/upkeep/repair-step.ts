@@ -185,7 +185,8 @@ export class RepairStep {
   #situationOf(name: string): Promise<Situation | null> {
     const { suspects, unlisted } = this.#copies.own
     return this.#host.read((catalog) => {
-      const [chunk, layout] = [catalog.chunk(name), this.#layoutIn(catalog)]
+      const chunk = catalog.chunk(name)
+      const layout = this.#layoutIn(catalog)
       const isListed = chunk?.holders.includes(layout.self)
       const isNeeded = chunk !== null && !catalog.has(KEYS.garbage(blobOf(name)))
       if (isListed) unlisted.delete(name)

@@ -67,7 +67,8 @@ export class Repair {
 
   /** Calls must not overlap. */
   async run(store: StoreRecord): Promise<void> {
-    const [host, { disk }] = [this.#host, this.#own]
+    const host = this.#host
+    const { disk } = this.#own
     if (disk.space === null) await disk.examine()
     if (disk.fault !== null) return
     await host.read((catalog) => this.#observe(catalog))
@@ -126,7 +127,8 @@ export class Repair {
 
   /** Reports the lost copies and notes the unlisted files. It fetches nothing, so it ends soon. */
   async #passFully({ id }: StoreRecord): Promise<void> {
-    const [host, own] = [this.#host, this.#own]
+    const host = this.#host
+    const own = this.#own
     const { generation } = own.disk
     const catalogs = this.#catalogs
     await host.catchUp()
@@ -155,7 +157,8 @@ export class Repair {
     this.#reviewed = key
     this.#blockedWith.clear()
     this.#databases.isDue = true
-    let [count, isWhole] = [0, false]
+    let count = 0
+    let isWhole = false
     try {
       for await (const page of this.#pages('')) {
         const layout = await host.read((catalog) => this.#observe(catalog))
@@ -175,7 +178,8 @@ export class Repair {
   }
 
   async #tendChanged(): Promise<void> {
-    const [host, { changed, suspects }] = [this.#host, this.#own]
+    const host = this.#host
+    const { changed, suspects } = this.#own
     if (this.#failed.size === 0) this.#retry.pauseMs = RETRY_MS.min
     else if (host.nowMs() >= this.#retry.atMs) {
       for (const name of this.#failed) changed.add(name)
@@ -214,7 +218,8 @@ export class Repair {
       for (let after: string | undefined = ''; after !== undefined; await host.sleep(0)) {
         const page = { bucket, prefix: DATABASES_PREFIX, delimiter: '', after, limit: PAGE_CHUNKS }
         const needed = await host.read((catalog) => {
-          const [layout, { entries, next }] = [this.#observe(catalog), listObjects(catalog, page)]
+          const layout = this.#observe(catalog)
+          const { entries, next } = listObjects(catalog, page)
           after = next?.key
           count += entries.length
           const extents = entries.flatMap(({ key }) => catalog.storage(bucket, key)?.extents ?? [])

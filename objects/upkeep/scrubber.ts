@@ -24,7 +24,8 @@ export async function scrub(
     if (Math.abs(nowMs - notes.scrubbed.startedMs) < host.settings().scrubIntervalMs) return
     notes.scrubbed = { startedMs: nowMs, after: '' }
   }
-  const [{ startedMs }, { self }] = [notes.scrubbed, host.view()]
+  const { startedMs } = notes.scrubbed
+  const { self } = host.view()
   let notedMs = host.nowMs()
   for (let { after } = notes.scrubbed; after !== null; await host.sleep(0)) {
     const from = after

@@ -28,7 +28,8 @@ export class Sweeper {
   }
 
   async run({ id, isHeld, keepsFound = false }: StoreRecord): Promise<void> {
-    const [host, { own }] = [this.#host, this.#copies]
+    const host = this.#host
+    const { own } = this.#copies
     if (own.disk.fault !== null) return
     this.#isKeeping = keepsFound && this.#keptMs() < KEEPING_MS
     if (host.stateRoom().isLogFull) return this.#sweepAll(id)
@@ -48,7 +49,9 @@ export class Sweeper {
 
   /** Counts this member's running time, so that neither downtime nor a wrong clock shortens it. */
   #keptMs(): number {
-    const [{ notes }, { self: member }, nowMs] = [this.#host, this.#host.view(), this.#host.nowMs()]
+    const { notes } = this.#host
+    const { self: member } = this.#host.view()
+    const nowMs = this.#host.nowMs()
     const savedMs = notes.keeping?.member === member ? notes.keeping.ms : 0
     if (savedMs >= KEEPING_MS || nowMs < this.#savedMs + SAVE_MS) return savedMs
     notes.keeping = { member, ms: Math.floor(savedMs + nowMs - this.#savedMs) }
@@ -66,8 +69,10 @@ export class Sweeper {
    * the loss of that voter, its own catalog would name the versions that it has deleted (rule 66).
    */
   async #sweepAll(store: string): Promise<void> {
-    const [host, copies] = [this.#host, this.#copies]
-    const [{ leader, members }, startMs] = [host.view(), host.nowMs()]
+    const host = this.#host
+    const copies = this.#copies
+    const { leader, members } = host.view()
+    const startMs = host.nowMs()
     if (members.filter(({ isVoter }) => isVoter).length === 1 && leader !== host.view().self) return
     if (leader === undefined || this.#sweptAllMs > copies.collectedMs + FREEING_MS) return
     for await (const [, names] of copies.own.shards(store)) {

@@ -134,7 +134,8 @@ function readRequest(reader: ByteReader): EtcdRequest {
     case 'compact':
       return { type, revision: readInteger(reader) }
     case 'grant': {
-      const [id, ttl] = [readInt64(reader), reader.u64()]
+      const id = readInt64(reader)
+      const ttl = reader.u64()
       if (ttl >= LEASE_SECONDS.min && ttl <= LEASE_SECONDS.max) return { type, id, ttl }
       throw new MalformedError(
         `the TTL of a lease must be ${LEASE_SECONDS.min} to ${LEASE_SECONDS.max} seconds, but is ${ttl}`,

@@ -131,7 +131,8 @@ export function withLists(
 export function decodeLazily(bytes: Uint8Array): Long<EtcdResult> | EtcdFailure {
   return decodeWith(bytes, (reader, read) => {
     if (read !== readKeyValue) return readList(reader, read)
-    const [count, start] = [reader.u32(), reader.at]
+    const count = reader.u32()
+    const start = reader.at
     for (let at = 0; at < count; at++) {
       reader.skip(4 * 8)
       reader.skip(reader.u32())
@@ -165,7 +166,9 @@ function readResult(reader: ByteReader, list: ReadList): Long<EtcdResult> {
   const revision = reader.u64()
   switch (type) {
     case 'lease': {
-      const [id, ttl, grantedTtl] = [readInt64(reader), reader.u64() - 1, reader.u64()]
+      const id = readInt64(reader)
+      const ttl = reader.u64() - 1
+      const grantedTtl = reader.u64()
       return { type, revision, id, ttl, grantedTtl, keys: list(reader, () => reader.bytes()) }
     }
     case 'leases':

@@ -126,7 +126,9 @@ export function writeClaimRequest(writer: ByteWriter, request: ClaimRequest): By
  * MalformedError.
  */
 export function readClaimRequest(reader: ByteReader): ClaimRequest {
-  const [lease, token, places] = [reader.u64(), reader.u64(), reader.u32()]
+  const lease = reader.u64()
+  const token = reader.u64()
+  const places = reader.u32()
   return { queue: reader.rest().slice(), lease, token, places }
 }
 
@@ -176,7 +178,8 @@ export function decodeQueuePage(bytes: Uint8Array): QueuePage {
   const more = reader.flag()
   const queues: ListedQueue[] = []
   for (let left = reader.u32(); left > 0; left--) {
-    const [queue, count] = [reader.bytes(), reader.u32()]
+    const queue = reader.bytes()
+    const count = reader.u32()
     const claims: KvItem[] = []
     for (let shown = reader.u32(); shown > 0; shown--) claims.push(itemFrom(reader))
     queues.push({ queue, count, claims })

@@ -66,7 +66,8 @@ const TARGETS = ['value', 'exists', 'revision', 'createRevision', 'version', 'le
 /** The parser for each step, by its `op`. */
 const STEPS: { readonly [Name in Step[0]]: (fields: Fields) => Step } = {
   put: (fields) => {
-    const [lease, mediaType] = [fields.number('lease', 0), fields.text('mediaType', '')]
+    const lease = fields.number('lease', 0)
+    const mediaType = fields.text('mediaType', '')
     const ttlMs = fields.has('ttlMs') ? fields.number('ttlMs', undefined, [1, ANY[1]]) : undefined
     const mistake = ttlMs === undefined ? null : ttlMistake(ttlMs, lease)
     if (mistake !== null) throw new MalformedError(mistake)

@@ -188,7 +188,8 @@ function readMultiKeyOperation(
     case 'revokeLease':
       return { type, lease: reader.u64() }
     case 'claim': {
-      const [ttlMs, places] = [readLeaseTime(reader), reader.u32()]
+      const ttlMs = readLeaseTime(reader)
+      const places = reader.u32()
       return { type, ttlMs, places, queue: checkedQueue(reader.bytes()), value: reader.rest() }
     }
     case undefined:

@@ -110,9 +110,11 @@ export function decodeKvQuery(bytes: Uint8Array, start = 0) {
     return only(reader, { type: 'leases', after: reader.u64(), limit: readLimit(reader) } as const)
   }
   if (type === 'range') {
-    const [from, to] = [reader.bytes(), reader.flag() ? reader.bytes() : null]
+    const from = reader.bytes()
+    const to = reader.flag() ? reader.bytes() : null
     // Revision 0 means the current revision.
-    const [revision, limit] = [reader.u64(), readLimit(reader)]
+    const revision = reader.u64()
+    const limit = readLimit(reader)
     return only(reader, { type, from, to, revision, limit, keysOnly: reader.flag() } as const)
   }
   if (type === undefined) throw unknownCode('query', code)
@@ -191,7 +193,8 @@ export function decodeLeaseList(bytes: Uint8Array) {
   const count = reader.u32()
   const leases: LeaseInfo[] = []
   for (let i = 0; i < count; i++) {
-    const [lease, ttlMs] = [reader.u64(), reader.u32()]
+    const lease = reader.u64()
+    const ttlMs = reader.u32()
     leases.push({ lease, ttlMs, remainingMs: reader.u32(), keys: reader.u32() })
   }
   return only(reader, { leases, more })

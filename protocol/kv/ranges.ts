@@ -63,7 +63,8 @@ export function encodeRangePage(page: RangePage): Uint8Array {
 
 export function decodeRangePage(bytes: Uint8Array): RangePage {
   const reader = new ByteReader(bytes)
-  const [oldestRevision, latestRevision] = [reader.u64(), reader.u64()]
+  const oldestRevision = reader.u64()
+  const latestRevision = reader.u64()
   const { items, more } = decodeKvList(reader.rest())
   return { items, more, oldestRevision, latestRevision }
 }

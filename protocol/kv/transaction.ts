@@ -313,6 +313,7 @@ export function writtenBy(
 /** Copies an item, so that it does not retain the whole answer in memory. */
 export function copyOf(item: KvItem): KvItem {
   const { revision, createRevision, version, lease, mediaType } = item
-  const [key, value] = [item.key.slice(), item.value.slice()]
+  const key = item.key.slice()
+  const value = item.value.slice()
   return { key, value, revision, createRevision, version, lease, mediaType }
 }

@@ -165,7 +165,8 @@ function tokenIn(text: string): string | null {
   const found = new Set<string>()
   for (const line of text.split(/[\r\n]/).filter((one) => !COMMENT.test(one))) {
     for (const { 0: token, index } of line.matchAll(TOKEN)) {
-      const [before, after] = [line.slice(0, index), line.slice(index + token.length)]
+      const before = line.slice(0, index)
+      const after = line.slice(index + token.length)
       if (/^[\p{L}\p{N}._-]/u.test(after)) throw damaged('characters follow its end')
       const isAlone = !WORDS.test(before + after.replace(/\s(#|\/\/).*/, ''))
       // Other words on the line are refused, except a label such as `topic:`. The author of

@@ -99,7 +99,8 @@ async function build(work: string): Promise<void> {
   const nameOf = (arch: Architecture): string => `raft-p2p-${VERSION}-linux-${arch}`
   let product: string | undefined
   for (const arch of wanted) {
-    const [root, file] = [join(work, nameOf(arch)), `${nameOf(arch)}.tar.gz`]
+    const root = join(work, nameOf(arch))
+    const file = `${nameOf(arch)}.tar.gz`
     const node = await findNode(flags['node-from'], work, arch)
     unpackNode(node, join(root, 'runtime'))
     writeFileSync(join(root, 'runtime/platform'), `linux-${arch}\n`)

@@ -62,7 +62,8 @@ function fromRegistry(work: string, arch: Architecture): NodeSource {
 
 /** `folder` has the files of a release of Node under their own names, with SHASUMS256.txt. */
 export function fromMakers(folder: string, arch: Architecture): NodeSource {
-  const [top, sums] = [topOf(arch), join(folder, SUMS)]
+  const top = topOf(arch)
+  const sums = join(folder, SUMS)
   const name = `${top}.tar.gz`
   const line = readFileSync(sums, 'utf8')
     .split('\n')

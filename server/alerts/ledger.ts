@@ -58,7 +58,8 @@ export class Ledger {
     status: NodeStatus,
     { nowMs, afterMs }: Readonly<Record<'nowMs' | 'afterMs', number>>,
   ): Due[] {
-    const [changes, before] = [this.#changes(status), this.#differsSinceMs]
+    const changes = this.#changes(status)
+    const before = this.#differsSinceMs
     const idOf = ({ entry }: Due): string => `${entry.count} ${keyOf(entry)}`
     this.#differsSinceMs = new Map(
       changes.map((one) => [idOf(one), before.get(idOf(one)) ?? nowMs]),

@@ -141,7 +141,8 @@ async function begin(authority: Authority, ordering: Ordering, thumbprint: strin
       if (replaces && error.isFinal) return authority.post(newOrder, { identifiers })
       throw error
     })
-  const [state, url] = [bodyOf(created, isOrderState, 'an order'), created.headers.location]
+  const state = bodyOf(created, isOrderState, 'an order')
+  const url = created.headers.location
   if (!word(url)) throw new Error("the authority must send the order's URL, but does not")
   const challenge = await challengeOf(authority, state, ordering)
   if (challenge === undefined && state.status === 'pending')

@@ -80,7 +80,8 @@ export class AppConnections {
   }
 
   async #toMember(memberId: number, address: string): Promise<Duplex | null> {
-    const [slots, slot] = [this.#slots.get(memberId) ?? new Shares<Slot>(), {} as Slot]
+    const slots = this.#slots.get(memberId) ?? new Shares<Slot>()
+    const slot = {} as Slot
     this.#slots.set(memberId, slots)
     slots.set(slot, address)
     const evicted = slots.size > VISITORS_MAX ? slots.evictFor(slot) : null

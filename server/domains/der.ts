@@ -1,9 +1,17 @@
 /** The two pieces of ASN.1 that ACME needs and node:crypto lacks. */
 import { createPublicKey, sign, X509Certificate } from 'node:crypto'
 
-const [INTEGER, BITS, OCTETS, OID, SEQUENCE, SET] = [2, 3, 4, 6, 0x30, 0x31]
+const INTEGER = 2
+const BITS = 3
+const OCTETS = 4
+const OID = 6
+const SEQUENCE = 0x30
+const SET = 0x31
 /** These tags have a meaning only within their structure. */
-const [KEY_IDENTIFIER, DNS_NAME, ATTRIBUTES, EXTENSIONS] = [0x80, 0x82, 0xa0, 0xa3]
+const KEY_IDENTIFIER = 0x80
+const DNS_NAME = 0x82
+const ATTRIBUTES = 0xa0
+const EXTENSIONS = 0xa3
 const EXTENSION_REQUEST = Buffer.from('2a864886f70d01090e', 'hex')
 const SUBJECT_ALT_NAME = Buffer.from('551d11', 'hex')
 const AUTHORITY_KEY = Buffer.from('551d23', 'hex')

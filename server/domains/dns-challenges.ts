@@ -23,7 +23,9 @@ export interface DnsChallengesParts {
 
 const PROTOCOL = 'raft-p2p/dns-hook'
 /** Any other answer is the text of a failure. */
-const [READY, WAITING, UNKNOWN] = ['ready', 'waiting', 'the order has not reached this member']
+const READY = 'ready'
+const WAITING = 'waiting'
+const UNKNOWN = 'the order has not reached this member'
 const POLL_MS = 500
 /** A member gets this many polls to apply the order. */
 const UNKNOWN_POLLS_MAX = 60
@@ -70,7 +72,8 @@ export class DnsChallenges {
 
   /** Tries one member after the other. Each cleans up by itself when the order has ended. */
   async publish({ domain, answer }: Challenge, signal: AbortSignal): Promise<void> {
-    const [question, self] = [`${domain} ${answer}`, this.#runtime.status().memberId]
+    const question = `${domain} ${answer}`
+    const self = this.#runtime.status().memberId
     const failures: string[] = []
     for (const { memberId, name } of this.members) {
       let outcome = WAITING

@@ -108,7 +108,8 @@ export class DnsHook {
   /** An unseen record is no failure, because with split DNS the authority sees other servers. */
   async #untilSpread({ name, value }: TxtRecord, signal: AbortSignal): Promise<void> {
     const { timeoutMs, log } = this.#parts
-    const [startMs, servers] = [performance.now(), await nameServersOf(name)]
+    const startMs = performance.now()
+    const servers = await nameServersOf(name)
     let limitMs = Math.min(BLIND_MS, timeoutMs)
     do {
       await pause(POLL_MS, null, { signal })

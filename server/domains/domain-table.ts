@@ -33,14 +33,16 @@ export class DomainTable {
   }
 
   get all(): ReadonlyMap<string, KnownDomain> {
-    const [notes, before] = [this.#notes(), this.#all]
+    const notes = this.#notes()
+    const before = this.#all
     if (notes === this.#parsed) return before
     this.#parsed = notes
     this.#all = new Map()
     for (const note of Object.keys(notes)
       .filter((one) => one.startsWith(DOMAIN_NOTE))
       .sort()) {
-      const [name, text = ''] = [note.slice(DOMAIN_NOTE.length), notes[note]]
+      const name = note.slice(DOMAIN_NOTE.length)
+      const text = notes[note] ?? ''
       const known = before.get(name)?.text === text ? before.get(name) : knownOf(name, text)
       if (known !== undefined) this.#all.set(name, known)
     }

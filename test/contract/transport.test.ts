@@ -38,7 +38,8 @@ function contract(name: string, makeLab: () => TransportLab): void {
   contracted.after.each(() => lab.close())
 
   async function linked(first: PeerOptions = {}, second: PeerOptions = {}) {
-    const [a, b] = [(await lab.peer(first)).start(), (await lab.peer(second)).start()]
+    const a = (await lab.peer(first)).start()
+    const b = (await lab.peer(second)).start()
     a.transport.hint(hintTo(b))
     await eventually('linked', () => a.linkTo(b) !== undefined && b.linkTo(a) !== undefined)
     return [a, b] as const

@@ -107,7 +107,8 @@ function overlap(one: Configuration, other: Configuration): void {
 
 /** What must be so of every record that is made from another one. */
 function judge(before: ConfigurationRecord, after: ConfigurationRecord): void {
-  const [was, is] = [before.configuration, after.configuration]
+  const was = before.configuration
+  const is = after.configuration
   assert.equal(decodeConfigurationRecord(encodeConfigurationRecord(after)), {
     format: 1,
     ...after,

@@ -146,7 +146,8 @@ doors('a topic without its invitation is itself a topic, and the same', () => {
 })
 
 doors('a topic with two invitations is none: it would be another one each time it is read', () => {
-  const [first, second] = ['a'.repeat(32), 'b'.repeat(32)]
+  const first = 'a'.repeat(32)
+  const second = 'b'.repeat(32)
   assert.is(topicOf(`demo.${first}.${second}`), null)
   assert.is(topicOf(`demo.${first}`), 'demo')
 })

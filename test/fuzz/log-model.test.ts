@@ -316,7 +316,8 @@ class Pair {
 
   #look({ from, to, bytes }: Op & { op: 'look' }): void {
     const { model, log } = this
-    const [first, last] = [model.base.index + 1, model.last]
+    const first = model.base.index + 1
+    const last = model.last
     for (let index = 0; index <= last + 2; index++) {
       assert.is(log.termAt(index), model.termAt(index))
       assert.is(log.entryAt(index), model.at(index))

@@ -37,7 +37,9 @@ reads('each read is answered once, or lost once, and never with an older index',
       /** What was committed when the read came. */
       const asked = new Map<number, Index>()
       const ended = new Set<number>()
-      let [commit, next, started] = [0, 1, 0]
+      let commit = 0
+      let next = 1
+      let started = 0
       const end = (requestId: number): void => {
         assert.ok(asked.has(requestId) && !ended.has(requestId), 'answered twice, or never asked')
         ended.add(requestId)

@@ -346,7 +346,8 @@ replica('answers every request exactly once, whatever its peers and its disk do'
 })
 
 replica('goes on behind a command that is none, as every other member does', () => {
-  const [first, second] = [new World(3, 1), new World(3, 2)]
+  const first = new World(3, 1)
+  const second = new World(3, 2)
   const [, leader] = configurationOf(3).members
   assert.ok(leader !== undefined)
   for (const { replica } of [first, second]) {

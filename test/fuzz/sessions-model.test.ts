@@ -65,7 +65,8 @@ class Table {
 
   /** Another client, which guesses the id and the numbers and not the key. */
   intrude(kind: 'operation' | 'closeSession', id: number, sequence: number): void {
-    const [runs, hash] = [this.#runs, this.sessions.hash()]
+    const runs = this.#runs
+    const hash = this.sessions.hash()
     const guess = { ...command(kind, id, sequence, sequence), sessionKey: OTHER_KEY }
     assert.equal(this.#apply(guess), { status: 'expired', reply: '' })
     assert.equal([this.#runs, this.sessions.hash()], [runs, hash], 'it changed something')

@@ -262,7 +262,8 @@ elections('a split vote is resolved by another election', () => {
   cluster.hold = ({ message }) => message.type === 'requestVote'
   for (const name of ['n1', 'n2']) cluster.candidate(name)
   cluster.settle()
-  const [a, b] = [cluster.node('n1'), cluster.node('n2')]
+  const a = cluster.node('n1')
+  const b = cluster.node('n2')
   assert.equal([a.raft.role, b.raft.role], ['candidate', 'candidate'])
   const requests = cluster.held
   cluster.held = []

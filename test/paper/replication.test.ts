@@ -265,7 +265,8 @@ const figure8 = suite('5.4.2 figure 8')
 /** Plays figure 8 up to (c): n1 leads term 4, and its entry of term 2 stands on three of five. */
 function playFigure8(): { cluster: Cluster; first: ClusterNode; fifth: ClusterNode } {
   const cluster = new Cluster({ size: 5 })
-  const [first, fifth] = [cluster.node('n1'), cluster.node('n5')]
+  const first = cluster.node('n1')
+  const fifth = cluster.node('n5')
   const toOnly = (allowed: (flight: Flight) => boolean) => {
     cluster.held = []
     cluster.hold = (flight) => flight.message.type === 'append' && !allowed(flight)

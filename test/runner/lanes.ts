@@ -23,7 +23,8 @@ export interface Machine {
 
 export async function areCoresIdle(): Promise<boolean> {
   const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0)
-  const [beforeMs, startMs] = [idleMs(), performance.now()]
+  const beforeMs = idleMs()
+  const startMs = performance.now()
   await sleep(SAMPLE_MS, undefined, { ref: false })
   return idleMs() - beforeMs > IDLE_SHARE_MIN * cpus().length * (performance.now() - startMs)
 }

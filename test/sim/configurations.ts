@@ -72,7 +72,8 @@ export class Configurations {
       const fault = broken(newest.record.configuration, known.record.configuration)
       if (fault !== null)
         wrong('configuration', `the committed configuration ${entry.index} ${fault}`)
-      const [before, after] = [newest.record.access?.epoch ?? -1, known.record.access?.epoch ?? -1]
+      const before = newest.record.access?.epoch ?? -1
+      const after = known.record.access?.epoch ?? -1
       if (after < before) {
         wrong('configuration', `the epoch fell from ${before} to ${after} at ${entry.index}`)
       }

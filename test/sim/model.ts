@@ -266,7 +266,8 @@ export class Model {
 
   #keyed(bytes: Uint8Array, accepted: number, index: Index): Uint8Array {
     const hex = Buffer.from(bytes).toString('hex')
-    const [name, request] = [hex.slice(0, 64), hex.slice(64, 128)]
+    const name = hex.slice(0, 64)
+    const request = hex.slice(64, 128)
     const known = this.#keys.get(name)
     if (known !== undefined && !this.#isExpired(known.usedAt, this.#lives.keyTtlMs)) {
       if (known.request === request) return known.outcome

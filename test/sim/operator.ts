@@ -109,7 +109,8 @@ export class Operator {
       add(2, { verb: 'settings', settings: { maxVoters: dice.pick([3, 5]) } })
     // Rarely, because nobody new enters afterwards without an invitation.
     if (dice.below(8) === 0) {
-      const [graceMs, revoke] = [dice.pick([0, 2000, 60_000]), dice.below(2) === 0]
+      const graceMs = dice.pick([0, 2000, 60_000])
+      const revoke = dice.below(2) === 0
       const access = { type: 'rotate', secret: dice.hex(64), graceMs, revoke } as const
       add(1, { verb: 'access', access })
     }

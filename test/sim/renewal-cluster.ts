@@ -175,7 +175,8 @@ export class RenewalCluster {
   }
 
   #look({ runtime }: SimProcess): void {
-    const [held, replica] = [this.#held, runtime?.replica]
+    const held = this.#held
+    const replica = runtime?.replica
     if (held === null || replica?.counts?.leases !== 0) return
     if (replica.raft.log.appliedIndex < held.index) return
     held.endedMs ??= this.#world.timeline.nowMs

@@ -72,8 +72,10 @@ export class StreamPrograms {
   }
 
   transfer(from: SimProcess, to: SimProcess): void {
-    const [opener, handler] = [this.#programs.get(from), this.#programs.get(to)]
-    const [question, answer] = [this.#drawBytes(), this.#drawBytes()]
+    const opener = this.#programs.get(from)
+    const handler = this.#programs.get(to)
+    const question = this.#drawBytes()
+    const answer = this.#drawBytes()
     const protocol = `transfer ${++this.#transfers}`
     handler?.streams.handle(protocol, (stream) => {
       this.#judge(to, this.#exchange(stream, answer, question))

@@ -48,7 +48,8 @@ const word = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1'
 const order = <T>(a: T, b: T): number => (a < b ? -1 : a > b ? 1 : 0)
 
 export function isInSpan(key: Uint8Array, span: Span): boolean {
-  const [from, to] = [word(span.key), word(span.rangeEnd)]
+  const from = word(span.key)
+  const to = word(span.rangeEnd)
   return to === '' ? word(key) === from : word(key) >= from && (to === '\0' || word(key) < to)
 }
 

@@ -130,7 +130,8 @@ export class EtcdRequests {
   }
 
   #put(): PutRequest {
-    const [ignoreValue, ignoreLease] = [this.#oneIn(12), this.#oneIn(12)]
+    const ignoreValue = this.#oneIn(12)
+    const ignoreLease = this.#oneIn(12)
     const value = ignoreValue && !this.#oneIn(20) ? '' : this.#dice.pick(VALUES)
     const lease = this.#oneIn(ignoreLease ? 20 : 4) ? this.#lease() : 0n
     const more = { lease, prevKv: this.#oneIn(2), ignoreValue, ignoreLease }

@@ -26,7 +26,8 @@ export class MockS3 {
     const mock = new MockS3()
     const server = createServer(async (request, answer) => {
       const url = new URL(`${request.url}`, mock.url)
-      const [{ method = '', headers }, { objects }] = [request, mock]
+      const { method = '', headers } = request
+      const { objects } = mock
       const key = decodeURIComponent(
         url.pathname
           .split('/')

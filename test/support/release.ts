@@ -52,7 +52,8 @@ export function releaseCli(release: Release): string {
  * reason to skip and returns false.
  */
 export function haveRelease(release: Release): boolean {
-  const [folder, { commit }] = [folderOf(release), RELEASES[release]]
+  const folder = folderOf(release)
+  const { commit } = RELEASES[release]
   if (existsSync(folder)) return true
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0) {
     console.log(`SKIP version ${release}: its commit is not in the history here`)

@@ -58,7 +58,8 @@ export function programOf(seed: number, { shortMs, longMs, lateMs }: Times): Pro
   const draw = seeded(seed)
   const pick = <T>(...all: T[]): T => all[draw(all.length)] as T
   const events: Program['events'][number][] = []
-  const [trace, undone]: [unknown[], string[]] = [[], ['first']]
+  const trace: unknown[] = []
+  const undone: string[] = ['first']
   let names = 0
 
   const statement = (type: string, depth: number): string => {
@@ -71,7 +72,8 @@ export function programOf(seed: number, { shortMs, longMs, lateMs }: Times): Pro
     }
     const rounds = (round: string, before = ''): string =>
       `await work('${name}'); { ${before}; await until('${name}', ${nextEvent()}, ${round}) }`
-    const [wait, sleep] = [`'${type}'`, `'${name}', ${ms}`]
+    const wait = `'${type}'`
+    const sleep = `'${name}', ${ms}`
     const race = (...members: string[]): string =>
       `Promise.${pick('race', 'race', 'any')}([${pick(members, members.toReversed())}])`
     const anyWait = pick(

@@ -69,7 +69,8 @@ function Picker({ isFolder, take }: { isFolder: boolean; take: (chosen: Chosen[]
 async function droppedFiles({ items }: DataTransfer): Promise<Chosen[]> {
   // The items are valid only until the first `await`.
   const all = Array.from(items, (item) => {
-    const [entry, file] = [item.webkitGetAsEntry(), item.getAsFile()]
+    const entry = item.webkitGetAsEntry()
+    const file = item.getAsFile()
     return entry?.isDirectory ? filesIn(entry) : file ? [{ path: file.name, file }] : []
   })
   return (await Promise.all(all)).flat()

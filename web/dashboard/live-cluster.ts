@@ -196,7 +196,8 @@ export class LiveCluster {
   }
 
   #choose(): void {
-    const [before, all] = [this.status.value, this.statuses.value]
+    const before = this.status.value
+    const all = this.statuses.value
     const best = bestInformed(all.filter((one) => !this.#overdue.has(one))) ?? bestInformed(all)
     const atMs = Date.now()
     this.silentSinceMs.value = best === null ? (this.silentSinceMs.value ?? atMs) : null

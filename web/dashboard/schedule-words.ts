@@ -23,7 +23,9 @@ export function cronWords(expression: string): string | null {
   if (fields.length === 5) fields.unshift('0')
   const [second = '', minute = '', hour = '', day = '', month, weekday = ''] = fields
   if (fields.length !== 6 || month !== '*') return null
-  const [seconds, minutes, hours] = [valuesOf(second, 59), valuesOf(minute, 59), valuesOf(hour, 23)]
+  const seconds = valuesOf(second, 59)
+  const minutes = valuesOf(minute, 59)
+  const hours = valuesOf(hour, 23)
   const days = daysWords(day, weekday)
   if (!seconds || !minutes || !hours || days === null) return null
   const isDaily = days === 'day'
@@ -44,11 +46,9 @@ export function retentionWords(retention: string): string | null {
 }
 
 function intervalWords(seconds: number[], minutes: number[], hours: number[]): string | null {
-  const [secondStep, minuteStep, hourStep] = [
-    stepOf(seconds, 60),
-    stepOf(minutes, 60),
-    stepOf(hours, 24),
-  ]
+  const secondStep = stepOf(seconds, 60)
+  const minuteStep = stepOf(minutes, 60)
+  const hourStep = stepOf(hours, 24)
   if (secondStep === null || hourStep === null) return null
   if (secondStep < 60)
     return minuteStep === 1 && hourStep === 1 ? every(secondStep * UNITS_MS.second) : null

@@ -6,8 +6,10 @@
 let last = { steadyMs: 0, monotonicMs: performance.now(), wallMs: Date.now() }
 
 export function steadyNowMs(): number {
-  const [monotonicMs, wallMs] = [performance.now(), Date.now()]
-  const [ranMs, passedMs] = [monotonicMs - last.monotonicMs, wallMs - last.wallMs]
+  const monotonicMs = performance.now()
+  const wallMs = Date.now()
+  const ranMs = monotonicMs - last.monotonicMs
+  const passedMs = wallMs - last.wallMs
   // The wall clock's step is used only when it exceeds the monotonic one by over a second. The wall
   // clock counts whole milliseconds, so always taking the larger step would make this clock run
   // fast.

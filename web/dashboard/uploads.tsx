@@ -7,7 +7,8 @@ const LISTED_MAX = 10
 
 export function Uploads({ queue }: { queue: UploadQueue }) {
   const { files, bytes, sentBytes, stored, skipped, key } = queue.progress.value
-  const [failures, question] = [queue.failures.value, queue.question.value]
+  const failures = queue.failures.value
+  const question = queue.question.value
   const isBusy = queue.pending.value > 0
   if (files === 0) return null
   return (

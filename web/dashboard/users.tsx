@@ -120,7 +120,8 @@ function Grants({ user, onAsk }: { user: UserInfo; onAsk: (question: Question) =
     <div class="row">
       {user.grants.length === 0 && 'none'}
       {user.grants.map((grant) => {
-        const [text, args] = [grantText(grant), { name: user.name, read: [grant.keys] }]
+        const text = grantText(grant)
+        const args = { name: user.name, read: [grant.keys] }
         const ask = (): void =>
           onAsk({
             action: 'revoke',

@@ -53,7 +53,8 @@ export function* backupOf(machine: StateMachine, settings: Settings): Generator<
     configuration: { index: 1, payload },
   })
   yield header.bytes
-  let [pieces, sizeBytes] = [0, header.bytes.length + SNAPSHOT_TRAILER_BYTES]
+  let pieces = 0
+  let sizeBytes = header.bytes.length + SNAPSHOT_TRAILER_BYTES
   for (const piece of applied.capture().pieces()) {
     header = encodePieceHeader(piece, header.checksum)
     yield Buffer.concat([header.bytes, piece])

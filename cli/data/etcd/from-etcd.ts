@@ -43,7 +43,8 @@ export const fromEtcd: Run = async (invocation) => {
       )
     needWholeOutput()
   }
-  const [target, settings] = [targetOf(invocation), settingsOf(invocation)]
+  const target = targetOf(invocation)
+  const settings = settingsOf(invocation)
   const { machine, findings } = await withOutput(invocation, file, async (write) => {
     const etcd = new EtcdConnection(target)
     const [imported, hasAuthentication] = await copy(invocation, etcd)

@@ -122,7 +122,8 @@ function grantsOf(permissions: readonly Permission[]): Grant[] {
   const grants = new Map<string, Grant>()
   for (const { permType, key, rangeEnd } of permissions) {
     const range = keysOfPermission({ key, rangeEnd })
-    const [id, access] = [JSON.stringify(range), ACCESS[permType]]
+    const id = JSON.stringify(range)
+    const access = ACCESS[permType]
     const before = grants.get(id)?.access ?? access
     grants.set(id, { ...range, access: before === access ? access : 'readwrite' })
   }

@@ -44,7 +44,8 @@ function tlsOf(invocation: Invocation, url: string): SecureContext {
 
 function loginOf(invocation: Invocation): EtcdTarget['login'] {
   requireBoth(invocation, ['user', 'password-file'])
-  const [name, path] = [textFlag(invocation, 'user'), textFlag(invocation, 'password-file')]
+  const name = textFlag(invocation, 'user')
+  const path = textFlag(invocation, 'password-file')
   if (name === null || path === null) return null
   return { name, password: withoutLastLineEnd(readTextFile(path, INPUT_BYTES_MAX.secret)) }
 }

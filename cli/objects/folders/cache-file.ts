@@ -46,7 +46,8 @@ export class CacheFile {
   /** It also removes the files of folders that have not been copied for long. */
   save(lines: readonly string[]): void {
     if (this.#path === null) return
-    const [body, place] = [lines.join('\n'), dirname(this.#path)]
+    const body = lines.join('\n')
+    const place = dirname(this.#path)
     try {
       writeWhole(this.#path, `${sha256(body)}\n${body}`)
       for (const path of fs.readdirSync(place).map((name) => join(place, name)))

@@ -90,7 +90,8 @@ export async function copyAll(
     size: 0,
   }
   const failed: Failed[] = []
-  const [queue, large] = [jobs.values(), new Semaphore(LARGE.atOnce)]
+  const queue = jobs.values()
+  const large = new Semaphore(LARGE.atOnce)
   let code: number = EXIT.ok
   const work = async (client: Client, advance: Advance): Promise<void> => {
     for (const { path, size, run } of queue) {
@@ -143,7 +144,8 @@ function reportCopy(
   for (const list of [failed, planned]) list.sort((a, b) => (a.path < b.path ? -1 : 1))
   for (const { path, problem } of failed) warn(invocation.io, `${path}: ${problem}`)
   const { added, replaced, updated, skippedLinks, size } = counts
-  const [files, present] = [added + replaced, counts.present + updated]
+  const files = added + replaced
+  const present = counts.present + updated
   const figures = [
     `${counted(files, 'file')} ${isDryRun ? 'to copy' : 'copied'}, ${sizeText(size)}`,
     ...(replaced > 0 ? [`${replaced} ${isDryRun ? 'to replace' : 'replaced'}`] : []),

@@ -22,9 +22,12 @@ export function getFolder(copy: FolderCopy, listed: readonly FileInfo[]): Promis
   const { prefix, hashes } = copy
   const nameOf = ({ key }: FileInfo): string => key.slice(prefix.key.length)
   const objects = listed.filter((one) => !copy.excludes(nameOf(one)))
-  const [names, destination] = [objects.map(nameOf), new Destination(copy.folder, copy.isDryRun)]
+  const names = objects.map(nameOf)
+  const destination = new Destination(copy.folder, copy.isDryRun)
   const localName = matchNames(names, spellingsOnDisk(destination.root))
-  const [parents, twins, fetcher] = [parentsOf(names), new Twins(names), new Fetcher(copy)]
+  const parents = parentsOf(names)
+  const twins = new Twins(names)
+  const fetcher = new Fetcher(copy)
   const isKnown = (object: FileInfo): boolean => {
     const name = nameOf(object)
     if (twins.has(name) || parents.has(name)) return false

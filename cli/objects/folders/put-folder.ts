@@ -18,7 +18,9 @@ import { type Entry, entriesOf } from './walk.ts'
 
 export async function putFolder(copy: FolderCopy): Promise<number> {
   const { invocation, prefix, folder, hashes, isDryRun } = copy
-  const [{ bucket }, root, stallMs] = [prefix, folder.replace(/\/*$/, '/'), stallMsOf(invocation)]
+  const { bucket } = prefix
+  const root = folder.replace(/\/*$/, '/')
+  const stallMs = stallMsOf(invocation)
   const entries = entriesOf(root, copy.excludes)
   const names = entries.map(({ name }) => name)
   const query = { bucket, prefix: prefix.key, delimiter: '', withMetadata: true }
@@ -30,8 +32,11 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
   const isAllReadable = (await copy.client.status()).objects?.unreadableChunks === 0
   const store = async (entry: Entry, client: Client, advance: Advance): Promise<Outcome> => {
     if (entry.problem !== undefined) throw new CommandError('io', entry.problem)
-    const [{ file }, path, name] = [entry, root + entry.name, storedName(entry.name)]
-    const [key, old] = [prefix.key + name, stored.get(name)]
+    const { file } = entry
+    const path = root + entry.name
+    const name = storedName(entry.name)
+    const key = prefix.key + name
+    const old = stored.get(name)
     const upload = { bucket, key, stallMs, mediaType: mediaTypeOfName(key) ?? '' }
     if (!file) {
       if (!old && !isDryRun)

@@ -60,7 +60,8 @@ async function md5Of(
 ): Promise<string> {
   const end = start + length + Number(isLast)
   const buffer = Buffer.allocUnsafe(Math.min(FILE_PIECE_BYTES, end - start))
-  const [hash, handle] = [createHash('md5'), await open(path)]
+  const hash = createHash('md5')
+  const handle = await open(path)
   try {
     for (let at = start; at < end; ) {
       const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, end - at), at)

@@ -50,7 +50,8 @@ export function spellingsAmong(names: Iterable<string>): Spellings {
 
 /** It reads only the folders on the way to a name, each once, and follows no link. */
 export function spellingsOnDisk(root: string): Spellings {
-  const [groups, read] = [new Map<string, string[]>(), new Set<string>()]
+  const groups = new Map<string, string[]>()
+  const read = new Set<string>()
   const spellings: Spellings = (composed) => {
     if (composed === '') return ['']
     const parent = parentOf(composed)

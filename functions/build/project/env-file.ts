@@ -31,8 +31,10 @@ const REFERENCE = /\\\$|\$([A-Za-z_]\w*)|\$\{([^{}:+-]+)(?::?([-+])((?:[^{}]|\{[
 export function envFileIn(written: string, file: string): EnvFile {
   const text = written.replace(/\r*\n|\r/g, '\n')
   const assignments = new Map<string, Assignment>()
-  const [errors, warnings]: [string[], string[]] = [[], []]
-  let [at, line] = [0, 1]
+  const errors: string[] = []
+  const warnings: string[] = []
+  let at = 0
+  let line = 1
   const take = (pattern: RegExp): string[] | null => {
     pattern.lastIndex = at
     const match = pattern.exec(text)

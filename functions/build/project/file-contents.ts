@@ -69,7 +69,8 @@ function* entriesOfTar(bytes: Buffer, path: string): Generator<Entry> {
 function* entriesOfZip(bytes: Buffer, path: string): Generator<Entry> {
   for (let at = 0; at !== -1 && at + ZIP_HEAD_BYTES <= bytes.length; ) {
     const nameEnd = at + ZIP_HEAD_BYTES + bytes.readUInt16LE(at + 26)
-    const [start, size] = [nameEnd + bytes.readUInt16LE(at + 28), bytes.readUInt32LE(at + 18)]
+    const start = nameEnd + bytes.readUInt16LE(at + 28)
+    const size = bytes.readUInt32LE(at + 18)
     const isDeflated = bytes.readUInt16LE(at + 8) === 8
     const next = bytes.indexOf(ZIP_ENTRY, start + size)
     // The data may have the mark of an entry by chance. But if every entry were inflated up to the

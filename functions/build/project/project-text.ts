@@ -47,7 +47,8 @@ export function decidingText(path: string): string {
 
 /** Notepad adds `.txt`, and other mistakes concern the letter case, a plural or the first dot. */
 export function refuseMisnamed(path: string): void {
-  const [folder, name] = [dirname(path), basename(path)]
+  const folder = dirname(path)
+  const name = basename(path)
   const stemOf = (one: string): string =>
     one
       .toLowerCase()

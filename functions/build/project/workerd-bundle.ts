@@ -48,7 +48,8 @@ export async function bundleForWorkerd(
       'Use export default { fetch(request, env) { ... } }, or pass --engine built-in',
     )
   }
-  const [name, content] = [files.mainName, isBundled ? built.code : main.text]
+  const name = files.mainName
+  const content = isBundled ? built.code : main.text
   const modules: WorkerdModule[] = isScript
     ? [{ name, type: 'serviceWorkerScript', content }]
     : [{ name, type: 'esModule', content }, ...files.modules()]

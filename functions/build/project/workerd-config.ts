@@ -239,7 +239,8 @@ function addWorkflow(all: Map<string, Workflow>, entry: Table, className: string
 
 function serviceBinding(entry: Table, own: OwnNames): Declared {
   entry.ignore(['remote']).withoutEffect(['props', 'environment'])
-  const [name, target] = [entry.required('binding', NAME), entry.required('service', NAME)]
+  const name = entry.required('binding', NAME)
+  const target = entry.required('service', NAME)
   const exported = entry.get('entrypoint', NAME) ?? 'default'
   const service = own.includes(target) ? null : target
   if (service !== null && !isFunctionName(service)) {

@@ -30,7 +30,8 @@ export function importMapIn(root: string, touch: Touch): (specifier: string) => 
 
 export function denoImports(root: string, touch: Touch): Plugin {
   const mapped = importMapIn(root, touch)
-  const [vendor, store] = [join(root, 'vendor'), join(root, 'node_modules/.deno')]
+  const vendor = join(root, 'vendor')
+  const store = join(root, 'node_modules/.deno')
   const lock = join(root, 'deno.lock')
   const locked = Object(isFile(lock) && tableOf(lock).values.specifiers)
   return {

@@ -114,7 +114,8 @@ function collect(
   let bytes = 0
   const visit = (path: string, above: readonly string[]): boolean => {
     if (!existsSync(path) || found.files.has(path)) return true
-    const [stat, real] = [statSync(path), realpathSync(path)]
+    const stat = statSync(path)
+    const real = realpathSync(path)
     const name = nameOf(path)
     const asRule = stat.isDirectory() ? `${name}/` : name
     if (name.startsWith('..') || (name !== '' && ignored.ignores(asRule))) return true

@@ -260,7 +260,8 @@ export async function serverInProject({
 }: Job): Promise<Recognised | null> {
   if (options.noBundle || /^[ \t]*export\b|\bas default\b/m.test(main.text)) return null
   if (!isReadable(main.path)) return null
-  const [path, cwd] = [realpathSync(main.path), realpathSync(options.root)]
+  const path = realpathSync(main.path)
+  const cwd = realpathSync(options.root)
   const outline = await outlineOf(path, cwd, touch)
   if (outline.exports.length > 0 || !isServer(outline)) return null
   const runtime = runtimeOf(outline, runtimeIn(cwd, touch))
@@ -314,7 +315,8 @@ function startsServer(outline: Outline): boolean {
 
 /** A Worker may have properties of these names too, but then it reads them itself. */
 function isBunObject(outline: Outline): boolean {
-  const [{ code }, object] = [outline, defaultObjectOf(outline)]
+  const { code } = outline
+  const object = defaultObjectOf(outline)
   const has = (key: string): boolean =>
     new RegExp(`${object.includes('\n') ? '^  ' : '[{,] '}${key}(:|,|$| })`, 'm').test(object)
   if (/^ {2}(async )?(scheduled|changed)\b|[{,] (async )?(scheduled|changed)\(/m.test(object))

@@ -23,7 +23,8 @@ export async function serveKv(
 ): Promise<void> {
   // The path is not parsed as a URL, which would resolve dots in a key.
   const [, path = '', search] = /^\/([^?]*)(.*)/.exec(incoming.url ?? '') ?? []
-  const [key, query] = [decodeURIComponent(path), new URLSearchParams(search)]
+  const key = decodeURIComponent(path)
+  const query = new URLSearchParams(search)
   if (incoming.method === 'PUT') await put(kv, key, query, incoming)
   else if (incoming.method === 'DELETE') await kv.delete(key)
   else if (incoming.method === 'POST') return bulk(kv, await bulkRequestOf(incoming), outgoing)

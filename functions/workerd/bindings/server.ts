@@ -118,7 +118,8 @@ async function reach(
     return consumer.wake((process) => use(process, queueEntry(queue)))
   }
   if (target?.type === 'shared') {
-    const [keeper, entry] = [functions.get(target.keeper), storeEntry(target.kept)]
+    const keeper = functions.get(target.keeper)
+    const entry = storeEntry(target.kept)
     if (!keeper || !keptStores(keeper.record.bindings.workerd).map(storeEntry).includes(entry))
       throw new Error(
         `the ${storeText(target.kept)} is kept by the function ${target.keeper}, which must be deployed with that binding`,

@@ -92,7 +92,8 @@ function requestIn(bytes: Buffer): { method: string; url: string; sizeBytes: num
  * Returns a function that takes the pieces of an answer, and with the last returns the edited one.
  */
 function editorOf(edit: Edit): (bytes: Buffer) => Buffer | null {
-  const [heads, pieces]: [Head[], Buffer[]] = [[], []]
+  const heads: Head[] = []
+  const pieces: Buffer[] = []
   const parser = new AnswerParser({
     head: (one) => heads.push(one),
     piece: (one) => pieces.push(one),

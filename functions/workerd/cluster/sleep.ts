@@ -85,7 +85,8 @@ export async function untilNeeded(
       )
     )
       return
-    const [dueMs, round] = [await dueMsOf(client, name), linkedSignal(end)]
+    const dueMs = await dueMsOf(client, name)
+    const round = linkedSignal(end)
     const due = async (): Promise<boolean> => {
       while (Date.now() < dueMs && !round.signal.aborted)
         await SYSTEM_CLOCK.wait(CLOCK_MS, round.signal)

@@ -28,8 +28,10 @@ function rustHashOf(text: string): bigint {
   const bytes = Buffer.alloc(length - (length % 8) + 8)
   bytes[bytes.write(text)] = 0xff
   bytes[bytes.length - 1] = length
-  let [a, b] = [0x736f6d6570736575n, 0x646f72616e646f6dn]
-  let [c, d] = [0x6c7967656e657261n, 0x7465646279746573n]
+  let a = 0x736f6d6570736575n
+  let b = 0x646f72616e646f6dn
+  let c = 0x6c7967656e657261n
+  let d = 0x7465646279746573n
   const round = (): void => {
     ;[a, b] = mixed(a, b, 13n)
     ;[c, d] = mixed(c, d, 16n)

@@ -137,7 +137,8 @@ export class FileGuard {
     const facet = this.#facets.get(id)?.get(path)
     const known = DATABASE.test(name) ? this.#databases.get(id) : facet?.known
     if (!known || known.wal !== undefined) return
-    const [file, nowMs] = [fileAt(path), performance.now()]
+    const file = fileAt(path)
+    const nowMs = performance.now()
     if (file?.identity !== known.identity || file.content === known.content) return
     if (nowMs - known.walMs <= RESET_MS_MAX) known.content = file.content
     else if (facet === undefined) this.#lost(path)
@@ -160,7 +161,8 @@ export class FileGuard {
   /** The announcement comes through another channel than the event, and may follow it. */
   async #confirmFacet(facet: Facet): Promise<void> {
     for (; facet.known !== null && this.#facets.size > 0; await pause(POLL_MS)) {
-      const [{ path, identity }, nowMs] = [facet.known, performance.now()]
+      const { path, identity } = facet.known
+      const nowMs = performance.now()
       if (facet.doubtedMs === undefined && identity === fileAt(path)?.identity) return
       facet.doubtedMs ??= nowMs
       if (this.#announcedMs >= facet.doubtedMs - RESET_MS_MAX) {
@@ -174,7 +176,9 @@ export class FileGuard {
 
   /** Notes which file workerd has just opened, closed or reset. */
   #note(id: string, path: string): void {
-    const [known, file, walMs] = [this.#databases.get(id), fileAt(path), performance.now()]
+    const known = this.#databases.get(id)
+    const file = fileAt(path)
+    const walMs = performance.now()
     const wal = fileAt(`${path}-wal`)?.identity
     if (known !== undefined) Object.assign(known, { walMs, wal, content: file?.content })
     if (file === null || file.identity === known?.identity) return
@@ -199,7 +203,8 @@ export class FileGuard {
 }
 
 function databaseAt(path: string): Database | null {
-  const [file, wal] = [fileAt(path), fileAt(`${path}-wal`)?.identity]
+  const file = fileAt(path)
+  const wal = fileAt(`${path}-wal`)?.identity
   return file && { path, ...file, wal, walMs: performance.now() }
 }
 

@@ -8,7 +8,10 @@ type Accepting = WebSocket & { accept(): void }
 type Methods = Pick<WebSocket, 'send' | 'close'>
 declare const WebSocketPair: new () => Record<0 | 1, WebSocket>
 
-const [CONNECTING, OPEN, CLOSING, CLOSED] = [0, 1, 2, 3]
+const CONNECTING = 0
+const OPEN = 1
+const CLOSING = 2
+const CLOSED = 3
 const ABNORMAL_CLOSURE = 1006
 
 const standIns = new WeakMap<object, Methods>()

@@ -72,7 +72,8 @@ function* rowsOf(sql: Sql, name: string): Generator<string> {
     const pieces: string[] = []
     const values = row.map((cell, at) => {
       if (typeof cell === 'string') return cell
-      const [type, bytes] = [TEXT.decode(cell.slice(0, 4)), new Uint8Array(cell, 4)]
+      const type = TEXT.decode(cell.slice(0, 4))
+      const bytes = new Uint8Array(cell, 4)
       if (bytes.length * row.length <= STATEMENT_BYTES_MAX)
         return type === 'text' ? textOf(bytes) : hexOf(bytes)
       for (let from = 0; from < bytes.length; from += STATEMENT_BYTES_MAX) {

@@ -22,7 +22,8 @@ export function* statementsOf(script: string, isCut = false): Generator<Statemen
   const text = withEndedComments(script)
   const next = new RegExp(TOKEN)
   let tokens: string[] = []
-  let [start, end] = [0, 0]
+  let start = 0
+  let end = 0
   for (let match = next.exec(text); match !== null; match = next.exec(text)) {
     const { 0: token, 1: comment, index } = match
     if (comment !== undefined) continue

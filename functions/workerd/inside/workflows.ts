@@ -112,7 +112,8 @@ export class Engine extends DurableObject {
     super(ctx, env)
     this.#ctx = ctx
     this.#env = env
-    const [id, { workflowName, workflowClass }] = [ctx.id.name ?? '', ctx.props]
+    const id = ctx.id.name ?? ''
+    const { workflowName, workflowClass } = ctx.props
     const linkTo = (run: Link): object =>
       targetOf({
         step: (...args) => run.step(...args),
@@ -224,7 +225,8 @@ export class Engine extends DurableObject {
   }
 
   async #closeWhenIdle(): Promise<void> {
-    const [ctx, key] = [this.#ctx, Symbol()]
+    const ctx = this.#ctx
+    const key = Symbol()
     const close = (reason: string): void => {
       checkedMs.delete(key)
       // This also forgets the silent ones, so that the map cannot grow.

@@ -47,7 +47,8 @@ export async function serveGuests(
   server.on('error', () => {})
   void child.ended.then(() => server.close())
   return async (head, near) => {
-    const [found, wanted] = [Buffer.from(head), Buffer.from(greeting.head)]
+    const found = Buffer.from(head)
+    const wanted = Buffer.from(greeting.head)
     if (found.length !== wanted.length || !timingSafeEqual(found, wanted)) return null
     await prepare()
     const far = connect(path)

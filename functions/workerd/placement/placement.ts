@@ -114,7 +114,8 @@ export class Placement {
     const isMovable = canMove(incoming)
     if (isMovable && (await isAsset(incoming))) return runHere()
     if (socket.destroyed) return done()
-    const [startMs, writtenBefore] = [performance.now(), socket.bytesWritten ?? 0]
+    const startMs = performance.now()
+    const writtenBefore = socket.bytesWritten ?? 0
     const closed = new Promise((resolve) => outgoing.once('close', resolve))
     const link = isMovable ? this.#linkFor(routes.databaseFor(method, url)) : null
     const body = link === null ? undefined : await buffer(incoming)

@@ -31,7 +31,8 @@ export class QueryCounts {
 
   /** Returns a function that tells the usage since this call. Each call needs one of `end`. */
   begin(): () => Usage {
-    const [before, ended] = [new Map(this.#databases), this.#ended]
+    const before = new Map(this.#databases)
+    const ended = this.#ended
     this.#begun++
     return () => ({
       queries: [...this.#databases.values()].flatMap((one) => {

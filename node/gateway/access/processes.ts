@@ -74,7 +74,9 @@ async function readStatus(pid: number): Promise<Status | null> {
   // The name of the program stands in parentheses and may contain anything, so the fields are
   // counted from the last ")".
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
-  const [state, threads, start] = [fields[0], fields[17], fields[19]]
+  const state = fields[0]
+  const threads = fields[17]
+  const start = fields[19]
   if (state === undefined || start === undefined) return null
   return { start, hasEnded: 'ZXx'.includes(state) && Number(threads) <= 1 }
 }

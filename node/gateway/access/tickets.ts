@@ -110,6 +110,7 @@ function signed({ key }: Signer, subject: string, endsMs: number): string {
 /** Returns the expiry time of a ticket or renewal, or 0 when its signature is not this signer's. */
 function endOf(signer: Signer, subject: string, text: string): number {
   const endsMs = Number(/^\d{1,15}/.exec(text)?.[0] ?? 0)
-  const [given, right] = [Buffer.from(text), Buffer.from(signed(signer, subject, endsMs))]
+  const given = Buffer.from(text)
+  const right = Buffer.from(signed(signer, subject, endsMs))
   return given.length === right.length && timingSafeEqual(given, right) ? endsMs : 0
 }

@@ -258,7 +258,8 @@ function isOfUser(token: string): boolean {
 }
 
 function isInNetwork(remote: string, { network, bits, family }: NetworkUser): boolean {
-  const [address, list] = [remote.replace(/^::ffff:(?=\d+\.)|%.*$/gi, ''), new BlockList()]
+  const address = remote.replace(/^::ffff:(?=\d+\.)|%.*$/gi, '')
+  const list = new BlockList()
   list.addSubnet(network, bits, family)
   return `ipv${isIP(address)}` === family && list.check(address, family)
 }

@@ -56,7 +56,8 @@ function headersOf(service: Service): Backend['header'] {
     if (memberId === null) {
       const status = service.status()
       const id = BigInt(`0x${status.clusterId?.replace(/[^\da-f]/g, '').slice(0, 16) || 0}`)
-      const [low, high] = [Number(id & 0xffff_ffffn), Number(id >> 32n)]
+      const low = Number(id & 0xffff_ffffn)
+      const high = Number(id >> 32n)
       clusterId = { low, high, toString: () => String(id) }
       memberId = status.memberId
     }

@@ -80,11 +80,9 @@ function rangeOf(given: Requests['RangeRequest']): RangeRequest {
 
 function putOf(given: Requests['PutRequest']): PutRequest {
   const { prevKv, ignoreValue, ignoreLease } = given
-  const [key, value, lease] = [
-    fieldBytes(given.key),
-    fieldBytes(given.value),
-    bigintOf(given.lease),
-  ]
+  const key = fieldBytes(given.key)
+  const value = fieldBytes(given.value)
+  const lease = bigintOf(given.lease)
   return { type: 'put', key, value, lease, prevKv, ignoreValue, ignoreLease }
 }
 

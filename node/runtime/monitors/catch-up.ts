@@ -56,7 +56,8 @@ export class CatchUp {
     const all = new Map<PeerId, readonly Sample[]>()
     const behind: MemberBehind[] = []
     for (const [peer, progress] of tracker.progress) {
-      const [link, member] = [this.#parts.linkTo(peer), replica.memberOf(peer)]
+      const link = this.#parts.linkTo(peer)
+      const member = replica.memberOf(peer)
       if (link === null || member === null || progress.matchIndex >= dueIndex) continue
       const earlier = this.#samples.get(peer)?.filter((one) => one.link.linkId === link.linkId)
       const transfer = progress.state === 'snapshot' ? this.#parts.transferTo(peer) : null

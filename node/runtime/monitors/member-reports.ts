@@ -273,7 +273,8 @@ export class MemberReports {
     const earlier = this.#heard.get(from.memberId)?.offsetsMs ?? []
     const offsetsMs = [...earlier, offsetMs].slice(-CLOCK_SAMPLES)
     this.#heard.set(from.memberId, { report, atMs: nowMs(), offsetsMs })
-    const [{ memberId }, { launch, directory }] = [from, report]
+    const { memberId } = from
+    const { launch, directory } = report
     if (launch === undefined) this.#launches.delete(memberId)
     else this.#launches.set(memberId, { ...launch, memberId, directory })
   }

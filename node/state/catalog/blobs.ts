@@ -41,7 +41,8 @@ export function beginBlob(
   catalog: Catalog,
   { blob, spares = [], writer }: Change<'beginBlob'>,
 ): Outcome {
-  const [blobs, row] = [[blob, ...spares], encodeMessage(writer)]
+  const blobs = [blob, ...spares]
+  const row = encodeMessage(writer)
   const isTaken = (one: string): boolean =>
     catalog.chunks(one, '', 1).length > 0 || catalog.has(KEYS.garbage(one))
   if (blobs.some(isTaken)) return 'malformed'

@@ -117,7 +117,8 @@ export function* keepFallback(
   const successors = [...chunksOf(catalog, extents)]
   const spared = fallback.spared.filter((one) => successors.every((c) => c?.holders.includes(one)))
   yield* dropFallback(catalog, bucket, unit)
-  const [id, pace] = [addTo(catalog, KEYS.versions, 1), new Pace()]
+  const id = addTo(catalog, KEYS.versions, 1)
+  const pace = new Pace()
   let modifiedMs = 0
   for (const one of version.keys) {
     const row = new Uint8Array(catalog.table.get(KEYS.object(bucket, one)) ?? [])
@@ -180,9 +181,11 @@ function* safeFile(catalog: Catalog, { bucket, key }: Replacing): Sliced<Version
  * newer. Only a snapshot and a merged batch make earlier files go.
  */
 function* safeDatabase(catalog: Catalog, change: Replacing): Sliced<Version | null> {
-  const [{ bucket }, file] = [change, databaseFileOf(change.key)]
+  const { bucket } = change
+  const file = databaseFileOf(change.key)
   if (file === null || !(file.isSnapshot || 'absorbs' in change)) return null
-  const [files, pace] = [newestFiles(catalog, bucket, file.folder), new Pace()]
+  const files = newestFiles(catalog, bucket, file.folder)
+  const pace = new Pace()
   const keys: string[] = []
   for (const { key } of files) {
     if (!(yield* hasTwoCopies(catalog, catalog.storage(bucket, key)?.extents ?? []))) break

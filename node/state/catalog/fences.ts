@@ -38,7 +38,8 @@ export function isFenced(change: Change): change is FencedChange {
 
 export function isOvertaken(catalog: Catalog, change: Change): boolean {
   if (!isFenced(change) || change.seen === undefined) return false
-  const [seen, hasVersions] = [change.seen, change.type === 'delete' || isOfObject(change)]
+  const seen = change.seen
+  const hasVersions = change.type === 'delete' || isOfObject(change)
   return rowsOf(change).some((row) => {
     const object = hasVersions ? catalog.table.get(row) : null
     return (

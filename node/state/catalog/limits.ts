@@ -44,7 +44,8 @@ export function exceedsQuota(catalog: Catalog, to: Destination, size: number): b
   const limits: BucketLimits = catalog.bucket(bucket) ?? {}
   if (!hasQuota(limits) || isAppState(catalog, to)) return false
   const { quotaBytes = Number.POSITIVE_INFINITY, quotaObjects = Number.POSITIVE_INFINITY } = limits
-  const [usage, before] = [catalog.counter(KEYS.usage(bucket)), catalog.summary(bucket, key)]
+  const usage = catalog.counter(KEYS.usage(bucket))
+  const before = catalog.summary(bucket, key)
   if (before === null && usage.count >= quotaObjects) return true
   const growth = size - (before?.size ?? 0)
   const partBytes = catalog.counter(KEYS.partUsage(bucket)).bytes

@@ -63,7 +63,8 @@ function* shareSegments(
   { from }: Point,
   blobs: readonly string[],
 ): Sliced<Outcome> {
-  const [widened, pace] = [new Map<string, KeptBlob>(), new Pace()]
+  const widened = new Map<string, KeptBlob>()
+  const pace = new Pace()
   for (const blob of blobs) {
     const [born, died, size, isSegment] = catalog.kept(blob) ?? [0, 0, 0]
     if (!isSegment) return 'outdated'
@@ -79,7 +80,8 @@ export function isNamedBy(points: readonly Point[], [born, died, , isSegment]: K
 }
 
 export function* releaseKept(catalog: Catalog, blobs: readonly string[]): Sliced<Outcome> {
-  const [points, pace] = [catalog.points(), new Pace()]
+  const points = catalog.points()
+  const pace = new Pace()
   for (const blob of blobs) {
     const kept = catalog.kept(blob)
     if (kept !== null && !isNamedBy(points, kept) && unkeep(catalog, blob))

@@ -185,8 +185,12 @@ function atOnce(value: unknown): unknown {
 }
 
 /** The byte values of JSON's punctuation. */
-const [QUOTE, BACKSLASH] = [0x22, 0x5c]
-const [LIST, LIST_END, OBJECT, OBJECT_END] = [0x5b, 0x5d, 0x7b, 0x7d]
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const LIST = 0x5b
+const LIST_END = 0x5d
+const OBJECT = 0x7b
+const OBJECT_END = 0x7d
 
 /**
  * Whether the nesting depth of this JSON is at most DEPTH_MAX + 1. The extra level is the state

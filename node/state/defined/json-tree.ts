@@ -12,7 +12,11 @@ import { isJsonPrimitive } from './json-state.ts'
 export type Tree = null | boolean | number | string | Branch
 export type Fields = Record<string, Tree>
 
-const [STRING, LITERAL, ARRAY, OBJECT, FIELD] = [1, 2, 3, 4, 5]
+const STRING = 1
+const LITERAL = 2
+const ARRAY = 3
+const OBJECT = 4
+const FIELD = 5
 /**
  * The base of the weights of array elements (`hashOfEntry`). It is odd, so that its powers have
  * inverses modulo 2^32.

@@ -84,7 +84,8 @@ export class ObjectOverlay implements Overlay {
   }
 
   prepare(settle: (key: string, value: unknown) => Tree): Commit {
-    const [branch, fields] = [this.#branch, this.#fields]
+    const branch = this.#branch
+    const fields = this.#fields
     const settled = new Map<string, Tree | undefined>()
     const outdated = new MultisetHash()
     for (const [key, value] of this.#touched ?? []) {
@@ -173,7 +174,9 @@ export class ArrayOverlay implements Overlay {
 
   /** `settle` gets ABSENT for a hole in the array, and must refuse it. */
   prepare(settle: (index: number, value: unknown) => Tree): Commit {
-    const [branch, elements, start] = [this.#branch, this.#elements, this.#start]
+    const branch = this.#branch
+    const elements = this.#elements
+    const start = this.#start
     const keptEnd = this.#keptEnd
     for (let slot = Math.max(start, keptEnd); slot < this.#end; slot++) {
       if (!this.#touched.has(slot)) settle(slot - start, ABSENT)

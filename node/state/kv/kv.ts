@@ -408,7 +408,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   reserveShare(given: Uint8Array): number {
-    const [keyspace, operation] = [this.#keyspace, this.#allowed(given)]
+    const keyspace = this.#keyspace
+    const operation = this.#allowed(given)
     if (operation === null) return 0
     if (operation[0] === OBJECTS_CODE)
       return reserveShareOfChange(keyspace.objects.catalog, operation)

@@ -532,7 +532,8 @@ export class Leases {
         throw new MalformedError(
           `the flags of a lease must be at most ${EXTENDED + KEPT}, but are ${flags}`,
         )
-      const [isExtended, isKept] = [(flags & EXTENDED) > 0, (flags & KEPT) > 0]
+      const isExtended = (flags & EXTENDED) > 0
+      const isKept = (flags & KEPT) > 0
       this.#set(id, { ...lease, isExtended, isKept, user: reader.u32() })
     }
   }

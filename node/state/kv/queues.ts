@@ -70,7 +70,8 @@ export function queuesOf(
 ): QueuePage {
   const { claims, items } = keyspace
   const queues: ListedQueue[] = []
-  let [left, bytes] = [limit, 0]
+  let left = limit
+  let bytes = 0
   const from = after !== null && compareBytes(prefix, after) < 0 ? after : prefix
   for (const queue of claims.queues(from)) {
     if (after !== null && equalBytes(queue, after)) continue

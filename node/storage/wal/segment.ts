@@ -136,7 +136,8 @@ export function refuseNewerSegment(bytes: Uint8Array, path: string): void {
  * format.
  */
 export function decodeSegmentHeader(bytes: Uint8Array) {
-  const [version, view] = [versionOf(bytes), viewOf(bytes)]
+  const version = versionOf(bytes)
+  const view = viewOf(bytes)
   if (typeof version === 'string') return version
   if (version !== FORMAT_VERSION) {
     return `its format version is ${version}, this program knows ${FORMAT_VERSION}`

@@ -457,7 +457,8 @@ export class PeerLink implements Link {
     const user = this.#hasBegunProof ? null : userInPreface(bytes)
     this.#hasBegunProof = true
     if (user !== null && capabilityOf !== undefined) {
-      const [capability, handshakeHash] = [capabilityOf(user), this.#handshakeHash]
+      const capability = capabilityOf(user)
+      const handshakeHash = this.#handshakeHash
       if (capability === null)
         return this.refuse('wrong-topic', 'this node does not know that user yet')
       this.#proof = makeProof({ capability, handshakeHash, isInitiator: false })

@@ -279,7 +279,8 @@ export class SendQueue {
 
   /** Like `take`, for the lane in which streams take turns. */
   #takeChunks(taken: WireFrame[], bytesMax: number, pieceBytes: number): void {
-    const [window, nowMs] = [this.#window, this.sentMs]
+    const window = this.#window
+    const nowMs = this.sentMs
     for (let bytes = 0; taken.length < FRAMES_MAX - 2; ) {
       const room = window.streamRoom(nowMs)
       const frame = this.#chunks.peek(room)
@@ -324,7 +325,8 @@ export class SendQueue {
 
 /** The offset of a stream's data counts from the start, and that of a post from the end. */
 function splitStream(frame: StreamFrame, pieceBytes: number): [StreamFrame, StreamFrame] {
-  const [first, rest] = [frame.body.subarray(0, pieceBytes), frame.body.subarray(pieceBytes)]
+  const first = frame.body.subarray(0, pieceBytes)
+  const rest = frame.body.subarray(pieceBytes)
   const isPost = frame.event === 'sequel'
   return [
     { ...frame, at: frame.at + (isPost ? rest.length : 0), body: first },

@@ -18,7 +18,8 @@ export const listBuckets: Operation = async ({ store, caller, query }) => {
       'AccessDenied',
       'this is the S3 API of raft-p2p, and listing buckets needs a signature; `raft-p2p bucket access` prints keys',
     )
-  const [prefix = '', after = ''] = [query.get('prefix'), query.get('continuation-token')]
+  const prefix = query.get('prefix') ?? ''
+  const after = query.get('continuation-token') ?? ''
   const all = (await store.buckets(caller)).filter(
     ({ name }) => name.startsWith(prefix) && name > after,
   )

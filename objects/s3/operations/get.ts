@@ -69,7 +69,8 @@ export const getObjectAttributes: Operation = async (call) => {
     Size: size,
     ...checksumFields(checksumOfPart(object, after + at + 1), { hasType: false }),
   }))
-  const [PartsCount, NextPartNumberMarker] = [object.extents.length, after + Part.length]
+  const PartsCount = object.extents.length
+  const NextPartNumberMarker = after + Part.length
   const all = {
     ETag: object.etag,
     Checksum: object.checksum && checksumFields(object.checksum),

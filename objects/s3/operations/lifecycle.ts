@@ -54,7 +54,8 @@ function ruleIn(rule: Element): LifecycleRule[] {
   expiration?.only('Days', 'Date', 'ExpiredObjectDeleteMarker').text('ExpiredObjectDeleteMarker')
   noncurrent?.only('NoncurrentDays', 'NewerNoncurrentVersions').integer('NoncurrentDays', 1)
   noncurrent?.integer('NewerNoncurrentVersions')
-  const [days, date] = [expiration?.integer('Days', 1), expiration?.text('Date')]
+  const days = expiration?.integer('Days', 1)
+  const date = expiration?.text('Date')
   const dateMs = parseDateMs('Date', date)
   if (
     dateMs !== undefined &&

@@ -110,11 +110,9 @@ function listingOf(
   limitName: string,
 ): { request: ListRequest; encode: Encode; common: (page: Page<unknown>) => Fields } {
   const { bucket, query } = call
-  const [prefix = '', delimiter = '', encoding] = [
-    query.get('prefix'),
-    query.get('delimiter'),
-    query.get('encoding-type'),
-  ]
+  const prefix = query.get('prefix') ?? ''
+  const delimiter = query.get('delimiter') ?? ''
+  const encoding = query.get('encoding-type')
   if (encoding && encoding !== 'url') throw invalid('encoding-type', 'url', encoding)
   const encode: Encode = (key) => (encoding && key ? encodePath(key) : key)
   return {

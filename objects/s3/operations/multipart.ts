@@ -171,7 +171,8 @@ async function complete(
   etag: string,
 ): Promise<Content> {
   const { store, caller, headers } = call
-  const [path, upload] = [pathOf(call), await findUpload(call)]
+  const path = pathOf(call)
+  const upload = await findUpload(call)
   const parts: Part[] = []
   for (const wanted of listed) {
     const part = await store.host.read((catalog) => catalog.part(path.upload, wanted.number))

@@ -59,7 +59,8 @@ export function policyOf(
 /** A part that was ignored could open too much, so each one that is not understood is refused. */
 export function parsePolicy(bucket: string, body: Buffer): BucketSettings {
   const policy = body.toString().replace(/^\ufeff/, '')
-  const [readable, listable] = [new Set<string>(), new Set<string>()]
+  const readable = new Set<string>()
+  const listable = new Set<string>()
   const { Statement } = fieldsOf('the policy', decodeJson(Buffer.from(policy)), [
     'Version',
     'Id',

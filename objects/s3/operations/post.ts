@@ -55,7 +55,8 @@ export async function postObject(call: S3Call): Promise<Answer> {
   const stored = storedAnswer(
     await store.put(caller, request, { ...payload, bytes: bytes() }),
   ).headers
-  const [etag, location] = [`${stored?.etag}`, urlOf(call, key)]
+  const etag = `${stored?.etag}`
+  const location = urlOf(call, key)
   const redirect = fields.get('success_action_redirect') ?? fields.get('redirect') ?? ''
   if (/^https?:/i.test(redirect) && URL.canParse(redirect)) {
     const url = new URL(redirect)

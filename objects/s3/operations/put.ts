@@ -94,10 +94,8 @@ export async function openSource(
 
 async function copyObject(call: S3Call, attempt = 1): Promise<Answer> {
   const { store, caller, bucket, key, headers } = call
-  const [replacesHeaders, replacesTags] = [
-    isReplace(call, 'x-amz-metadata-directive'),
-    isReplace(call, 'x-amz-tagging-directive'),
-  ]
+  const replacesHeaders = isReplace(call, 'x-amz-metadata-directive')
+  const replacesTags = isReplace(call, 'x-amz-tagging-directive')
   const algorithm = parseAlgorithm(headers.get('x-amz-checksum-algorithm'))
   const { object, read, path } = await openSource(call)
   if (

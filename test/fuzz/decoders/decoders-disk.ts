@@ -128,7 +128,8 @@ function recordIsSound(record: LogRecord, input: Uint8Array): void {
   const vote = record.hardState?.vote ?? ''
   // The decoder takes a vote that is no ASCII; nobody writes one.
   if (/[^\0-\x7f]/.test(vote)) return
-  const [start, end] = [RECORD_HEADER_BYTES, record.end - RECORD_TRAILER_BYTES]
+  const start = RECORD_HEADER_BYTES
+  const end = record.end - RECORD_TRAILER_BYTES
   const again = writeRecord(batchOf(record)).subarray(start, -RECORD_TRAILER_BYTES)
   assert.ok(
     Buffer.compare(again, input.subarray(start, end)) === 0,

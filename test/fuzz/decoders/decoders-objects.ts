@@ -47,7 +47,8 @@ import { MalformedError } from '../../../protocol/bytes.ts'
 import { parseZone } from '../../../protocol/objects.ts'
 import { type AnyRow, always, guard, orNull, row, throwing } from './rows.ts'
 
-const [BLOB, UPLOAD] = ['a'.repeat(24), 'b'.repeat(24)]
+const BLOB = 'a'.repeat(24)
+const UPLOAD = 'b'.repeat(24)
 const PATH = { bucket: 'bucket', key: 'k' }
 const content = { size: 3, etag: 'e', modifiedMs: 1000 }
 const attributes = { headers: [['content-type', 'text/plain']], tags: [['a', 'b']] } as const

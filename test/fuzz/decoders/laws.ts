@@ -43,7 +43,8 @@ export function examine(row: AnyRow, input: unknown): Outcome<unknown> {
  * things.
  */
 function fromBytes(row: AnyRow, input: Uint8Array): Outcome<unknown> {
-  const [first, second] = [framed(input, 0), framed(input, 0xff)]
+  const first = framed(input, 0)
+  const second = framed(input, 0xff)
   const outcome = row.decode(first.inside as never)
   const other = row.decode(second.inside as never)
   assert.is(text(row, outcome), text(row, other), 'what lies around the input changes the result')
@@ -292,7 +293,8 @@ function spliced(
   all: fc.Arbitrary<Damage[]>,
 ): fc.Arbitrary<Uint8Array> {
   return fc.tuple(valid, valid, fc.nat(0xffff), all).map(([head, tail, place, more]) => {
-    const [from, to] = [place % (head.length + 1), (place >> 3) % (tail.length + 1)]
+    const from = place % (head.length + 1)
+    const to = (place >> 3) % (tail.length + 1)
     const both = new Uint8Array([...head.subarray(0, from), ...tail.subarray(to)])
     return place % 2 === 0 ? both : damaged(both, more)
   })

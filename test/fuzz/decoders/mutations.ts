@@ -155,11 +155,9 @@ export function edited(text: string, all: readonly Edit[]): string {
   let now = text
   for (const { how, at: place, length, text: inserted } of all) {
     const start = place % (now.length + 1)
-    const [before, part, after] = [
-      now.slice(0, start),
-      now.slice(start, start + length),
-      now.slice(start + length),
-    ]
+    const before = now.slice(0, start)
+    const part = now.slice(start, start + length)
+    const after = now.slice(start + length)
     if (how === 'insert') now = before + inserted + part + after
     else if (how === 'replace') now = before + inserted + after
     else if (how === 'remove') now = before + after

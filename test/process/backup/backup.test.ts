@@ -47,7 +47,8 @@ async function prepared(folder = join(temporaryDirectory(), 'backups')) {
 
 /** Starts a cluster from a backup, which must have the user and the files of `old`. */
 async function restored(old: DiskCluster, target: string, size = 1): Promise<DiskCluster> {
-  const [cluster, data] = [new DiskCluster(), temporaryDirectory()]
+  const cluster = new DiskCluster()
+  const data = temporaryDirectory()
   for (const node of old.nodes) await node.kill()
   const { clusterId } = JSON.parse(await offline(`backup restore ${target} --data ${data} --json`))
   await cluster.add({ data })
@@ -273,11 +274,9 @@ test('the schedule makes one backup a tick, across a leader kill', async () => {
 
 test('a cluster with its own state machine is backed up and restored', async () => {
   const machine = ['--machine', join(ROOT, 'test/fixtures/bank-machine.js')]
-  const [old, fresh, target] = [
-    temporaryDirectory(),
-    temporaryDirectory(),
-    `${temporaryDirectory()} --no-encryption`,
-  ]
+  const old = temporaryDirectory()
+  const fresh = temporaryDirectory()
+  const target = `${temporaryDirectory()} --no-encryption`
   const payAt = async (data: string, cash: number) => {
     const node = new NodeProcess({ data, args: ['--expect', '1', ...machine] })
     await node.ready()

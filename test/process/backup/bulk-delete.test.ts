@@ -16,7 +16,8 @@ import { call, sqlApp } from '../functions/databases/sql-app.ts'
 import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
 
 let n1: AppNode
-let [url, data] = ['', '']
+let url = ''
+let data = ''
 const album = writeFiles(temporaryDirectory(), { 'a.txt': 'a', 'b/c.bin': 'c'.repeat(50_000) })
 const said = async (line: string) => (await n1.raft(...line.split(' '))).trim()
 const reasons = async (): Promise<string[]> =>
@@ -105,7 +106,8 @@ test("an app's storage is named, set apart and undone, and strict access guards 
   assert.match(plan, 'holds the databases and Durable Objects of the app shop')
 
   const asset = `site/${'a'.repeat(64)}`
-  const [writer, wide] = [await said('token'), await said('user add wide --write-bucket fn-docs')]
+  const writer = await said('token')
+  const wide = await said('user add wide --write-bucket fn-docs')
   await withToken(writer, (db) => db.files.put('fn.assets', asset, 'photo'))
   await said('config set access=strict')
   await withToken(writer, async (db) => {
@@ -149,7 +151,8 @@ test("an app's storage is named, set apart and undone, and strict access guards 
   await n1.raft('files', 'put', album, 'fn-shop/exports/')
   assert.not.match(await undone(['files', 'rm', '--recursive', 'fn-shop/exports/']), 'app')
 
-  let [acknowledged, isRemoved] = [2, false]
+  let acknowledged = 2
+  let isRemoved = false
   const inserting = (async () => {
     while (!isRemoved)
       if ((await n1.send(call('sql', 'INSERT INTO t VALUES (9)'), 'shop')).status === 200)

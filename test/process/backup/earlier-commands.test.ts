@@ -30,7 +30,8 @@ import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
 const ALL = Object.keys(RELEASES) as Release[]
 const hasReleases = ALL.every(haveRelease)
 const withReleases = hasReleases ? test : test.skip
-const [OLD, folder] = [releaseCli('0.4.0'), temporaryDirectory()]
+const OLD = releaseCli('0.4.0')
+const folder = temporaryDirectory()
 const FILES = { inline: randomBytes(100), packed: randomBytes(50_000), large: randomBytes(3e6) }
 let app: AppNode
 
@@ -138,7 +139,8 @@ withReleases(
   'each release keeps the second copies, and removes them with their backups',
   async () => {
     for (const release of ['0.4.0', '0.5.0'] as const) {
-      const [old, target] = [releaseCli(release), await newTarget(CLI)]
+      const old = releaseCli(release)
+      const target = await newTarget(CLI)
       const files = () =>
         filesIn(`${target.split(' ')[0]}`).filter((path) => /^(segments|states|backups)/.test(path))
       for (const cli of [release === '0.4.0' ? old : CLI, old]) {

@@ -48,7 +48,9 @@ drill('a backup under load and across a leader kill restores one instant', async
   const apps = await startApps(
     await Promise.all(upTo(3).map(async () => ({ ...(await withS3()), env }))),
   )
-  const [first, project, photos] = [apps[0] as AppNode, ledgerProject(), temporaryDirectory()]
+  const first = apps[0] as AppNode
+  const project = ledgerProject()
+  const photos = temporaryDirectory()
   const who = await asAdmin(first.node, (admin) =>
     addUser(admin, 'restic', { write: [{ bucket: 'restic' }] }),
   )
@@ -66,7 +68,8 @@ drill('a backup under load and across a leader kill restores one instant', async
   const [victim, survivor] = [true, false].map((is) =>
     apps.find(({ node }) => (node === leader) === is),
   ) as [AppNode, AppNode]
-  let [written, isWriting] = [0, true]
+  let written = 0
+  let isWriting = true
   const load = (async () => {
     for (; isWriting && written < 900; written++)
       await survivor.until(`${written + 1}`, undefined, 'ledger')
@@ -116,7 +119,8 @@ drill('a backup under load and across a leader kill restores one instant', async
   const stores: number[][] = await fresh.until('all', undefined, 'ledger')
   const counts = stores.map(({ length }) => length)
   assert.equal(stores, counts.toSorted((a, b) => b - a).map(upTo))
-  const [fewest, most] = [Math.min(...counts), Math.max(...counts)]
+  const fewest = Math.min(...counts)
+  const most = Math.max(...counts)
   assert.ok(
     fewest >= before && most <= fewest + 1 && most <= after + 1,
     `${before} ${counts} ${after}`,

@@ -49,10 +49,8 @@ test.after(removeAll)
 ;(isInstalled ? test : test.skip)(
   'backups in a locked bucket outlast whoever has the keys of the cluster',
   async () => {
-    const [{ endpoint, credentials, mc, run }, site] = [
-      await withLockedBucket(),
-      await Site.of('folder'),
-    ]
+    const { endpoint, credentials, mc, run } = await withLockedBucket()
+    const site = await Site.of('folder')
     const guide = readFileSync(join(ROOT, 'docs/operating/backups.md'), 'utf8')
     await mc(
       `admin policy create store append ${fileWith(`${/```json\n([^`]+)/.exec(guide)?.[1]}`)}`,

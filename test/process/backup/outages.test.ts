@@ -22,7 +22,8 @@ async function prepared(nodes: Parameters<typeof Site.of>[1] = [{}]): Promise<Si
 
 /** Starts a run, and holds its writes to a folder of the target back until `resume`. */
 async function pausedAt(site: Site, folder: string, env = {}) {
-  let [isPaused, resume] = [false, () => {}]
+  let isPaused = false
+  let resume = () => {}
   const resumed = new Promise<void>((resolve) => {
     resume = resolve
   })

@@ -18,7 +18,8 @@ import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { haveRelease, releaseCli } from '../../support/release.ts'
 import { Site } from './site.ts'
 
-const [KEYS, VALUE_BYTES] = [3000, 8000]
+const KEYS = 3000
+const VALUE_BYTES = 8000
 const withRelease = haveRelease('0.4.0') ? test : test.skip
 test.after.each(removeAll)
 

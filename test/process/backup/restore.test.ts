@@ -117,7 +117,8 @@ test('a take-over needs no further command, also after a rotation and from a mov
     'raft-p2p layout set attic --zone home && raft-p2p layout set shed --zone garden --capacity 1GB && raft-p2p token rotate',
   )
   const keys = async () => JSON.parse(await ops.run('raft-p2p token --json')).token
-  const [token, old] = [await keys(), await backUp(ops)]
+  const token = await keys()
+  const old = await backUp(ops)
   await ops.run('raft-p2p stop --all')
   await node.ended()
   await ops.run("rm -r a b && mv 'our vault' moved")

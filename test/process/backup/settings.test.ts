@@ -76,7 +76,8 @@ withRelease(
   async () => {
     const cli = releaseCli('0.4.0')
     const site = await Site.of('folder', [{ cli }])
-    const [present, released] = [site.command, [process.execPath, cli]]
+    const present = site.command
+    const released = [process.execPath, cli]
     await site.cluster.putMany(1)
     await site.run('backup init T')
     await site.run('backup prune T --keep 1d:30d')
@@ -98,7 +99,9 @@ withRelease(
   async () => {
     const cli = releaseCli('0.4.0')
     const site = await Site.of('folder', [{ cli }])
-    const [{ cluster }, present, released] = [site, site.command, [process.execPath, cli]]
+    const { cluster } = site
+    const present = site.command
+    const released = [process.execPath, cli]
     await cluster.putMany(1)
     site.command = released
     for (const line of ['backup init T', 'backup run T', 'points take']) await site.run(line)
@@ -191,7 +194,8 @@ test('each target has its own age', async () => {
   await site.schedule(`backup schedule T ${SETTINGS}`)
   const sinceMs = Date.now()
   for (const action of ['init', 'run']) await site.run(`backup ${action} ${other} --no-encryption`)
-  const [leastMs, { ageMs, others }] = [Date.now() - sinceMs, await site.status()]
+  const leastMs = Date.now() - sinceMs
+  const { ageMs, others } = await site.status()
   assert.ok(Number(ageMs) > leastMs)
   assert.equal(
     others?.map((one) => [one.target, one.ageMs < Number(ageMs)]),
@@ -207,7 +211,8 @@ test('get extracts a prefix, replaces nothing, and stays within the folder', asy
   const site = await Site.of('s3')
   const sizes = { 'a/': 0, 'a/large': 3e6, 'a/b/small': 9, ab: 1, 'c/link/x': 1, 'c/ok': 1 }
   for (const [key, size] of Object.entries(sizes)) await site.cluster.put(key, size)
-  const [out, outside] = [join(temporaryDirectory(), 'out'), temporaryDirectory()]
+  const out = join(temporaryDirectory(), 'out')
+  const outside = temporaryDirectory()
   await site.run('files put /dev/null bucket/c/../escaped')
   await site.schedule(`backup schedule T ${SETTINGS}`)
   assert.match(await site.run(`backup get T bucket/a ${out}`), '(2 files')

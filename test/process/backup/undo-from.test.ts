@@ -49,7 +49,8 @@ async function putInParts(cluster: DiskCluster, path: string, sizes: number[]): 
 }
 
 test('keys and files return into their own cluster, and into one of another topic', async () => {
-  const [old, { words, chunks }] = [await DiskCluster.of([{}]), newTarget()]
+  const old = await DiskCluster.of([{}])
+  const { words, chunks } = newTarget()
   const from = `--from ${words.join(' ')}`
   for (const [key, size] of Object.entries({
     'a/empty': 0,
@@ -114,7 +115,8 @@ test('keys and files return into their own cluster, and into one of another topi
 })
 
 test('an app returns under another topic through an outage, but not from a damaged backup', async () => {
-  const [[old], { words, chunks }] = [(await startApps([{}])) as [AppNode], newTarget()]
+  const [old] = (await startApps([{}])) as [AppNode]
+  const { words, chunks } = newTarget()
   const project = ledgerProject()
   await old.raft('deploy', project)
   await old.setSecret('SECRET', 'kept', 'ledger')

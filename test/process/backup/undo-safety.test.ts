@@ -220,7 +220,8 @@ test('an undo replaces a file by a smaller one, although keys leave the catalog 
 for (const fault of ['Ctrl-C', '13 s without a node', 'the loss of its node']) {
   test(`an undo comes to its end after ${fault}`, async () => {
     const cluster = await DiskCluster.of(fault.includes('loss') ? [{}, {}, {}] : [{}])
-    const [first, last] = [cluster.n(1), cluster.n(cluster.nodes.length)]
+    const first = cluster.n(1)
+    const last = cluster.n(cluster.nodes.length)
     if (first !== last) await cluster.run('leader transfer n1')
     const command = await asAdmin(first, async (admin) => {
       for (const round of upTo(20))

@@ -33,7 +33,8 @@ withRclone(
       const { headers } = await cluster.send({ method: 'HEAD', path: '/bucket/large' })
       return [headers.etag, headers['last-modified'], headers['x-amz-meta-note']]
     }
-    const [before, endpoint] = [await described(), await endpointOf(cluster.n(1))]
+    const before = await described()
+    const endpoint = await endpointOf(cluster.n(1))
     await cluster.run('points take', { node: cluster.n(3) })
     await outputOf(
       startProgram([...rcloneAt(endpoint), 'purge', 'store:bucket'], endpoint, cluster.credentials),

@@ -298,7 +298,8 @@ cli('settings and leadership of a real node; the last voter cannot leave', async
 })
 
 cli('stop ends the node with exit 0 and leaves its data', async () => {
-  const [first, second] = [shared, await startOtherTopic()]
+  const first = shared
+  const second = await startOtherTopic()
   const { nodeId } = await first.status()
   const stopped = await raft(['stop', '--topic', 'only one'], { env })
   assert.is(stopped.code, 0, stopped.stderr)

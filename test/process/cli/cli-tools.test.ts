@@ -52,7 +52,8 @@ async function shell(...command: string[]): Promise<string> {
 }
 
 tools('put takes the bytes of a file or of stdin, and does not repeat a large value', async () => {
-  const [file, bytes] = [join(folder, 'value'), randomBytes(120_000)]
+  const file = join(folder, 'value')
+  const bytes = randomBytes(120_000)
   writeFileSync(file, bytes)
   assert.match(
     await said(['put', 'k', '--file', file]),

@@ -160,7 +160,8 @@ for (const [title, { place: placeOf, prepare, result, back }] of Object.entries(
       for (const round of ['killed', 'repeated']) {
         // The repetition then has something to confirm, however far the first run has come.
         await place.write(`${names.at(-3)}`, 'mistake')
-        const [planned, written] = [await readAll(), new Map<string, string | null>()]
+        const planned = await readAll()
+        const written = new Map<string, string | null>()
         const write = async (at: number, value: string | null) => {
           const name = `${names[at]}`
           await place.write(name, value)
@@ -208,7 +209,8 @@ for (const [title, { place: placeOf, prepare, result, back }] of Object.entries(
 
 test('a confirmed command takes the longest key and value, and passes over a lock', () =>
   asAdmin(cluster.n(1), async (admin) => {
-    const [key, value] = ['lock'.padEnd(KEY_BYTES_MAX, 'k'), 'v'.repeat(VALUE_BYTES_MAX)]
+    const key = 'lock'.padEnd(KEY_BYTES_MAX, 'k')
+    const value = 'v'.repeat(VALUE_BYTES_MAX)
     await admin.put(key, 'short')
     await agree(await ask(`import ${fileOf(JSON.stringify({ key, value }))}`))
     const id = await take()
@@ -283,7 +285,8 @@ test('a drain and a replacement keep what is uploaded meanwhile', async () => {
 
 test('an app goes back only as it was planned', async () => {
   const [app] = (await startApps([BUILD])) as [AppNode]
-  const [project, all] = [ledgerProject(), () => app.until('all', undefined, 'ledger')]
+  const project = ledgerProject()
+  const all = () => app.until('all', undefined, 'ledger')
   const write = (number: number) => app.until(`${number}`, undefined, 'ledger')
   await app.raft('deploy', project)
   await app.raft('d1', 'migrate', project)

@@ -14,7 +14,8 @@ import {
 } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 
-const [data, cwd] = [temporaryDirectory(), temporaryDirectory()]
+const data = temporaryDirectory()
+const cwd = temporaryDirectory()
 const env = { RAFT_P2P_DATA: data, RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 
 async function run(line: string, code = 0): Promise<{ stdout: string; stderr: string }> {

@@ -38,7 +38,9 @@ const cwd = writeFiles(temporaryDirectory(), {
 })
 const env = { RAFT_P2P_DATA: data, RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 const webhook = createHttpServer((_, response) => response.end())
-let [url, token, hook] = ['', '', '']
+let url = ''
+let token = ''
+let hook = ''
 let db: Client
 
 /** These need another cluster or a stopped node, so the tests of their subjects run them dry. */

@@ -78,7 +78,8 @@ const interrupt = (terminal: Running) => {
 test.after.each(cleanUp)
 
 test('it serves keys, files and apps, logs no secret, and each next step works', async () => {
-  const [n1, n2] = [new User(), new User()]
+  const n1 = new User()
+  const n2 = new User()
   const node = await n1.start(`${START} --data 'my data'`, '--topic-file invitation.txt')
   const topicFile = join(await dataOf(node), 'topic')
   for (const path of [topicFile, n1.kept]) assert.is(statSync(path).mode & 0o777, 0o600)
@@ -105,7 +106,8 @@ test('it serves keys, files and apps, logs no secret, and each next step works',
 })
 
 test('a terminal gets the one line that adds a machine, also after a rotation', async () => {
-  const [n1, n2] = [new User(), new User()]
+  const n1 = new User()
+  const n2 = new User()
   const first = await n1.onTerminal(`${QUICK} --json`, '"steps"')
   assert.not.match(first.stdout, /rp1\w{20}/)
   await n1.run('raft-p2p put a kept && raft-p2p token rotate --yes')
@@ -132,7 +134,8 @@ test('a terminal gets the one line that adds a machine, also after a rotation', 
 test('without its data it waits for its cluster, and --new makes another secret', async () => {
   const user = new User()
   const node = await user.start(QUICK)
-  const [data, invitation] = [await dataOf(node), readFileSync(user.kept, 'utf8').trim()]
+  const data = await dataOf(node)
+  const invitation = readFileSync(user.kept, 'utf8').trim()
   const [topic, clusterId] = invitation.split('.')
   await node.stop()
   const waits = async (line: string): Promise<string> => {
@@ -160,7 +163,8 @@ test('without its data it waits for its cluster, and --new makes another secret'
 })
 
 test('the line that rejoin prints starts the node with its earlier flags', async () => {
-  const [one, two] = [new User(), new User()]
+  const one = new User()
+  const two = new User()
   const { url } = await (await one.start(QUICK)).waitForEvent('node.listening')
   const invitation = printed(await one.run('raft-p2p invite'), 'rp1')
   const again = async (user: User): Promise<Running> => {
@@ -210,7 +214,8 @@ test('beside a member that join has made it starts nothing, and names the way to
 
 test('a lone join points to it, and the directory of that join is no obstacle', async () => {
   for (const data of ['', '--data n1']) {
-    const [user, topic] = [new User(), randomTopic()]
+    const user = new User()
+    const topic = randomTopic()
     const lone = await user.onTerminal(`raft-p2p join ${topic} --no-lan ${data}`, 'raft-p2p start')
     assert.match(printed(lone.stdout, 'raft-p2p start'), '--no-lan')
     await interrupt(lone)
@@ -225,7 +230,8 @@ test('a lone join points to it, and the directory of that join is no obstacle', 
 })
 
 test('closed ports stay closed at a bare start and on an added machine, and a copy of the secret founds nothing', async () => {
-  const [user, other] = [new User(), new User()]
+  const user = new User()
+  const other = new User()
   const node = await user.start(
     `${QUICK} --s3 127.0.0.1:7788 --require-token`,
     '--topic-file invitation.txt',

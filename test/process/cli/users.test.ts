@@ -109,11 +109,9 @@ if (areInstalled('etcdctl')) {
 }
 
 test('a restored backup has the users', async () => {
-  const [file, data, topic] = [
-    join(temporaryDirectory(), 'backup'),
-    temporaryDirectory(),
-    (await cli('topic')).stdout.trim(),
-  ]
+  const file = join(temporaryDirectory(), 'backup')
+  const data = temporaryDirectory()
+  const topic = (await cli('topic')).stdout.trim()
   for (const line of [`save ${file}`, `restore ${file} --data ${data} --topic ${topic}`]) {
     const { code, stderr } = await cli(`snapshot ${line}`)
     assert.is(code, 0, stderr)

@@ -54,11 +54,13 @@ test('a cluster with 0.1.0 refuses them by code, and the adapters work all the s
 })
 
 test('they end on time, are leased keys to 0.1.0, and keep their time in a backup', async () => {
-  const [data, restored] = [temporaryDirectory(), temporaryDirectory()]
+  const data = temporaryDirectory()
+  const restored = temporaryDirectory()
   const args = ['--expect', '1', '--no-lan']
   const node = nodeOf('present', { data, args })
   await agreed([node])
-  const [db, old] = [await clientOf('present', [node]), await clientOf('0.1.0', [node])]
+  const db = await clientOf('present', [node])
+  const old = await clientOf('0.1.0', [node])
   await outputOf('present', ['put', 'year', 'v', '--ttl', '365d', '--data', data])
   const { lease } = (await old.getItem('year')) as KvItem
   assert.is((await old.leases({ after: lease - 1 })).leases[0]?.lease, lease)

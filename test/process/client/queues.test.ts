@@ -146,7 +146,8 @@ test('ten times the waiters cost at most 15 times the bytes, in both directions'
     [15, 3],
     [40, 1],
   ] as const) {
-    const [few, many] = [await bytesOf(callers, places), await bytesOf(10 * callers, places)]
+    const few = await bytesOf(callers, places)
+    const many = await bytesOf(10 * callers, places)
     assert.ok(many <= 15 * few, `${few} and ${many} bytes`)
   }
 })
@@ -232,7 +233,8 @@ withRelease(
     })
     await agreed([oldNode])
     for (const at of [urls, [await oldNode.url()]]) {
-      const [old, present] = [await open({}, released, at), await open({}, library, at)]
+      const old = await open({}, released, at)
+      const present = await open({}, library, at)
       for (const places of [1, 2]) {
         const { seen, work } = counted()
         const contend = async (db: Client) => {

@@ -74,9 +74,10 @@ test('the time zone decides when a tick is due, and an impossible date is refuse
 
 test('a full state is reported, and the schedule goes on when there is room', async () => {
   const db = await open()
-  const [ran, told]: [number[], unknown[]] = [[], []]
+  const ran: number[] = []
+  const told: unknown[] = []
   const onError = (error: unknown) => told.push((error as Library.RaftError).code)
-  for (let [at, bytes] = [0, 4096]; bytes >= 1; at++) {
+  for (let at = 0, bytes = 4096; bytes >= 1; at++) {
     await db.put(`filler/${at}`, 'x'.repeat(bytes)).catch(() => (bytes >>= 2))
   }
   const ended = db.schedule('with too little room', every(100), ({ at }) => ran.push(+at), {

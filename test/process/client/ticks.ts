@@ -97,7 +97,8 @@ export function judge(runs: readonly Run[]): TickReport {
   const byTick = new Map<number, Run[]>()
   for (const run of runs) byTick.set(run.atMs, [...(byTick.get(run.atMs) ?? []), run])
   const ticks = [...byTick.keys()].sort((a, b) => a - b)
-  let [skipped, lost] = [0, 0]
+  let skipped = 0
+  let lost = 0
   for (const [place, atMs] of ticks.entries()) {
     const beforeMs = ticks[place - 1]
     if (beforeMs === undefined) continue

@@ -62,7 +62,8 @@ rare('flags set the limits and the first settings', async () => {
 })
 
 rare('--advertise is the address in the list of members', async () => {
-  const [data, url] = [temporaryDirectory(), 'ws://127.0.0.1:1']
+  const data = temporaryDirectory()
+  const url = 'ws://127.0.0.1:1'
   const node = new NodeProcess({ topic, data, args: [...ALONE, '--advertise', url] })
   await node.running.waitForEvent('leader.changed')
   await eventually(url, async () =>
@@ -112,7 +113,8 @@ rare('doctor names a second cluster on the topic', async () => {
   const start = (data: string, ...flags: string[]) =>
     new NodeProcess({ topic, data, args: [...ALONE, ...flags] })
   const data = temporaryDirectory()
-  const [first, second] = [start(temporaryDirectory()), start(data)]
+  const first = start(temporaryDirectory())
+  const second = start(data)
   await second.ready()
   await second.stop()
   const { running } = start(data, '--peer', (await first.ready()).replace('http', 'ws'))

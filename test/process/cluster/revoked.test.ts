@@ -43,7 +43,8 @@ revoked('old tokens count for the stated time, on every node, and new ones at on
   const [data = ''] = folders
   const [url = ''] = urls
   const tokenOf = (role: string) => run(['token', '--role', role, '--data', data], env)
-  const [old, oldAdmin] = [await tokenOf('write'), await tokenOf('admin')]
+  const old = await tokenOf('write')
+  const oldAdmin = await tokenOf('admin')
   await run(['token', 'rotate', '--grace', `${6 * patience()}s`, '--data', data], env)
   const rotate = async (token: string): Promise<number> => {
     const headers = { authorization: `Bearer ${token}` }
@@ -51,7 +52,8 @@ revoked('old tokens count for the stated time, on every node, and new ones at on
   }
   assert.is(await answers(url, old), 200, 'it still counts')
   assert.is(await rotate(oldAdmin), 401, 'an earlier token renews nothing')
-  const [fresh, freshAdmin] = [await tokenOf('write'), await tokenOf('admin')]
+  const fresh = await tokenOf('write')
+  const freshAdmin = await tokenOf('admin')
   assert.is.not(fresh, old)
   for (const one of urls) {
     await eventually('the new token counts', async () => (await answers(one, fresh)) === 200)
@@ -63,7 +65,8 @@ revoked('old tokens count for the stated time, on every node, and new ones at on
 
 revoked('a client with the topic goes on through renewals without one failed request', async () => {
   const { nodes, folders, urls, env } = await founded()
-  const [data = '', url = ''] = [folders[0], urls[0]]
+  const data = folders[0] ?? ''
+  const url = urls[0] ?? ''
   const old = await run(['token', '--data', data], env)
   const client = await connect(
     urls.map((one) => one.replace('http', 'ws')),
@@ -99,7 +102,8 @@ revoked(
     const all = await Promise.all(urls.map(statusOf))
     const leader = all.findIndex(({ role }) => role === 'leader')
     const stolen = (leader + 1) % 3
-    const [data = '', url = ''] = [folders[leader], urls[leader]]
+    const data = folders[leader] ?? ''
+    const url = urls[leader] ?? ''
     const stolenData = folders[stolen] as string
     const old = await run(['token', '--role', 'admin', '--data', data], env)
     await nodes[stolen]?.kill()

@@ -87,7 +87,8 @@ test('a data directory, with a snapshot, a log and chunks', async () => {
 })
 
 test('an upgraded cluster is offered restore points, and its backup holds everything', async () => {
-  const [{ data }, fresh] = [unpackFixture(FIXTURES, temporaryDirectory()), temporaryDirectory()]
+  const { data } = unpackFixture(FIXTURES, temporaryDirectory())
+  const fresh = temporaryDirectory()
   const node = await startS3Node({ data, topic: 'demo' })
   await eventually('level 4', async () => (await node.status()).points)
   assert.match(await outputOf('present', ['status', '--data', data]), 'restore-points=on')

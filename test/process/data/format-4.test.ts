@@ -128,7 +128,8 @@ test('a data directory has its zone, schedule and points, and undo brings back w
 
 for (const kind of ['encrypted', 'plain']) {
   test(`the ${kind} backup verifies, and restores files, users and the rows of the app`, async () => {
-    const [target, data] = [temporaryDirectory(), temporaryDirectory()]
+    const target = temporaryDirectory()
+    const data = temporaryDirectory()
     unpackFixture(join(FIXTURES, 'backup-1', kind), target)
     const key = kind === 'plain' ? ['--no-encryption'] : ['--key-file', fileWith(BACKUP_KEY)]
     const verdict = await outputOf('present', ['backup', 'verify', target, ...key])

@@ -102,7 +102,8 @@ test('a data directory serves its files, users and apps, and undo brings back wh
 })
 
 test('the plain backup verifies, and restores the files, users and apps', async () => {
-  const [target, data] = [temporaryDirectory(), temporaryDirectory()]
+  const target = temporaryDirectory()
+  const data = temporaryDirectory()
   unpackFixture(join(FIXTURES, 'backup-2/plain'), target)
   const backup = (...words: string[]) =>
     outputOf('present', ['backup', ...words, target, '--no-encryption'])

@@ -49,7 +49,8 @@ for (const [damage, pattern] of [
   ['the first file of each pair', /^(backups\/.*|segments\/..\/\w+|.*\.(index|json))$/],
 ] as const) {
   test(`the plain backup restores everything, with ${damage} damaged`, async () => {
-    const [target, data] = [unpacked('backup/plain'), temporaryDirectory()]
+    const target = unpacked('backup/plain')
+    const data = temporaryDirectory()
     const wordsOf = (action: string) => ['backup', action, target, '--no-encryption']
     assert.match(await outputOf('present', wordsOf('verify')), /^OK 1 backup and \d+ chunks/)
     const damaged = filesIn(target).filter((path) => pattern.test(path))

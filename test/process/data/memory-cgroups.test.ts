@@ -205,7 +205,8 @@ test('200 uploads and 200 slow downloads at once succeed beside a large state', 
   await asAdmin(cluster.n(1), async (client) => {
     for (let at = 0; at < 100; at++) await client.put(keyOf(at), Buffer.alloc(MIB), PATIENT)
   })
-  const [endpoint, { credentials }] = [await endpointOf(cluster.n(1)), cluster]
+  const endpoint = await endpointOf(cluster.n(1))
+  const { credentials } = cluster
   const body = Buffer.alloc(2 * MIB, 'v')
   const upload = async (at: number): Promise<void> => {
     const answer = await raw(endpoint, credentials, { method: 'PUT', path: `/bucket/${at}`, body })

@@ -111,7 +111,8 @@ withRelease('status and members name the version of each member', async () => {
   ) as [NodeProcess, NodeProcess, NodeProcess]
   await agreed([n1, n2, n3])
   const run = (...words: string[]) => commandOf('present', [...words, ...dataOf(n1)])
-  const [status, members] = [await run('status'), await run('members')]
+  const status = await run('status')
+  const members = await run('members')
   for (const text of [`${VERSION} on n1`, '0.3.0 on n2', '0.4.0 on n3'])
     for (const said of [status.stdout, members.said]) assert.match(said, text)
   assert.match(members.stdout, /^ID .* KEY(\n\d .* [0-9a-f]{12}){3}$/)

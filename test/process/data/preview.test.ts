@@ -96,7 +96,8 @@ preview('join and createNode change nothing, and name the command', async () => 
 })
 
 preview('recover imports one node, and another one joins it', async () => {
-  const [data, other] = [previewDirectory('follower'), previewDirectory('uncommitted')]
+  const data = previewDirectory('follower')
+  const other = previewDirectory('uncommitted')
   const kept = contentsOf(data).filter((line) => !/^(topic|endpoint)/.test(line))
   const clusterId = await recovered(data)
   assert.equal(contentsOf(`${data}/archive-1`), kept)
@@ -117,7 +118,8 @@ preview('recover imports one node, and another one joins it', async () => {
 preview('an import that was cut short is completed by the next one', async () => {
   // As after a crash while the old files are archived: the new ones are written, and the log has
   // moved.
-  const [data, done] = [previewDirectory('seeded'), previewDirectory('seeded')]
+  const data = previewDirectory('seeded')
+  const done = previewDirectory('seeded')
   await recovered(done)
   mkdirSync(`${data}/reseeding`)
   renameSync(`${done}/snapshots`, `${data}/reseeding/snapshots`)
@@ -144,7 +146,8 @@ preview('snapshot restore imports a backup', async () => {
 })
 
 preview('a damaged backup is still called damaged', async () => {
-  const [flipped, cut] = [previewBackup('follower'), previewBackup('follower')]
+  const flipped = previewBackup('follower')
+  const cut = previewBackup('follower')
   writeFileSync(flipped, readFileSync(flipped).fill(0, 500_000, 500_001))
   truncateSync(cut, 500_000)
   for (const file of [flipped, cut]) {

@@ -42,7 +42,8 @@ judge.after.each(() => {
 judge.after(cleanUp)
 
 judge('etcd3: keys, past revisions and software transactions', async () => {
-  const [one, other] = [clientOf(0), clientOf(1)]
+  const one = clientOf(0)
+  const other = clientOf(1)
   const { header } = await one.put('count').value(0)
   const increment = (client: Etcd3) =>
     client
@@ -119,7 +120,8 @@ judge('etcd3: a read token reads, and does not write', async () => {
 })
 
 judge('etcd3: watches with filters and previous values', async () => {
-  const [one, other] = [clientOf(0), clientOf(2)]
+  const one = clientOf(0)
+  const other = clientOf(2)
   const seen: string[] = []
   const watcher = await one.watch().prefix('w/').only('delete').withPreviousKV().create()
   watcher
@@ -135,7 +137,8 @@ judge('etcd3: watches with filters and previous values', async () => {
 })
 
 judge('etcd3: locks and elections', async () => {
-  const [one, other] = [clientOf(0), clientOf(1)]
+  const one = clientOf(0)
+  const other = clientOf(1)
   const lock = await one.lock('L').acquire()
   assert.instance(
     await other

@@ -259,10 +259,8 @@ step('users with random grants', async () => {
     leases: [0n],
     revision: () => revision,
   })
-  const [users, roles] = [
-    ['ann', 'bob'],
-    ['r1', 'r2', 'r3'],
-  ]
+  const users = ['ann', 'bob']
+  const roles = ['r1', 'r2', 'r3']
   const callers = new Map([['root', [new Judged(urls.ours, { token: adminToken }), etcd]]])
   const both = async (name: string, asked: unknown, ask: (server: Judged) => Promise<Message>) => {
     const [actual, expected] = await Promise.all((callers.get(name) as Judged[]).map(ask))

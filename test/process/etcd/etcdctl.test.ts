@@ -121,7 +121,8 @@ test('lock and elect', async () => {
 
   const first = start('elect E first')
   await prints(first, /\nfirst\n/)
-  const [second, observer] = [start('elect E second'), start('elect -l E')]
+  const second = start('elect E second')
+  const observer = start('elect -l E')
   await prints(observer, /\nfirst\n/)
   await hasKeys('E/', 2)
   await first.stop()
@@ -188,7 +189,8 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
   for (const isTls of [false, true]) {
     test(`on ${runtime}, ${isTls ? 'under TLS' : 'in clear text'}: tokens, users, a large value, a watch, and WebSockets beside`, async () => {
       await cleanUp()
-      const [data, authority] = [temporaryDirectory(), fileWith(AUTHORITY)]
+      const data = temporaryDirectory()
+      const authority = fileWith(AUTHORITY)
       const node = new NodeProcess({
         runtime,
         data,

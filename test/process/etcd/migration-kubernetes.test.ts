@@ -162,7 +162,8 @@ step('the way back', async () => {
   // take a minute.
   for (const one of [apiserver, ...controllers]) await one.kill()
   const scratch = await startEtcd()
-  const [from, to] = [`--endpoints ${endpoints[0]} ${TLS}`, `--endpoints ${scratch.url}`]
+  const from = `--endpoints ${endpoints[0]} ${TLS}`
+  const to = `--endpoints ${scratch.url}`
   const summary = async (store: string) =>
     JSON.parse(
       await succeed([...words(`etcdctl ${store} get --prefix --limit 1 --keys-only -w json`), '']),

@@ -69,7 +69,8 @@ async function watchBoth(
   const etcd = await Watch.open(grpc(url), { ...under(prefix), ...{ start_revision: from } })
   const db = await connect(url.replace('http', 'ws'))
   opened.push(db)
-  let [events, failure]: [number, unknown] = [0, null]
+  let events: number = 0
+  let failure: unknown = null
   const options = {
     from: from ?? Number((await grpc(url).ask('KV/Range', { key: b('-') })).header.revision) + 1,
   }
@@ -108,7 +109,8 @@ watches('32 writers of 100 kB end no watch on other keys', async () => {
 watches('a delete of 20 MB ends no watch, and its own watch gets every event', async () => {
   const { url, client } = await start()
   await fill(url, { prefix: 'loud', count: 20_000, valueBytes: 1000 })
-  const [quiet, loud] = [await watchBoth(url, 'quiet'), await watchBoth(url, 'loud')]
+  const quiet = await watchBoth(url, 'quiet')
+  const loud = await watchBoth(url, 'loud')
   await client.ask('KV/DeleteRange', under('loud'))
   await client.ask('KV/Put', { key: b('quiet/a') })
   await quiet(1)
@@ -139,7 +141,8 @@ watches(
     )
     await node.kill()
     node.restart()
-    const [again, start_revision] = [await node.ready(), Number(header.revision) + 1]
+    const again = await node.ready()
+    const start_revision = Number(header.revision) + 1
     const quiet = await watchBoth(again, 'quiet', start_revision)
     await grpc(again).ask('KV/Put', { key: b('quiet/a') })
     await quiet(1)

@@ -66,7 +66,8 @@ testWith('etcd')('probes answer as those of etcd', async () => {
 })
 
 testWith('etcdctl')('snapshot save writes a file that snapshot restore takes', async () => {
-  const [file, data] = [join(temporaryDirectory(), 'backup.db'), temporaryDirectory()]
+  const file = join(temporaryDirectory(), 'backup.db')
+  const data = temporaryDirectory()
   assert.match((await run(etcdctl(url, `snapshot save ${file}`))).stderr, 'permission denied')
   await succeed(etcdctl(url, `${asAdmin} snapshot save ${file}`))
   const bytes = readFileSync(file)

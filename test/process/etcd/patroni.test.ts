@@ -54,7 +54,9 @@ const databases: Database[] = []
 async function startDatabase(name: string, login: object): Promise<Database> {
   const home = temporaryDirectory()
   chmodSync(home, 0o777)
-  const [api, port, data] = [`127.0.0.1:${await freePort()}`, await freePort(), join(home, 'data')]
+  const api = `127.0.0.1:${await freePort()}`
+  const port = await freePort()
+  const data = join(home, 'data')
   const config = {
     ...{ scope: 'db', name, restapi: { listen: api, connect_address: api } },
     etcd3: { hosts: cluster.urls.map((url) => new URL(url).host), username: 'patroni', ...login },

@@ -34,10 +34,8 @@ export async function startEtcd(
   more: readonly string[] = [],
   moreUrls: readonly string[] = [],
 ): Promise<{ url: string; running: Running }> {
-  const [url, peer] = [
-    `http://127.0.0.1:${await freePort()}`,
-    `http://127.0.0.1:${await freePort()}`,
-  ]
+  const url = `http://127.0.0.1:${await freePort()}`
+  const peer = `http://127.0.0.1:${await freePort()}`
   const flags = {
     ...{
       'data-dir': temporaryDirectory(),

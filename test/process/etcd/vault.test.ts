@@ -21,10 +21,8 @@ judge.after(cleanUp)
 let token = ''
 
 async function startVault(endpoints: readonly string[], password: string) {
-  const [address, cluster_address] = [
-    `127.0.0.1:${await freePort()}`,
-    `127.0.0.1:${await freePort()}`,
-  ]
+  const address = `127.0.0.1:${await freePort()}`
+  const cluster_address = `127.0.0.1:${await freePort()}`
   const config = {
     storage: {
       etcd: {
@@ -67,7 +65,8 @@ async function startVault(endpoints: readonly string[], password: string) {
 test('a leader kill causes no failover of Vault, and killing the active Vault causes one', async () => {
   const { nodes, urls } = await startEndpoints()
   const password = (await raft(['token'], { env: nodes[0]?.options.env ?? {} })).stdout.trim()
-  const [first, second] = [await startVault(urls, password), await startVault(urls, password)]
+  const first = await startVault(urls, password)
+  const second = await startVault(urls, password)
   const { keys, root_token } = await first.ask('sys/init', {
     secret_shares: 1,
     secret_threshold: 1,

@@ -35,7 +35,8 @@ test.before.each(() => {
 test.after.each(cleanUp)
 
 test('`start` serves an app on workerd, and a built-in one only with the flag', async () => {
-  const [data, port] = [temporaryDirectory(), await freePort()]
+  const data = temporaryDirectory()
+  const port = await freePort()
   const url = `http://127.0.0.1:${port}`
   const flags = [
     '--no-lan',

@@ -300,7 +300,8 @@ ports('an address that is taken is reported, and served once it is free', async 
 ports('the port before stays open until the new one is', async () => {
   const squatter = createServer().listen(0, '127.0.0.1')
   await once(squatter, 'listening')
-  const [before, { port }] = [await freePort(), squatter.address() as AddressInfo]
+  const before = await freePort()
+  const { port } = squatter.address() as AddressInfo
   const saying = (text: string) => `export default { fetch: () => new Response('${text}') }`
   await host.deploy('moving', saying('first'), { port: before })
   await host.deploy('moving', saying('second'), { port })

@@ -27,7 +27,8 @@ async function run(words: string, code = 0): Promise<string> {
 }
 
 full('refuses commands on keys as overloaded, and serves status, members and stop', async () => {
-  const [topic, data] = [await run('topic'), temporaryDirectory()]
+  const topic = await run('topic')
+  const data = temporaryDirectory()
   const args = ['--expect', '1', '--max-clients', String(CLIENTS_MAX)]
   const node = new NodeProcess({ topic, data, args })
   const url = (await node.ready()).replace('http', 'ws')

@@ -82,7 +82,8 @@ withProgram('curl', 'curl, on each runtime', async () => {
 
 withProgram('curl', 'one connection carries every byte value, on each runtime', async () => {
   const folder = temporaryDirectory()
-  const [sent, got] = [join(folder, 'sent'), join(folder, 'got')]
+  const sent = join(folder, 'sent')
+  const got = join(folder, 'got')
   writeFileSync(
     sent,
     Uint8Array.from({ length: 256 }, (_, at) => at),

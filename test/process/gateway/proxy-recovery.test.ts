@@ -41,7 +41,8 @@ const serves = ({ api }: { readonly api: string }) =>
   )
 
 async function startHome(options: NodeOptions = {}) {
-  const [data, port] = [temporaryDirectory(), await freePort()]
+  const data = temporaryDirectory()
+  const port = await freePort()
   const node = new NodeProcess({
     data,
     listen: `0.0.0.0:${port}`,
@@ -136,10 +137,8 @@ test('a jump of the wall clock cuts nothing, and a lost node resets its callers'
 
 test('a rotation keeps both kinds of proxy, and a revocation only the roaming one', async () => {
   const { node, admin, token, url } = await startHome()
-  const [roaming, byTopic] = [
-    await startProxy(['--token', token]),
-    await startProxy(['--connect', url, '--topic', TOPIC]),
-  ]
+  const roaming = await startProxy(['--token', token])
+  const byTopic = await startProxy(['--connect', url, '--topic', TOPIC])
   const watches = [await watchAt(roaming.api, token), await watchAt(byTopic.api, token)]
   for (const grace of ['0s', '0s', '2s']) await admin(`token rotate --grace ${grace}`)
   await pause(3500)

@@ -65,7 +65,8 @@ test('a caller has only its own rights, also at a proxy with the topic', async (
       [401, 401, 200],
     )
     assert.match(await connect(api).then(String, String), 'token')
-    const [grpc, key] = [new GrpcClient(api), Buffer.from('own/a')]
+    const grpc = new GrpcClient(api)
+    const key = Buffer.from('own/a')
     assert.instance(await grpc.ask('KV/Range', { key }).catch((error) => error), Error)
     grpc.headers = { token }
     assert.is(
@@ -94,7 +95,8 @@ test('a roaming user gets its own S3 keys and link, and no others', async () => 
 test('a malformed note does not end the node', async () => {
   const user = roamingTokenOf(token) as RoamingToken
   const Link = topicWebSocket({ capability: user.capability, role: 'read', user, isProxy: true })
-  const [link, heard] = [new Link(url + CLIENT_PATH, []) as Socket, [] as string[]]
+  const link = new Link(url + CLIENT_PATH, []) as Socket
+  const heard = [] as string[]
   link.onopen = () => {
     for (const text of ['\x02{"sentMs":{"toString":0}}', '\x02[', '', '\x02{"sentMs":7}'])
       link.send(Buffer.from(text))

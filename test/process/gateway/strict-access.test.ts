@@ -157,7 +157,8 @@ const withRelease = haveRelease('0.5.0') ? test : test.skip
 withRelease(
   'beside a member of 0.5.0 the setting is refused, and the flag holds on its node',
   async () => {
-    const [data, env] = [temporaryDirectory(), { RAFT_P2P_DATA_ROOT: temporaryDirectory() }]
+    const data = temporaryDirectory()
+    const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
     const args = ['--expect', '2', '--no-lan']
     const old = new NodeProcess({ env, args, cli: releaseCli('0.5.0') })
     const own = new NodeProcess({ env, data, args: [...args, '--access', 'strict'] })

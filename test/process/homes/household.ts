@@ -43,7 +43,8 @@ export async function upload(
   const photos = new Map<string, Buffer>()
   const sendRest = async (): Promise<void> => {
     while (photos.size < count) {
-      const [key, body] = [randomBytes(8).toString('hex'), randomBytes(PHOTO_BYTES)]
+      const key = randomBytes(8).toString('hex')
+      const body = randomBytes(PHOTO_BYTES)
       photos.set(key, body)
       await bucket('PUT', key, body)
     }

@@ -43,7 +43,8 @@ async function fill(batches: readonly number[], line: Partial<LineQuality>) {
   /** Returns the megabytes that the app's home has sent until the database answered. */
   const reopen = async (after: string, app: AppNode): Promise<number> => {
     assert.match(content, /^"\d+ \d+"$/)
-    const [startMs, before] = [performance.now(), content]
+    const startMs = performance.now()
+    const before = content
     const isOpen = async () => (await send(app, 0)).text === before || pause(200, false)
     const sent = await sentDuring(town, () =>
       eventually(() => `${before}\n${app.log}`, isOpen, OPEN_MS_MAX),
@@ -96,7 +97,8 @@ inLab('a snapshot in pieces comes back from a point and from a backup', async ()
     await n1.raft('files', 'ls', 'fn-stateful/v1/do/', '--recursive', '--json'),
     /[0-9a-f]{32}-\d+/,
   )
-  const [saved, target] = [await n1.ask('?0'), [temporaryDirectory(), '--no-encryption']]
+  const saved = await n1.ask('?0')
+  const target = [temporaryDirectory(), '--no-encryption']
   await n1.raft('points', 'take')
   for (const verb of ['init', 'run']) await n1.raft('backup', verb, ...target)
   for (const source of [

@@ -158,7 +158,8 @@ async function checkSameView({ apps, town }: Started): Promise<void> {
         const kept = [...answer.headers].filter(([name]) => name !== 'date')
         return { ...rest, kept, isMoved: instance === owner }
       }
-      const [here, there] = [await ask(), await ask()]
+      const here = await ask()
+      const there = await ask()
       assert.equal([here, there.isMoved], [{ ...there, isMoved: false }, true])
       assert.is(there.seen[2]['cf-connecting-ip'], address)
     }
@@ -184,7 +185,8 @@ onNode(`${SAME_VIEW}, on node`, () => checkSameView(shared))
 
 onNode('no write is repeated or lost when the owner is redeployed, cut off or killed', async () => {
   const { apps, town } = shared
-  const [acknowledged, failed]: [string[], string[]] = [[], []]
+  const acknowledged: string[] = []
+  const failed: string[] = []
   const during = async (senders: AppNode[], fault: () => Promise<unknown>): Promise<void> => {
     let wanted = Number.POSITIVE_INFINITY
     const write = async (app: AppNode): Promise<void> => {

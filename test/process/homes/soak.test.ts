@@ -62,7 +62,8 @@ for (const kind of ['open', 'keep'] as const) {
   inLab(`no election, lost lock or failed request, with routers of the kind ${kind}`, async () => {
     const town = await buildTown(kind)
     const homes = await moveIn(town, { args: WITH_APPS, hasSlowDisks: true })
-    const [[first, second, third], nodes] = [homes, homes.map(({ node }) => node)]
+    const [first, second, third] = homes
+    const nodes = homes.map(({ node }) => node)
     const backup = await backupTarget(town, first)
     await third.node.stop()
     await town.lines.set(HOMES, FAST)

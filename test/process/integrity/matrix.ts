@@ -248,7 +248,8 @@ async function checkRound(
   round: number,
   draw: (group: number) => Buffer[],
 ) {
-  const [writers, readers] = [Object.entries(WRITERS), Object.entries(READERS)]
+  const writers = Object.entries(WRITERS)
+  const readers = Object.entries(READERS)
   // The writers rotate by whole groups, so that each of them gets the next group in each round.
   const places = LARGE_GROUPS * Math.ceil(writers.length / LARGE_GROUPS)
   for (let pair = 0; pair < Math.max(places, readers.length); pair++) {
@@ -277,7 +278,8 @@ async function checkObjects(cluster: Cluster, role: string, delivery: Delivery, 
   const port = await relayTo(endpoint, delivery, new Dice(dice.next()))
   const http = new HttpClient(port.url, undefined, isDomain ? 'localhost' : '')
   const client: S3Client = { http, credentials: cluster.credentials, dice: new Dice(dice.next()) }
-  const [bucket, readers] = [`/round-${round}`, dice.shuffle(Object.entries(S3_READERS))]
+  const bucket = `/round-${round}`
+  const readers = dice.shuffle(Object.entries(S3_READERS))
   try {
     await http.send(signed(client, 'PUT', bucket))
     for (const [pair, [wayIn, write]] of Object.entries(S3_WRITERS).entries()) {

@@ -90,7 +90,8 @@ async function replaceWhileRead(machines: readonly StoreMachine[]): Promise<void
   const [writer] = machines as [StoreMachine]
   const readers = []
   for (const [at, machine] of machines.entries()) {
-    const [name, body] = [`read/${at}`, randomBytes(READ_BYTES)]
+    const name = `read/${at}`
+    const body = randomBytes(READ_BYTES)
     await files.put(writer, name, body)
     const response = await machine.open('GET', `/${name}`)
     readers.push({ response, hash: hashOf(body) })

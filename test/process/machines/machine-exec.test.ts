@@ -131,7 +131,8 @@ test('Node, Bun and Deno in one cluster: programs are killed, a late node catche
 test('a repeated crash stops the node; then repair, recover, and a new version', async () => {
   const { command, mark } = failing()
   const machine = ['--machine-exec', command]
-  const [data, next] = [temporaryDirectory(), temporaryDirectory()]
+  const data = temporaryDirectory()
+  const next = temporaryDirectory()
   const args = [...machine, '--expect', '1', ...PATIENT]
   const node = new NodeProcess({ args, data })
   const db = await connect(await node.ready())

@@ -52,7 +52,8 @@ const ABSENCES: Record<string, { leave: Act; back: Act; build?: { cli: string } 
 
 async function linksAfter(name: string, node: NodeProcess, act: () => unknown): Promise<void> {
   const ups = (): number => node.running.events.filter(({ event }) => event === 'link.up').length
-  const [before, startMs] = [ups(), performance.now()]
+  const before = ups()
+  const startMs = performance.now()
   act()
   await eventually(`a link after ${name}`, () => ups() > before)
   console.log(`${name}: linked after ${Math.round(performance.now() - startMs)} ms`)
@@ -117,7 +118,8 @@ inLab('a client backs off from a stale record, and finds its node again', async 
   await sleep(40_000)
   const rate = rateOf(elsewhere.prefix, TO_DHT)
   await sleep(30_000)
-  const [requests, startMs] = [rate(), performance.now()]
+  const requests = rate()
+  const startMs = performance.now()
   node.restart()
   await sees('after')
   console.log(

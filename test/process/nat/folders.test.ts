@@ -34,7 +34,8 @@ inLab('a laptop in another home puts a folder, and gets it back', async () => {
   const cluster = ['--topic', TOPIC, '--bootstrap', lab.bootstrap]
   const raft = (...words: string[]): Promise<string> =>
     outputOf(laptop.run([process.execPath, CLI, ...words, ...cluster]))
-  const [source, target] = [temporaryDirectory(), temporaryDirectory()]
+  const source = temporaryDirectory()
+  const target = temporaryDirectory()
   for (const [name, bytes] of FILES.entries()) writeFileSync(join(source, `${name}`), bytes)
   await raft('bucket', 'create', 'photos')
   await raft('files', 'put', source, 'photos/a/')

@@ -16,7 +16,8 @@ import { createLargeDht, type LargeDht } from './large-dht.ts'
 
 const step = story(natLabAllowed() ? test : test.skip)
 const host = (index: number): NatHost => dht.lab.hosts[index] as NatHost
-const [HOMES, VISITOR] = [[0, 1, 2], 3]
+const HOMES = [0, 1, 2]
+const VISITOR = 3
 /**
  * What plain Hyperswarm averages in this DHT, by the benchmark. It is not measured here, because
  * one periodic query more or less nearly doubles its count of so short a time.

@@ -21,7 +21,8 @@ const COMMANDS = ['handshake', 'punch', 'findPeer', 'lookup', 'announce', 'unann
 const visitors = new Map()
 
 const nodes = Array.from({ length: size }, (_, index) => {
-  const [host, port] = [hosts[index % hosts.length], 20_000 + index]
+  const host = hosts[index % hosts.length]
+  const port = 20_000 + index
   const isBootstrap = index < BOOTSTRAP_NODES
   const node = {
     ...{ host, port, id: peer.id(host, port), socket: createSocket('udp4').bind(port, host) },

@@ -80,7 +80,8 @@ for (const lostSize of [3, 2]) {
         start(at === 0 ? host : host.addNeighbour(), `${['lost', 'kept'][home]}${at}`),
       )
     }) as [[Home, ...Home[]], [Home, Home, ...Home[]]]
-    const [[writer], nodes] = [lost, [...lost, ...kept].map(({ node }) => node)]
+    const [writer] = lost
+    const nodes = [...lost, ...kept].map(({ node }) => node)
     const [status] = await agreed(nodes, 3 * DEADLINE_MS)
     credentials = await asAdmin(await leading(nodes), (admin) =>
       addUser(admin, 'family', { write: [{ bucket: '*' }] }),

@@ -75,7 +75,8 @@ test.after(async () => {
 
 /** Runs `up` beside the files, and kills the node in use meanwhile. `down` must fetch them. */
 async function acrossKill(up: string, down: string): Promise<void> {
-  const [source, target] = [temporaryDirectory(), temporaryDirectory()]
+  const source = temporaryDirectory()
+  const target = temporaryDirectory()
   for (const [at, bytes] of FILES.entries()) writeFileSync(join(source, `${at}`), bytes)
   const before = sentBytes()
   const uploaded = shell(`cd ${source}; ${up}`)
@@ -142,7 +143,8 @@ inLab('it finds the nodes again in another network', async () => {
     await page.getByRole('link', { name: `.localhost:${appsPort}/` }).waitFor()
     assert.is((await http(await laptop.door(Number(appsPort)), '/')).status, 200)
     assert.is(await page.getByText('Ask them too').count(), 0)
-    const [file, bytes] = [join(temporaryDirectory(), 'film'), randomBytes(FILM_BYTES)]
+    const file = join(temporaryDirectory(), 'film')
+    const bytes = randomBytes(FILM_BYTES)
     writeFileSync(file, bytes)
     await page.getByRole('link', { name: 'Buckets' }).click()
     await page.getByRole('button', { name: 'photos' }).click()

@@ -48,7 +48,8 @@ export async function shareFile(writer: Home, reader: Home, third: NodeProcess):
     }
     return eventually(`an answer other than 503 for ${request.path}`, answered, 2 * DEADLINE_MS)
   }
-  const [path, body] = ['/photos/holiday', randomBytes((CHUNKS - 0.5) * CHUNK_BYTES)]
+  const path = '/photos/holiday'
+  const body = randomBytes((CHUNKS - 0.5) * CHUNK_BYTES)
   await send(writer, { method: 'PUT', path: '/photos' })
   assert.is((await send(writer, { method: 'PUT', path, body })).status, 200)
   assert.ok((await send(reader, { path })).body.equals(body))

@@ -67,7 +67,8 @@ function addTrip(
     const { nodes, credentials } = await clusterFor(scheme)
     for (const node of nodes) if (node.running.exit !== null) node.restart()
     await leading(nodes)
-    const [relay, folder] = [await openFailoverRelay(nodes), temporaryDirectory()]
+    const relay = await openFailoverRelay(nodes)
+    const folder = temporaryDirectory()
     const sdk = sdkClient(relay.endpoint, credentials, { maxAttempts: ATTEMPTS })
     const start = (command: readonly string[]) =>
       startProgram(command, relay.endpoint, credentials, folder)

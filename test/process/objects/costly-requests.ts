@@ -43,10 +43,8 @@ export function costlyRequests(scale: number): Record<string, Costly> {
     },
     isAnonymous: true as const,
   })
-  const [time, padded] = [
-    new Date().toISOString().replace(/[-:]|\.\d+/g, ''),
-    batch(many(' ', 3e6)),
-  ]
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '')
+  const padded = batch(many(' ', 3e6))
   const authorization = `AWS4-HMAC-SHA256 Credential=tester/${time.slice(0, 8)}/r/s3/aws4_request, SignedHeaders=${many('a;', 8000)}host;x-amz-date, Signature=0`
   return {
     'one header signed 4,000 times': [

@@ -37,7 +37,8 @@ async function showsFault(cluster: DiskCluster, pattern: RegExp): Promise<void> 
 
 /** Runs a test with a data directory whose objects.d leads to an ext4 file system. */
 async function withExt4(work: (disk: Disk, data: string) => Promise<void>): Promise<void> {
-  const [disk, data] = [new Disk(200e6), temporaryDirectory()]
+  const disk = new Disk(200e6)
+  const data = temporaryDirectory()
   symlinkSync(disk.path, join(data, 'objects.d'))
   await work(disk, data).finally(() => {
     spawnSync('fsfreeze', ['--unfreeze', disk.path])

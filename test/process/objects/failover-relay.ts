@@ -23,7 +23,9 @@ export interface FailoverRelay {
 export async function openFailoverRelay(nodes: readonly NodeProcess[]): Promise<FailoverRelay> {
   const urls = await Promise.all(nodes.map(async (node) => new URL(await endpointOf(node))))
   const sockets = new Set<Socket>()
-  let [turn, victim, bytesLeft] = [0, -1, Number.POSITIVE_INFINITY]
+  let turn = 0
+  let victim = -1
+  let bytesLeft = Number.POSITIVE_INFINITY
   const hasKilled = (): boolean => bytesLeft <= 0
   const count = (bytes: number): void => {
     bytesLeft -= bytes

@@ -25,7 +25,8 @@ const dateAt = (name: string): number => Math.round(fs.statSync(at(name)).mtimeM
 const namesIn = (name: string) => fs.readdirSync(at(name), { recursive: true }).map(String).sort()
 /** A file is not remembered within a tick of its last change. */
 const untilAtRest = () => sleep(150)
-const [NFC, NFD] = ['\u00e9', 'e\u0301']
+const NFC = '\u00e9'
+const NFD = 'e\u0301'
 const JUNE_2015 = 1433160000.25
 
 let site: Awaited<ReturnType<typeof startSite>>
@@ -61,7 +62,8 @@ onLinux('a repeated copy reads nothing, but sees a change of the same size and d
   writeFiles(at('daily'), { a: 'old', 'in/b': randomBytes(300_000) })
   for (const name of ['daily/a', 'daily/in/b']) setDate(name, JUNE_2015)
   await untilAtRest()
-  const [put, get] = ['files put daily box/daily', 'files get box/daily/ back']
+  const put = 'files put daily box/daily'
+  const get = 'files get box/daily/ back'
   const cost = (line: string) => traced(line).then(({ files, read }) => [files, read])
   assert.equal(await cost(put), [2, ['daily/a', 'daily/in/b']])
   assert.equal(
@@ -131,7 +133,8 @@ test('dates and the executable bit come back, on each runtime', async () => {
   for (const runtime of ['node', 'bun', 'deno'] as const) {
     await site.run(`files put dated box/dated-${runtime}`, 0, runtime)
     await site.run(`files get box/dated-${runtime}/ ${runtime}`, 0, runtime)
-    const [photo, tool] = [`${runtime}/photo`, `${runtime}/tool`]
+    const photo = `${runtime}/photo`
+    const tool = `${runtime}/tool`
     assert.equal([dateAt(photo), modeAt(photo), modeAt(tool)], [JUNE_2015, '600', '700'], runtime)
     const again = await site.run(`files put ${runtime} box/dated-${runtime}`, 0, runtime)
     assert.equal([again.present, again.updated], [3, 0], runtime)

@@ -130,7 +130,8 @@ test("a bucket's quotas hold for the AWS SDK, and its user cannot lift them", as
   const keys = await asAdmin(cluster.n(1), (admin) =>
     addUser(admin, 'guest', { write: [{ bucket: 'bucket' }] }),
   )
-  const [s3, Bucket] = [sdkClient(await endpointOf(cluster.n(1)), keys), 'bucket']
+  const s3 = sdkClient(await endpointOf(cluster.n(1)), keys)
+  const Bucket = 'bucket'
   const outcome = (call: Promise<unknown>) =>
     call.then(
       () => 'done',

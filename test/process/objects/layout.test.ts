@@ -25,7 +25,8 @@ test('a drain never lowers the copies; leave offers it, and warns a script', asy
   const cluster = await DiskCluster.of([{}, {}, {}, {}, {}])
   await cluster.putMany(40)
   await cluster.settled()
-  let [fewest, isOver] = [3, false]
+  let fewest = 3
+  let isOver = false
   const watching = cluster.until(({ fewestCopies }) => {
     fewest = Math.min(fewest, fewestCopies)
     return isOver

@@ -71,12 +71,10 @@ test('paused downloads of anybody and of one user keep neither other users nor a
   await app.raft('bucket', 'create', 'bucket', '--public')
   const userOf = (name: string) =>
     asAdmin(app.node, (admin) => addUser(admin, name, { write: [{ bucket: 'bucket' }] }))
-  const [endpoint, greedy, other, path] = [
-    await endpointOf(app.node),
-    await userOf('greedy'),
-    await userOf('other'),
-    '/bucket/film',
-  ]
+  const endpoint = await endpointOf(app.node)
+  const greedy = await userOf('greedy')
+  const other = await userOf('other')
+  const path = '/bucket/film'
   await raw(endpoint, other, { method: 'PUT', path, body: Buffer.alloc(30e6) })
   await app.until('object-row/first?100')
   for (const [round, who] of [null, greedy].entries()) {

@@ -77,11 +77,10 @@ export function rcloneAt(endpoint: string): string[] {
 
 /** Starts MinIO with one bucket. */
 export async function startMinio(bucket: string) {
-  const [address, folder] = [`127.0.0.1:${await freePort()}`, temporaryDirectory()]
-  const [endpoint, credentials] = [
-    `http://${address}`,
-    { accessKeyId: 'dummy', secretAccessKey: 'dummy-secret' },
-  ]
+  const address = `127.0.0.1:${await freePort()}`
+  const folder = temporaryDirectory()
+  const endpoint = `http://${address}`
+  const credentials = { accessKeyId: 'dummy', secretAccessKey: 'dummy-secret' }
   const user = [
     `MINIO_ROOT_USER=${credentials.accessKeyId}`,
     `MINIO_ROOT_PASSWORD=${credentials.secretAccessKey}`,

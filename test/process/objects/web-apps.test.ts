@@ -12,8 +12,10 @@ import { FORM_TYPE, formOf, linkOf, policyFields } from '../../support/s3-forms.
 import { fileWith } from '../etcd/programs.ts'
 
 const cluster = await DiskCluster.of([{ env: { RAFT_P2P_S3_DOMAIN: 's3.test,photos.own.test' } }])
-const [endpoint, keys] = [await endpointOf(cluster.n(1)), cluster.credentials as Credentials]
-const [sdk, Bucket] = [sdkClient(endpoint, keys), 'bucket']
+const endpoint = await endpointOf(cluster.n(1))
+const keys = cluster.credentials as Credentials
+const sdk = sdkClient(endpoint, keys)
+const Bucket = 'bucket'
 test.after(removeAll)
 
 const statusesOf = (...paths: string[]) =>

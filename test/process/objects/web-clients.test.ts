@@ -101,16 +101,15 @@ for (const isProxied of [false, true]) {
     `Chromium uploads by boto3's forms and links${isProxied ? ', behind nginx' : ''}`,
     async () => {
       const app = createServer((_, response) => response.end('an app')).unref()
-      const [origin, front] = [
-        `http://localhost:${await listenOnLoopback(app)}`,
-        `127.0.0.1:${await freePort()}`,
-      ]
+      const origin = `http://localhost:${await listenOnLoopback(app)}`
+      const front = `127.0.0.1:${await freePort()}`
       const nginx =
         isProxied &&
         (await startNginx({
           servers: { s3: `listen ${front};\n${exampleOf('S3', new URL(endpoint).host)}` },
         }))
-      const [{ page }, at] = [await openPage(origin), isProxied ? `http://${front}` : endpoint]
+      const { page } = await openPage(origin)
+      const at = isProxied ? `http://${front}` : endpoint
       const use = async (version: string) =>
         page.evaluate(`(${IN_PAGE})(${await run(['boto3-python', '-c', BOTO3, version], at)})`)
       try {

@@ -75,14 +75,16 @@ function promised(head: string, working: string[][]): string[][] {
 }
 
 function compare(head: string, cells: readonly string[]): void {
-  const [page, row] = [readFileSync(PAGE, 'utf8'), `${head} ${cells.join(' | ')} |`]
+  const page = readFileSync(PAGE, 'utf8')
+  const row = `${head} ${cells.join(' | ')} |`
   const written = page.split('\n').find((line) => line.startsWith(head))
   if (process.env.REWRITE && written) writeFileSync(PAGE, page.replace(written, row))
   else assert.is(row, written)
 }
 
 export function testRows(count: 1 | 3, names: readonly Name[]): void {
-  const [rows, fleet] = [suite(`${count} machines`), new Fleet()]
+  const rows = suite(`${count} machines`)
+  const fleet = new Fleet()
   const isPossible = natLabAllowed() && canMount()
   rows.before(() => (isPossible ? fleet.start(count) : undefined))
   rows.after(() => fleet.close().finally(removeAll))

@@ -60,10 +60,8 @@ bench('the baseline stores values, and answers only with a majority', async () =
   // The test makes its own calls.
   baseline.close()
   const port = Number(new URL(baseline.urls[0] ?? '').port)
-  const [writer, reader] = [
-    await BaselineConnection.open(port),
-    await BaselineConnection.open(port),
-  ]
+  const writer = await BaselineConnection.open(port)
+  const reader = await BaselineConnection.open(port)
   // The large value spans several chunks of the socket.
   const values = { a: 'one', b: 'two'.repeat(100_000) }
   await Promise.all(Object.entries(values).map(([key, text]) => writer.put(key, Buffer.from(text))))

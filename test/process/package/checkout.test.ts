@@ -53,7 +53,8 @@ async function toolsOf(npmVersion: string): Promise<string> {
 
 /** A user with this version of npm, a clone, and a global prefix of their own. */
 async function userOf(npmVersion: string) {
-  const [home, prefix] = [temporaryDirectory(), temporaryDirectory()]
+  const home = temporaryDirectory()
+  const prefix = temporaryDirectory()
   const tools = await toolsOf(npmVersion)
   const clone = writeFiles(join(home, 'clone'), CLONE)
   await succeed(clone, ['sh', '-c', COMMIT])

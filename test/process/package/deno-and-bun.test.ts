@@ -27,7 +27,8 @@ import {
 } from '../../support/process/harness.ts'
 import { createNatLab, type NatHost, natLabAllowed } from '../../support/process/nat-lab.ts'
 
-const [BUN, DENO] = [join(ROOT, 'node_modules/.bin/bun'), join(ROOT, 'node_modules/.bin/deno')]
+const BUN = join(ROOT, 'node_modules/.bin/bun')
+const DENO = join(ROOT, 'node_modules/.bin/deno')
 const PAGE = readFileSync(join(ROOT, 'docs/guide/runtimes.md'), 'utf8')
 const project = join(`${INSTALLED}`, 'deno-and-bun')
 const data = temporaryDirectory()
@@ -97,8 +98,10 @@ test('on Deno a client with a token needs only --allow-net', async () => {
 })
 
 test('on Deno a client with a topic needs what the manual names', async () => {
-  const [file, options] = [write('client.mjs', CLIENT), { topic: TOPIC }]
-  const [named, found] = [JSON.stringify([url, options]), JSON.stringify([null, options])]
+  const file = write('client.mjs', CLIENT)
+  const options = { topic: TOPIC }
+  const named = JSON.stringify([url, options])
+  const found = JSON.stringify([null, options])
   assert.is(await onDeno('a client with addresses and a topic', file, named), 'a client')
   assert.is(await onDeno('a node', file, found), 'a client')
 })
@@ -171,7 +174,8 @@ test('a client that Bun bundles stays one file', async () => {
 
 const inLab = natLabAllowed() ? test : test.skip
 inLab('a node and a client that Bun has compiled punch holes, without the packages', async () => {
-  const [node, client] = [await compiled('node', NODE), await compiled('client', CLIENT)]
+  const node = await compiled('node', NODE)
+  const client = await compiled('client', CLIENT)
   const lab = await createNatLab(['keep', 'keep'])
   try {
     const [first, second] = lab.hosts as [NatHost, NatHost]

@@ -140,7 +140,8 @@ example('counter.js', async () => {
 })
 
 example('lease.js', async () => {
-  const [first, second] = [start('lease.js'), start('lease.js')]
+  const first = start('lease.js')
+  const second = start('lease.js')
   const both = [first, second].map(({ pid }) => String(pid)).sort()
   const running = () => /running: (.*)\n$/.exec(second.stdout)?.[1]?.split(' ')
   const sees = (pids: readonly string[]) =>

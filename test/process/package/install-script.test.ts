@@ -70,7 +70,8 @@ onLinux('its hints work as pasted, and upgrades keep only the previous version',
 onLinux('a wrong archive is refused, and the old version stays', () => {
   const prefix = newPrefix()
   install(prefix, [archiveOf('echo 1')])
-  const [cut, unlisted] = [archiveOf('echo 2'), archiveOf('echo 2')]
+  const cut = archiveOf('echo 2')
+  const unlisted = archiveOf('echo 2')
   truncateSync(cut, statSync(cut).size - 4)
   rmSync(join(dirname(unlisted), 'SHA256SUMS'))
   for (const [reason, ...args] of [
@@ -98,7 +99,8 @@ onLinux('a wrong archive is refused, and the old version stays', () => {
 onLinux(
   'with versions/ on another disk, it removes neither other folders nor the one in use',
   () => {
-    const [prefix, disk] = [newPrefix(), writeFiles(temporaryDirectory(), { 'photos/1': '' })]
+    const prefix = newPrefix()
+    const disk = writeFiles(temporaryDirectory(), { 'photos/1': '' })
     run('/', 'mkdir', '-p', join(prefix, 'lib/raft-p2p'))
     run('/', 'ln', '-s', disk, join(prefix, 'lib/raft-p2p/versions'))
     for (const program of ['echo 1', 'exit 1']) install(prefix, [archiveOf(program)])
@@ -107,7 +109,8 @@ onLinux(
 )
 
 onLinux('it reads the usual forms of a checksum', () => {
-  const [prefix, archive] = [newPrefix(), archiveOf('echo 1')]
+  const prefix = newPrefix()
+  const archive = archiveOf('echo 1')
   const sum = sha256Of(archive)
   for (const line of [`\uFEFF${sum}  a.tar.gz\r\n`, `SHA256 (a.tar.gz) = ${sum}\r\n`]) {
     writeFiles(dirname(archive), { SHA256SUMS: line })
@@ -119,7 +122,8 @@ onLinux('it reads the usual forms of a checksum', () => {
 })
 
 onLinux('of the archives beside it, it takes the one for this machine with the checksum', () => {
-  const [prefix, wanted] = [newPrefix(), archiveOf('echo 2')]
+  const prefix = newPrefix()
+  const wanted = archiveOf('echo 2')
   const folder = dirname(wanted)
   const add = (name: string, from: string) => cpSync(from, join(folder, `raft-p2p-${name}.tar.gz`))
   const script = join(folder, 'install.sh')
@@ -150,7 +154,8 @@ onLinux('--join passes all further words to the node, which finds the lock free'
 })
 
 onLinux('it names a missing program, and a 32-bit system on a 64-bit kernel', () => {
-  const [archive, tools] = [archiveOf('exit 1'), temporaryDirectory()]
+  const archive = archiveOf('exit 1')
+  const tools = temporaryDirectory()
   for (const name of 'sh id uname sha256sum dirname cut grep mkdir readlink'.split(' '))
     run('/', 'sh', '-c', `ln -s "$(command -v ${name})" ${tools}`)
   assert.match(install(newPrefix(), [archive], { PATH: tools }).stderr, 'flock is required')
@@ -180,12 +185,10 @@ onLinux('a full disk leaves the old version, and no remains', () => {
 })
 
 onLinux('a signal after any step leaves the old version up to the switch, and then the new', () => {
-  const [prefix, shims, old, next] = [
-    newPrefix(),
-    temporaryDirectory(),
-    archiveOf('echo 1'),
-    archiveOf('echo 2'),
-  ]
+  const prefix = newPrefix()
+  const shims = temporaryDirectory()
+  const old = archiveOf('echo 1')
+  const next = archiveOf('echo 2')
   const steps = join(shims, 'steps')
   // Each program that changes the disk notes its name, and the chosen one then signals the script.
   for (const name of ['mkdir', 'rm', 'mktemp', 'chmod', 'tar', 'sync', 'ln', 'mv']) {

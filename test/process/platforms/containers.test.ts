@@ -32,7 +32,8 @@ test.after.each(cleanUp)
 
 test('`ready` finds the port and the scheme, and fails until the node is ready and after it', async () => {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-  const [cert, key] = [join(env.RAFT_P2P_DATA_ROOT, 'cert'), join(env.RAFT_P2P_DATA_ROOT, 'key')]
+  const cert = join(env.RAFT_P2P_DATA_ROOT, 'cert')
+  const key = join(env.RAFT_P2P_DATA_ROOT, 'key')
   writeFileSync(cert, CERTIFICATE)
   writeFileSync(key, CERTIFICATE_KEY)
   const args = [...ARGS, '--expect', '2', '--tls-cert', cert, '--tls-key', key]

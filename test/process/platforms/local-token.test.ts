@@ -43,7 +43,8 @@ const onMac = mayHideProc() ? test : test.skip
 const elsewhere = (): Env => ({ RAFT_P2P_DATA_ROOT: temporaryDirectory() })
 
 async function startNode(more: readonly string[] = [], version: Version = 'present') {
-  const [env, data] = [elsewhere(), temporaryDirectory()]
+  const env = elsewhere()
+  const data = temporaryDirectory()
   const args = ['--expect', '1', '--dht', 'off', ...QUICK_ELECTIONS, ...more]
   const node = nodeOf(version, { env, data, args, prefix: WITHOUT_PROC })
   return { node, env, data, url: (await node.url()).replace('http', 'ws') }
@@ -121,7 +122,8 @@ onMac('the variables count as for commands, and what the program gives wins', as
   const { url, env, data } = await sharedNode()
   const tokenOf = async (role: string) =>
     (await raft(['token', '--role', role], { env })).stdout.trim()
-  const [read, admin] = [await tokenOf('read'), await tokenOf('admin')]
+  const read = await tokenOf('read')
+  const admin = await tokenOf('admin')
   const calls = [`'${url}'`, '', `'${url}', { token: '${admin}' }`]
   assert.equal(await rolesOf(calls, { ...env, RAFT_P2P_TOKEN: read }), ['read', 'read', 'admin'])
   for (const more of [
@@ -139,7 +141,8 @@ onMac('the variables count as for commands, and what the program gives wins', as
 })
 
 onMac("a node's own certificate counts, unless the program names others", async () => {
-  const [cert, key] = [join(temporaryDirectory(), 'cert'), join(temporaryDirectory(), 'key')]
+  const cert = join(temporaryDirectory(), 'cert')
+  const key = join(temporaryDirectory(), 'key')
   writeFileSync(cert, CERTIFICATE)
   writeFileSync(key, CERTIFICATE_KEY)
   const { url, env } = await startNode(['--tls-cert', cert, '--tls-key', key])

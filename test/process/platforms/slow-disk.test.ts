@@ -34,7 +34,8 @@ async function trace(pid: number, calls: string, flags: readonly string[]): Prom
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   traced(`on ${runtime} the main thread writes no log, snapshot or chunk`, async () => {
-    const [data, output] = [temporaryDirectory(), join(temporaryDirectory(), 'calls')]
+    const data = temporaryDirectory()
+    const output = join(temporaryDirectory(), 'calls')
     const cluster = await DiskCluster.of([{ data, runtime, args: ['--snapshot-entries', '20'] }])
     const { pid } = cluster.n(1)
     await cluster.putMany(1)
@@ -63,7 +64,8 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
   traced(`on ${runtime} a leader sends heartbeats while its log waits for the disk`, async () => {
     const data = temporaryDirectory()
     const cluster = await DiskCluster.of([{ data, runtime }, {}])
-    const [slow, other] = [cluster.n(1), cluster.n(2)]
+    const slow = cluster.n(1)
+    const other = cluster.n(2)
     await eventually('n1 leads', async () => {
       if ((await slow.status()).role === 'leader') return true
       await cluster.run('leader transfer n1').catch(() => {})

@@ -171,7 +171,8 @@ export const ENDINGS: Part = {
   async 'the last node knows no leader; after kill -9, recover keeps its data'() {
     await eventually('n1 steps down', async () => (await node(1).status()).leaderId === null)
     await refused('GET /readyz', '503 no-leader')
-    const [data, { clusterId }] = [await dataOf(node(1)), await node(1).status()]
+    const data = await dataOf(node(1))
+    const { clusterId } = await node(1).status()
     await node(1).kill()
     await run(`recover --data ${data}`, { code: 1 })
     const word = clusterId?.slice(0, 8) ?? ''

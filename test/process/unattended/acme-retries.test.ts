@@ -32,7 +32,8 @@ async function start(rule: Rule, build: object = BUILD, env = {}) {
   const pebble = await startPebble(90 * 86_400)
   await pebble.point('app.test', '127.0.0.1')
   front = createServer(LOCAL_CERTIFICATE, async (asked, answer) => {
-    const [{ url = '', method, headers }, body] = [asked, await text(asked)]
+    const { url = '', method, headers } = asked
+    const body = await text(asked)
     const payload = body && `${Buffer.from(JSON.parse(body).payload, 'base64url')}`
     const [status, reply, wait] = rule(url, JSON.parse(payload || '{}')) || []
     if (status)
@@ -40,7 +41,8 @@ async function start(rule: Rule, build: object = BUILD, env = {}) {
         .writeHead(status, wait ? { 'retry-after': wait } : {})
         .end(JSON.stringify(reply))
     request(`https://127.0.0.1:14000${url}`, { method, headers, ca: AUTHORITY }, async (real) => {
-      const [{ 'content-length': _, ...kept }, sent] = [real.headers, await text(real)]
+      const { 'content-length': _, ...kept } = real.headers
+      const sent = await text(real)
       answer
         .writeHead(real.statusCode ?? 502, kept)
         .end(
@@ -163,7 +165,8 @@ const withRelease = haveRelease('0.4.0') ? withPebble : test.skip
 withRelease(
   "the renewal window replaces a certificate of 0.4.0 early, with that release's account",
   async () => {
-    const [asked, replaced] = [[] as string[], [] as unknown[]]
+    const asked = [] as string[]
+    const replaced = [] as unknown[]
     const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
     const { app, ca, count } = await start(
       (path, { replaces }) => {

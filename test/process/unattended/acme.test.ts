@@ -124,10 +124,8 @@ withClients('Chromium uses the chat, and aws cli a bucket', async () => {
     await first.raft('domain', 'add', name, target, ...ACME)
   }
   assert.is(count('accounts in memory'), 1)
-  const [{ page }, second] = [
-    await openPage('http://chat.test/', { ignoreHTTPSErrors: true }),
-    await openPage('https://chat.test/', { ignoreHTTPSErrors: true }),
-  ]
+  const { page } = await openPage('http://chat.test/', { ignoreHTTPSErrors: true })
+  const second = await openPage('https://chat.test/', { ignoreHTTPSErrors: true })
   assert.is(page.url(), 'https://chat.test/')
   await say(page, 'hello')
   await shows(second.page, 'hello\n')
@@ -135,7 +133,8 @@ withClients('Chromium uses the chat, and aws cli a bucket', async () => {
   const credentials = await asAdmin(first.node, (admin) =>
     addUser(admin, 'aws', { write: [{ bucket: '*' }] }),
   )
-  const [file, bytes] = [fileWith(''), randomBytes(40e6)]
+  const file = fileWith('')
+  const bytes = randomBytes(40e6)
   writeFileSync(file, bytes)
   const aws = `no_proxy=s3.test aws --endpoint-url https://s3.test --ca-bundle ${fileWith(ca)} s3`
   const script = [

@@ -98,7 +98,8 @@ test('Discord gets a content within its limit, without markup or mentions', asyn
     got = (await json(request)) as typeof got
     answer.writeHead(204, { connection: 'close' }).end()
   }).unref()
-  const [title, message] = ['@everyone *.a', '_'.repeat(1300)]
+  const title = '@everyone *.a'
+  const message = '_'.repeat(1300)
   await sendAlert(`http://127.0.0.1:${await listenOnLoopback(server)}`, {
     state: 'test',
     kind: 'test',
@@ -119,7 +120,8 @@ withNtfy('ntfy shows the title and the message', async () => {
     command: ['ntfy', 'serve', '--config', fileWith('{}'), '--listen-http', new URL(url).host],
   })
   await eventually('ntfy', async () => (await http(url, '/v1/health')).status === 200)
-  const [title, message] = ['CRITICAL disk-full: büro', `{{.a}} <b> & "c"\n${'d'.repeat(1200)}`]
+  const title = 'CRITICAL disk-full: büro'
+  const message = `{{.a}} <b> & "c"\n${'d'.repeat(1200)}`
   await sendAlert(`${url}/topic`, {
     state: 'firing',
     kind: 'disk-full',

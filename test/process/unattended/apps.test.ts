@@ -121,7 +121,8 @@ withBrowser(
 )
 
 test('an allowed address is reached in each way, and no other port', async () => {
-  const [port, other] = [await local(), await local()]
+  const port = await local()
+  const other = await local()
   const reach = (address: string) =>
     Promise.all(
       ['fetch', 'connect', 'net'].map(

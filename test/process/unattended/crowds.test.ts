@@ -28,7 +28,9 @@ import { AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.
 import { hasOwnNetwork } from './visitor.ts'
 
 const APP = 'export default { fetch: async (request) => new Response(await request.text()) }'
-const [FLOOD, OTHER, PROXY] = ['127.0.0.2', '127.0.0.3', '127.0.0.4']
+const FLOOD = '127.0.0.2'
+const OTHER = '127.0.0.3'
+const PROXY = '127.0.0.4'
 const DESCRIPTORS = 800
 const ports = { https: 0, shared: 0, own: 0, 'built-in': 0 }
 type Place = keyof typeof ports
@@ -156,7 +158,8 @@ test('a body without progress gets 408, and a slow one goes on', async () => {
     Promise.all(
       (['https', 'shared', 'own'] as const).map((place) => send(place, '127.0.0.1', head)),
     )
-  const [slow, stalled] = [await begin(), await begin()]
+  const slow = await begin()
+  const stalled = await begin()
   const direct = await send('built-in', '127.0.0.1', head)
   const drip = setInterval(
     () => slow.map(({ socket }) => socket.write('1\r\na\r\n')),

@@ -9,7 +9,9 @@ import { type Answer, AUTHORITATIVE_ANSWER, decode, encode, type Question } from
 import { temporaryDirectory } from '../../support/process/harness.ts'
 
 export const NAME_SERVER = '127.0.0.54'
-const [RESOLVER, NXDOMAIN, SPREAD_MS] = ['127.0.0.53', 3, 3000]
+const RESOLVER = '127.0.0.53'
+const NXDOMAIN = 3
+const SPREAD_MS = 3000
 const CACHED: Answer[] = [
   { type: 'NS', name: 'home.test', data: 'ns.home.test' },
   { type: 'A', name: 'ns.home.test', data: NAME_SERVER },

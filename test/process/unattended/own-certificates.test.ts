@@ -40,7 +40,9 @@ const own = ({ cert, key }: Record<'cert' | 'key', string>) => [
 const [FIRST, RENEWED] = NAMED_CERTIFICATES
 
 let [home, front] = [] as unknown as [AppNode, AppNode]
-let [app, site, plain] = ['', '', '']
+let app = ''
+let site = ''
+let plain = ''
 test.after(cleanUp)
 
 test('a domain needs a member with --https', async () => {
@@ -122,7 +124,8 @@ test('a bucket is a site with only its public files', async () => {
 })
 
 test('a write token can neither see nor change a private key', async () => {
-  const [url, token] = [await home.node.url(), (await home.raft('token')).trim()]
+  const url = await home.node.url()
+  const token = (await home.raft('token')).trim()
   const client = await connect(url, { token })
   const seen = JSON.stringify([
     await client.status(),

@@ -111,7 +111,8 @@ withSystemd('a second install keeps each setting, or names it', async () => {
 withSystemd(
   'a restore takes two commands and one, and those services survive a recovery',
   async () => {
-    const [attic, shed] = [await booted('attic'), await booted('shed')]
+    const attic = await booted('attic')
+    const shed = await booted('shed')
     await attic.run('sudo', `${INSTALL} --topic-file topic --expect 1 --zone house ${FLAGS}`)
     await attic.run(
       'user',

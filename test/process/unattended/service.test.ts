@@ -93,7 +93,8 @@ withSystemd("the user's programs and apps work, and the node has port 80", async
 })
 
 withSystemd('restarts on all machines at once take turns', async () => {
-  let [fewest, isOver] = [3, false]
+  let fewest = 3
+  let isOver = false
   const restarts = Promise.all(
     machines.map((one, at) => one.run(at === 2 ? 'user' : 'sudo', 'raft-p2p service restart')),
   ).finally(() => {

@@ -167,7 +167,8 @@ test('it replaces only the files that it has asked about', async () => {
 
 test('a link opens one file, never as a page, and ends with its time, grant or user', async () => {
   const token = await openBucket('links', ['--read-bucket', 'links'])
-  const [key, html] = ['../a.html', '<script>document.title = "stored page"</script>']
+  const key = '../a.html'
+  const html = '<script>document.title = "stored page"</script>'
   for (const one of [key, '../b.html'])
     await app.raft('files', 'put', fileOf('a', html), `links/${one}`)
   await button('../').click()

@@ -55,7 +55,8 @@ test('files and apps come before the charts, and no table is clipped', async () 
   assert.equal(titles.slice(1, 5), ['Cluster', 'Files and backups', 'Apps', 'Requests a second'])
   await page.setViewportSize({ width: 390, height: 800 })
   const boxOf = (head: string) => page.locator(`td[data-head="${head}"]`).boundingBox()
-  const [open, machines] = [await boxOf('Open'), await boxOf('Machines')]
+  const open = await boxOf('Open')
+  const machines = await boxOf('Machines')
   assert.ok(open && machines && machines.y >= open.y + open.height, 'Machines is below the links')
   const clipped = `Array.from(document.querySelectorAll('html, .scroller:has(table)'))
     .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.innerText)`

@@ -42,7 +42,8 @@ async function assertEscaped(place: string): Promise<void> {
 test.before(async () => {
   const node = new NodeProcess({ env, args: ['--expect', '1', '--name', 'n1'] })
   await agreed([node])
-  const [url, token] = [`${await node.url()}`, await run('token', '--role', 'admin')]
+  const url = `${await node.url()}`
+  const token = await run('token', '--role', 'admin')
   db = await connect(url, { token })
   await callAdmin(db, 'buckets.create', { bucket: 'photos' })
   for (const key of [NAME, `${NAME}/inner`, 'b/c', 'two\nlines', `${'long'.repeat(30)}/c`])

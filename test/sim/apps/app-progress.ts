@@ -258,7 +258,8 @@ export class ProgressCheck {
 
   async #follow(db: Client, name: string): Promise<void> {
     for await (const { value, isInitial } of db.watch({ key: KEY }, { initial: true })) {
-      const [count, seen = 0] = [countOf(value), this.#watched.get(name)]
+      const count = countOf(value)
+      const seen = this.#watched.get(name) ?? 0
       if (!isInitial && count !== seen + 1) wrong('watch', `${name} hears ${count} after ${seen}`)
       this.#watched.set(name, count)
     }

@@ -159,7 +159,8 @@ export class EtcdCallers {
     const roll = dice.below(8)
     if (roll === 0) return deleteRange(NOISY)
     if (roll < 4) {
-      const [group, value] = [dice.below(4), String(dice.below(10)).repeat(dice.pick([1, 900]))]
+      const group = dice.below(4)
+      const value = String(dice.below(10)).repeat(dice.pick([1, 900]))
       return txn(Array.from({ length: 100 }, (_, at) => put(`~${at}/${group}`, value)))
     }
     const read = (): KvRequest => ({

@@ -63,7 +63,8 @@ export class EtcdWatcher {
 
   checkProgress(): void {
     if (this.#watch === null) return
-    const [{ progress }, missed] = [this.#watch, this.#next()?.item.revision]
+    const { progress } = this.#watch
+    const missed = this.#next()?.item.revision
     if (missed === undefined || missed > progress) return
     wrong('etcd-watch', `its progress is ${progress}, but it has not told revision ${missed}`)
   }

@@ -78,8 +78,11 @@ export class UserCallers {
   async #use({ process, service, store }: Front, principal: Principal): Promise<void> {
     const { dice, model, count } = this.#world
     const { users } = model.kv
-    const [word, told, op] = [dice.pick(KEYS), this.#told, dice.pick(['put', 'get'])]
-    const [key, user] = [latin1(word), new User(service, NAME, principal.generation)]
+    const word = dice.pick(KEYS)
+    const told = this.#told
+    const op = dice.pick(['put', 'get'])
+    const key = latin1(word)
+    const user = new User(service, NAME, principal.generation)
     const isAllowed = await store
       .detached<unknown>({ user }, (call) =>
         op === 'get'

@@ -91,7 +91,8 @@ async function withEachDamage(
 
 test('no damaged file costs a backup its keys or metadata, and verify names and repairs it', async () => {
   const folder = copyOfTarget()
-  const [whole, target] = [await contentsOf(folder), `${folder} --no-encryption`]
+  const whole = await contentsOf(folder)
+  const target = `${folder} --no-encryption`
   assert.is(JSON.parse(whole)[2].length, 3)
   await withEachDamage(folder, async (path, what) => {
     assert.ok((await contentsOf(folder)) === whole, what)
@@ -112,10 +113,8 @@ test('no damaged file costs a backup its keys or metadata, and verify names and 
 
 test('no flipped bit in the configuration keeps a target from being opened', async () => {
   const folder = copyOfTarget()
-  const [path, { owner }] = [
-    join(folder, CONFIG_FILES[0]),
-    await Repository.open({ location: folder, key: null }),
-  ]
+  const path = join(folder, CONFIG_FILES[0])
+  const { owner } = await Repository.open({ location: folder, key: null })
   for (let at = 0; at < statSync(path).size; at++) {
     flipBit(path, at)
     assert.is((await Repository.open({ location: folder, key: null })).owner, owner, `byte ${at}`)
@@ -143,16 +142,15 @@ for (const [name, damage] of Object.entries(HIDDEN_DAMAGES))
 
 for (const format of [1, 2])
   test(`one run gives the backups of format ${format} in an existing target their second copies`, async () => {
-    const [location, key] = [temporaryDirectory(), 'the key of the fixture']
+    const location = temporaryDirectory()
+    const key = 'the key of the fixture'
     const fixture = fileURLToPath(
       new URL(`../../fixtures/backup-${format}/target`, import.meta.url),
     )
     if (format === 1) cpSync(fixture, location, { recursive: true })
     else unpackFixture(fixture, location)
-    const [keyFile, old] = [
-      join(temporaryDirectory(), 'key'),
-      filesIn(location).filter((path) => /^(segments|states|backups)/.test(path)),
-    ]
+    const keyFile = join(temporaryDirectory(), 'key')
+    const old = filesIn(location).filter((path) => /^(segments|states|backups)/.test(path))
     writeFileSync(keyFile, key)
     const target = `${location} --key-file ${keyFile}`
     assert.match(await outputOf(`backup verify ${target}`), 'only once')
@@ -207,10 +205,8 @@ for (const [name, damage] of LOSSES)
       })
       let lostBytes = 0
       for (const table of ['keys', 'catalog'] as const) {
-        const [before, after] = [
-          await itemsOf(whole.stateOf(backup), table),
-          await itemsOf(rest, table),
-        ]
+        const before = await itemsOf(whole.stateOf(backup), table)
+        const after = await itemsOf(rest, table)
         for (const [key, value] of after)
           assert.ok(before.get(key) === value, `${key} is as it was`)
         const lost = [...before].filter(([key]) => !after.has(key))
@@ -253,7 +249,9 @@ for (const [name, damage] of LOSSES)
       [paths[0], holding('bphotos')],
       [holding('key/200'), paths.at(-1)],
     ]) {
-      const [folder, data, out] = [copyOfTarget(), temporaryDirectory(), temporaryDirectory()]
+      const folder = copyOfTarget()
+      const data = temporaryDirectory()
+      const out = temporaryDirectory()
       const target = `${folder} --no-encryption`
       for (const path of new Set(lost)) lose(folder, path, damage)
       const { output } = await command(`backup get ${target} photos/ ${out}`)
@@ -266,10 +264,8 @@ for (const [name, damage] of LOSSES)
       )
       const node = await nodeIn(data)
       try {
-        const [copies, raft] = [
-          temporaryDirectory(),
-          (line: string) => outputOf(`${line} --data ${data}`),
-        ]
+        const copies = temporaryDirectory()
+        const raft = (line: string) => outputOf(`${line} --data ${data}`)
         if (intact.length > 0) await raft(`files get photos/ ${copies}`)
         assert.equal(filesIn(copies), filesIn(out))
         for (const path of intact) {
@@ -289,7 +285,8 @@ for (const [name, damage] of LOSSES)
   test(`a whole file of format 1 is salvaged around a lost piece, also without another backup: ${name}`, async () => {
     const other = await BackupLab.start()
     try {
-      const [db, keys] = [await other.node.client(), numbered('key/', 120, () => 40_000)]
+      const db = await other.node.client()
+      const keys = numbered('key/', 120, () => 40_000)
       await Promise.all(Array.from(keys, ([key, value]) => db.put(key, value)))
       await other.raft('backup init T')
       const { allowSegments } = Repository.prototype

@@ -43,7 +43,8 @@ async function start({
   key = null as string | null,
   machine = TEXTS as () => StateMachine,
 } = {}) {
-  const [data, s3] = [temporaryDirectory(), await MockS3.start()]
+  const data = temporaryDirectory()
+  const s3 = await MockS3.start()
   const options = { topic: 'the increments of backups', expect: 1, listen: '127.0.0.1:0', data }
   const node = await createNode(
     { ...options, dht: 'off', lan: false, local: false },
@@ -83,7 +84,8 @@ async function start({
         set(keyOf(at), randomBytes(bytes / 2).toString('hex')),
       ),
     async backUp() {
-      const [client, before] = [await open(), linkBytes]
+      const client = await open()
+      const before = linkBytes
       const run = new BackupRun(client, repository, { stop: client.closed })
       const backup = await run.run().finally(() => client.close())
       return { ...backup, sentBytes: run.sentBytes, linkBytes: linkBytes - before }
@@ -208,7 +210,8 @@ test('a target that replaces no file goes on with format 1, and any other mixes 
 test('the clone of a stalled run is released after many writes, and so is that of a failed one', async () => {
   const site = await start()
   await site.fill(8, undefined, 1e6)
-  const [{ release }, value] = [KvMachine.prototype, await site.db.get('key/7')]
+  const { release } = KvMachine.prototype
+  const value = await site.db.get('key/7')
   let releases = 0
   KvMachine.prototype.release = function () {
     releases++

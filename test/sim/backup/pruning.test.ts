@@ -14,7 +14,8 @@ import { CommandError } from '../../../base/command-error.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { BackupLab, filesIn } from '../../support/backup-lab.ts'
 
-const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000]
+const HOUR_MS = 3_600_000
+const DAY_MS = 86_400_000
 const { write, remove } = FolderTarget.prototype
 let lab: BackupLab
 
@@ -123,7 +124,9 @@ test('nor does it take a file that an undo has brought back', async () => {
 
 test('a prune leaves the files of a run that has no lock, and removes them once that has ended', async () => {
   await lab.raft('backup run T')
-  const [before, db, blob] = [filesIn(lab.folder), await lab.node.client(), 'a'.repeat(24)]
+  const before = filesIn(lab.folder)
+  const db = await lab.node.client()
+  const blob = 'a'.repeat(24)
   abandonWrite(/manifest|^backups/)
   await lab.raft('backup run T', 1)
   const during = filesIn(lab.folder)

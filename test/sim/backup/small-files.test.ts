@@ -153,7 +153,8 @@ test('a damaged topic file lets no other topic in, and a changed phrase is named
 })
 
 test('`start` takes a lost topic from its invitation, or names the file', async () => {
-  const [data, root] = [copy(), temporaryDirectory()]
+  const data = copy()
+  const root = temporaryDirectory()
   truncateSync(join(data, 'topic'))
   const wish = { env: { RAFT_P2P_DATA_ROOT: root }, data, topic: null, isNew: false } as never
   assert.match(await chooseNode(wish).then(String, String), `${data}/topic is missing or damaged`)

@@ -130,7 +130,8 @@ async function start() {
 }
 
 async function live(): Promise<void> {
-  const [path, file] = [`films/${dice.below(4)}`, `${world.folder}.upload`]
+  const path = `films/${dice.below(4)}`
+  const file = `${world.folder}.upload`
   if (path in world.contents && dice.below(3) === 0) {
     delete world.contents[path]
     return raft(`files rm ${path}`)

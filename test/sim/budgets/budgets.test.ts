@@ -24,10 +24,12 @@ import { COUNTING_NETWORK, steps } from './step-counter.ts'
 const TABLE = new URL('budgets.txt', import.meta.url)
 const NAMES = Object.keys(steps) as (keyof typeof steps)[]
 /** Few of these windows have a heartbeat or other background work, so their median has none. */
-const [REPEATS, WINDOW_MS] = [21, 33]
+const REPEATS = 21
+const WINDOW_MS = 33
 /** A point takes several entries in turn, so its counts include heartbeats. */
 const POINT_MS = 200
-const [bucket, KIB] = ['bucket', 1024]
+const bucket = 'bucket'
+const KIB = 1024
 
 const KEY_CASES: Record<string, (db: Client) => Promise<unknown>> = {
   'put of 1 KiB': (db) => db.put('small', new Uint8Array(KIB)),
@@ -89,7 +91,9 @@ async function measureAll(world: BusyWorld, rows: (string | number)[][]): Promis
     rows.push([name, ...sorted.map((counts) => counts[REPEATS >> 1] as number)])
   }
   await site.expect('founding', 60_000, () => unready(site))
-  const [{ director }, { app, store, name }] = [site, site.leader?.node as ObjectNode]
+  const { director } = site
+  const leader = site.leader?.node as ObjectNode
+  const { app, store, name } = leader
   await within(3000, app, () => store.createBucket(ROOT, bucket, {}))
   const links = new AppLinks({ ...world, machines: site.servers.map((one) => one.machine) }, false)
   const db = await within(100, director, () =>
@@ -104,10 +108,8 @@ async function measureAll(world: BusyWorld, rows: (string | number)[][]): Promis
   for (const [one, run] of Object.entries(FILE_CASES))
     await measure(one, app, (at) => run(store, at))
   const { blob } = await within(3000, app, () => takePoint(store, 'first'))
-  const [reader, key] = [
-    new ChunkReader(store),
-    Buffer.from(KEYS.object(bucket, `${20 * KIB}-100`)),
-  ]
+  const reader = new ChunkReader(store)
+  const key = Buffer.from(KEYS.object(bucket, `${20 * KIB}-100`))
   await measure('one row of a point', app, async () =>
     assert.ok((await reader.rows(blob, { table: OBJECTS, prefix: key, from: key })).length),
   )

@@ -224,7 +224,8 @@ export class NatNetwork {
         return void from.later(DIAL_MS * 1000, () => connected(null))
       }
       const carry: Carry = (...sent) => this.#carry(...sent)
-      const [near, far] = [new Socket(from, carrier, carry), new Socket(to.process, carrier, carry)]
+      const near = new Socket(from, carrier, carry)
+      const far = new Socket(to.process, carrier, carry)
       near.other = far
       far.other = near
       this.#sockets = [...this.#sockets.filter(({ isDead }) => !isDead), near, far]

@@ -49,7 +49,8 @@ export class CachedFiles {
     const left = new Map(this.shown)
     for (const [path, before] of this.#unsynced) {
       const versions = [before, this.shown.get(path)]
-      const [chosen, isTorn] = [dice.pick(versions), dice.below(2) === 0]
+      const chosen = dice.pick(versions)
+      const isTorn = dice.below(2) === 0
       if (chosen === undefined) left.delete(path)
       else if (!isTorn || versions.includes(undefined)) left.set(path, chosen)
       else {

@@ -43,7 +43,8 @@ const from = numberOf(isAlone ? 'seed' : 'from', values.seed ?? values.from)
 const endMs = Date.now() + (isAlone ? 0 : numberOf('minutes', values.minutes) * 60_000)
 const totals = new Map<string, number>()
 const marks = new Map<string, number>()
-let [seed, seeds] = [from, 0]
+let seed = from
+let seeds = 0
 let failure: SimFailure | null
 do {
   seed = (from + seeds++) % SEEDS

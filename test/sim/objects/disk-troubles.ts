@@ -80,7 +80,8 @@ export const DISK_TROUBLES: Readonly<Record<string, Trouble>> = {
       for (let at = 0; at < 6; at++) {
         for (const { zone, machine } of site.servers)
           if (zone !== victim.zone) machine.mood.hangUs = 300_000
-        const [key, index] = [`${at}`, oracle.index]
+        const key = `${at}`
+        const index = oracle.index
         const payload = {
           size: at % 2 ? 1 : null,
           bytes: [Uint8Array.of(at)],

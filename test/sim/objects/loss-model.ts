@@ -75,8 +75,11 @@ export class Writer {
 
   /** Replaces a file by a put, an upload in parts, or a copy. */
   async writeFile(): Promise<void> {
-    const [dice, store, etag] = [this.#dice, this.#store, `0-${++this.#fileWrites}`]
-    const [key, way] = [dice.pick(FILES), dice.below(4)]
+    const dice = this.#dice
+    const store = this.#store
+    const etag = `0-${++this.#fileWrites}`
+    const key = dice.pick(FILES)
+    const way = dice.below(4)
     if (way > 1) return void (await this.put(key, etag, this.#drawSize()))
     await this.put('temporary', etag)
     const { object, close } = await store.open(ROOT, { bucket: APP, key: 'temporary' })
@@ -107,7 +110,8 @@ export class Writer {
   }
 
   async #append(): Promise<void> {
-    const [hex, from] = [(++this.#end).toString(16), this.#writes++]
+    const hex = (++this.#end).toString(16)
+    const from = this.#writes++
     const folder = snapshotKeyOf(DATABASE, this.#session, 0).replace('snapshot', 'log').slice(0, -2)
     const key = `${folder}${' abc'[hex.length]}${hex}`
     await this.put(key, `${from}-${from + 1}`, this.#drawSize())
@@ -117,7 +121,8 @@ export class Writer {
   async #merge(): Promise<void> {
     const start = this.#dice.below(this.#batches.length + 1)
     const run = this.#batches.slice(start, -1)
-    const [first, last] = [run[0], run.at(-1)]
+    const first = run[0]
+    const last = run.at(-1)
     if (first === undefined || last === undefined || first === last) return
     const absorbs = await this.#store.host.read((catalog) =>
       run.map(({ key }) => ({ key, version: catalog.summary(APP, key)?.version ?? 0 })),

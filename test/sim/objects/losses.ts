@@ -36,7 +36,8 @@ export interface Pair {
 export async function startPair(world: BusyWorld): Promise<Pair> {
   const site = new Site(world, { hasZones: false, isAlone: true })
   Object.assign(site.options, { replaceAfterMs: 3000 })
-  const [voter, standBy] = [site.servers[0] as Server, site.add()]
+  const voter = site.servers[0] as Server
+  const standBy = site.add()
   await site.expect('founding', 60_000, () => unready(site))
   const node = voter.node as ObjectNode
   const writer = new Writer(node.store, world.dice)
@@ -165,7 +166,8 @@ function doubledIn(catalog: Catalog, unit: string): number {
 function versionOn({ disk }: Server, catalog: Catalog, unit: string): number {
   const start = KEYS.object(APP, '').length
   const keys = Array.from(catalog.table.scan(KEYS.object(APP, unit)), ({ key }) => key.slice(start))
-  const [fallback, store] = [fallbackOf(catalog, APP, unit), `${catalog.store?.id}`]
+  const fallback = fallbackOf(catalog, APP, unit)
+  const store = `${catalog.store?.id}`
   const objects = [
     ...presentIn(
       catalog,

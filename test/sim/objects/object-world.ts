@@ -66,7 +66,9 @@ export async function runInWorld(
   story: (world: BusyWorld) => Promise<void>,
   trace?: Plan['trace'],
 ): Promise<ObjectResult> {
-  const [timeline, dice, hash] = [new Timeline(), new Dice(seed), new RollingHash()]
+  const timeline = new Timeline()
+  const dice = new Dice(seed)
+  const hash = new RollingHash()
   const counts = new Map<string, number>()
   let failure: SimFailure | null = null
   const failed = (error: unknown): void => {

@@ -141,7 +141,8 @@ class PackWorld {
 
   /** Damages an index or one record, or makes a sector unreadable until the next start. */
   #rot(): void {
-    const [dice, { shown }] = [this.#dice, this.#files]
+    const dice = this.#dice
+    const { shown } = this.#files
     this.#badSector = null
     if (shown.size === 0 || dice.below(2) === 0) return
     const [path, bytes] = dice.pick([...shown])
@@ -169,7 +170,8 @@ class PackWorld {
 
   #start() {
     const dice = this.#dice
-    let [isDead, die] = [false, () => {}]
+    let isDead = false
+    let die = () => {}
     const died = new Promise<'died'>((resolve) => {
       die = () => resolve('died')
     })

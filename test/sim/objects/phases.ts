@@ -42,7 +42,8 @@ export async function faultPhase(
   for (let at = 0; at < kinds.length || (kinds.length > 0 && timeline.nowMs < endMs); at++) {
     await serve(site, workload, dice.between(500, 6000))
     if (site.world.hasFailed()) return
-    const [[name, trouble], victim] = [kinds[at] ?? dice.pick(kinds), dice.pick(site.servers)]
+    const [name, trouble] = kinds[at] ?? dice.pick(kinds)
+    const victim = dice.pick(site.servers)
     tell(() => `TROUBLE ${name}, ${victim.name}`)
     count(`trouble: ${name}`)
     running++

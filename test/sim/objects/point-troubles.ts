@@ -29,7 +29,8 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
     repeat(site, async ({ store, host }) => {
       const { dice, count } = site.world
       await addBallast(site, store)
-      const [point, session] = [await takePoint(store, 'simulated'), new PointSession(store, ROOT)]
+      const point = await takePoint(store, 'simulated')
+      const session = new PointSession(store, ROOT)
       async function* chunks(): AsyncGenerator<Uint8Array> {
         for (const chunk of chunksOf([point]))
           yield (await session.run({ type: 'readChunk', chunk }, Uint8Array.of())) as Uint8Array
@@ -80,7 +81,8 @@ export const POINT_TROUBLES: Readonly<Record<string, Trouble>> = {
   /** A backup holds a point without a stored snapshot, and may be slow between its steps. */
   backups: (site) =>
     repeat(site, async ({ host }) => {
-      const [{ dice, count }, point] = [site.world, host.randomId()]
+      const { dice, count } = site.world
+      const point = host.randomId()
       await propose(host, { type: 'beginPoint', point })
       await pause(dice.between(1, 3000))
       const blobs = await host.withSnapshot((size, bytes) =>

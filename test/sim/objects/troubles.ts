@@ -138,7 +138,8 @@ export const TROUBLES: Readonly<Record<string, Trouble>> = {
   async 'uploads of an app'(site, victim) {
     const { dice, count } = site.world
     const slow = TROUBLES['slow disk']?.(site, victim)
-    const [bucket, digest] = ['fn-app', () => ({ size: 1, etag: 'app' })]
+    const bucket = 'fn-app'
+    const digest = () => ({ size: 1, etag: 'app' })
     for (let at = 0; at < 12 && site.nodes.length > 0; at++) {
       const node = dice.pick(site.nodes)
       const object = { bucket, key: `${at % 8}`, condition: {}, attributes: { headers: [] } }
@@ -282,7 +283,8 @@ export function remove(site: Site, victims: readonly Server[], oneVoter = false)
   )
   if (hasDamage || !stays || nodes.length === 0) return
   for (const victim of victims) {
-    const [node, member] = [world.dice.pick(nodes), oracle.idOf(victim.name)]
+    const node = world.dice.pick(nodes)
+    const member = oracle.idOf(victim.name)
     if (member === 0) continue
     victim.isDoomed = true
     const change = async (): Promise<void> => {

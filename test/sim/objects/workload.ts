@@ -78,11 +78,9 @@ export class Workload {
 
   /** A put absorbs another object, as when the log of a database is merged. */
   startMove(): void {
-    const [from, key, data] = [
-      this.#drawKey(),
-      this.#drawKey(),
-      this.#draw(1, 2 * INLINE_BYTES_MAX),
-    ]
+    const from = this.#drawKey()
+    const key = this.#drawKey()
+    const data = this.#draw(1, 2 * INLINE_BYTES_MAX)
     this.start('move', async (node) => {
       const opened = await this.#openObject(node, from)
       opened?.close()
@@ -195,7 +193,8 @@ export class Workload {
     await store.change(ROOT, { type: 'createUpload', ...path, summary, attributes })
     const parts = new Map<number, Extent & { readonly data: Buffer }>()
     for (let left = dice.between(1, 6); left > 0; left--) {
-      const [number, data] = [dice.between(1, 6), this.#drawChunk()]
+      const number = dice.between(1, 6)
+      const data = this.#drawChunk()
       const content = { size: data.length, etag: 'part', modifiedMs: nowMs }
       await store.transfers.write(path, [data], async ({ blob }) => {
         // A busy node may take a while between the last chunk and the commit.

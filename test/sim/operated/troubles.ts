@@ -97,7 +97,8 @@ async function flapLine(site: Site): Promise<void> {
   await writeSome(site, 60)
   const { commitIndex } = site.statusOf(site.leader ?? machine) ?? { commitIndex: 0 }
   host.bytesPerSecond = SLOW_BYTES_PER_SECOND
-  const [upMs, downMs] = [dice.between(20_000, 25_000), dice.between(3000, 40_000)]
+  const upMs = dice.between(20_000, 25_000)
+  const downMs = dice.between(3000, 40_000)
   const startMs = timeline.nowMs
   let looks = 0
   await site.expect(

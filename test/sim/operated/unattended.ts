@@ -37,7 +37,8 @@ async function racingNotes(site: Site): Promise<void> {
 /** The smallest voter limits the state, also while it is down and the others restart. */
 async function smallVoter(site: Site): Promise<void> {
   const { dice } = site.world
-  const [small, smallBytes] = [dice.pick(site.machines), dice.pick([1, 2]) * 2 ** 20]
+  const small = dice.pick(site.machines)
+  const smallBytes = dice.pick([1, 2]) * 2 ** 20
   const restart = (memoryOf: (machine: typeof small) => number): Promise<void> => {
     for (const machine of site.machines) {
       machine.kill('killed')
@@ -91,7 +92,8 @@ async function outgrownVoters(site: Site): Promise<void> {
     )
   await growTo(2 * stateRoomOf(2 ** 20))
   await restart(2 ** 20)
-  const [begun, limit] = [largest(), states()[0]?.bytesMax ?? 0]
+  const begun = largest()
+  const limit = states()[0]?.bytesMax ?? 0
   if (limit > 1.5 * begun) wrong('memory', `a state of ${begun} bytes got the limit ${limit}`)
   for (const factor of [1.05, 1.15]) {
     await growTo(factor * begun)
@@ -109,7 +111,8 @@ async function alertedOutage(site: Site): Promise<void> {
   const watch = async (): Promise<void> => {
     for (let seconds = 0; seconds < 30; seconds++) {
       for (const machine of site.running) {
-        const [status, ledger] = [site.statusOf(machine), ledgers[machine.index] as Ledger]
+        const status = site.statusOf(machine)
+        const ledger = ledgers[machine.index] as Ledger
         if (status === null) continue
         for (const { index } of site.running) ledger.merge(ledgers[index]?.entries)
         const due = ledger.due(status, { nowMs: timeline.nowMs, afterMs: AFTER_MS })

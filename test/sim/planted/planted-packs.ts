@@ -1,7 +1,8 @@
 /** Mutants of pack files. objects/pack-world.ts finds them. */
 import type { PlantedBug } from './planted-bugs.ts'
 
-const [READER, WRITER] = ['objects/packs/pack-reader.ts', 'objects/packs/pack-writer.ts']
+const READER = 'objects/packs/pack-reader.ts'
+const WRITER = 'objects/packs/pack-writer.ts'
 
 export const PACK_BUGS: readonly PlantedBug[] = [
   {

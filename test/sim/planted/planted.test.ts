@@ -52,7 +52,8 @@ table('a text that is not there, or there twice, is an error', () => {
 table('a new seed is written into its own row only', () => {
   const rowOf = (name: string, seed: number): string =>
     `  {\n    name: ${name},\n    find:\n      'seed: 1,',\n    seed: ${seed},\n  },\n`
-  const [longer, quoted] = [rowOf("'a lock'", 1), rowOf(`"a's"`, 1)]
+  const longer = rowOf("'a lock'", 1)
+  const quoted = rowOf(`"a's"`, 1)
   assert.is(withSeed(longer + rowOf("'a'", 1) + quoted, 'a', 7), longer + rowOf("'a'", 7) + quoted)
   assert.is(withSeed(quoted, "a's", 7), rowOf(`"a's"`, 7))
   assert.is(withSeed(longer, 'lock', 7), longer)

@@ -28,7 +28,8 @@ const GRANT = encodeMultiKeyOperation({ type: 'grantLease', ttlMs: TTL_MS })
 function withHolders(cluster: Cluster) {
   const seen = { renewalMs: 0, grantMs: 0, lostLeases: 0 }
   for (const index of NODES) {
-    const [holder, other] = [cluster.writerAt(index), cluster.writerAt(index)]
+    const holder = cluster.writerAt(index)
+    const other = cluster.writerAt(index)
     holder(GRANT, (granted) => {
       const { lease } = decodeLeaseResult(granted)
       cluster.every(0.3 * TTL_MS, () =>

@@ -189,7 +189,8 @@ export class Cluster {
 
   /** Opens another session at this node, and returns what writes in it. */
   writerAt(index: number): Writer {
-    let [session, sequence] = [0, 0]
+    let session = 0
+    let sequence = 0
     this.#ask(index, this.#command(null), (body) => {
       session = decodeSessionId(decodeOutcome(body).body)
     })

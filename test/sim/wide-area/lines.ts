@@ -72,7 +72,8 @@ export class Lines {
           const to = this.#hosts.find((host) => host.owner.hello.urls.includes(url))
           if (to === undefined || !this.#quality.reaches(index, to.owner.index))
             return connected(null)
-          const [near, far] = [new Socket(this, uplink), new Socket(this, to.uplink)]
+          const near = new Socket(this, uplink)
+          const far = new Socket(this, to.uplink)
           near.isOnLan = far.isOnLan = [index, to.owner.index].every((one) =>
             this.#quality.lan?.includes(one),
           )

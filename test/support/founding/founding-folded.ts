@@ -289,7 +289,8 @@ class FoldedWalk {
 
   /** What there is to hear of `node` that was not there before. */
   #news(node: number, before: readonly number[], after: readonly number[]): readonly number[] {
-    const [from, to] = [before[node] as number, after[node] as number]
+    const from = before[node] as number
+    const to = after[node] as number
     const key = (node * HISTORIES_MAX + from) * HISTORIES_MAX + to
     const found = this.#added.get(key)
     if (found !== undefined) return found
@@ -401,7 +402,8 @@ class FoldedWalk {
   /** The steps to a state, each with the least that its node must have heard. */
   #trace(at: number): readonly string[] {
     const steps: string[] = []
-    const [state, parent]: [number[], number[]] = [[], []]
+    const state: number[] = []
+    const parent: number[] = []
     for (let now = at; now > 0; now = this.#origin(now).from) {
       const { from, mover } = this.#origin(now)
       this.#states.read(now, state)

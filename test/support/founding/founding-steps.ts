@@ -60,7 +60,8 @@ class StepWalk {
 
   run(): Verdict {
     const blank = this.#book.intern(blankRecord)
-    const [known, claims] = [this.#nobody, this.#nobody]
+    const known = this.#nobody
+    const claims = this.#nobody
     const node = this.#intern({ saved: [blank], saving: -1, told: [blank], known, claims })
     this.#arrive(
       this.#nobody.map(() => node),
@@ -223,7 +224,8 @@ class StepWalk {
   /** The steps to a state, found again by walking them. */
   #trace(at: number): readonly string[] {
     const steps: string[] = []
-    const [state, parent]: [number[], number[]] = [[], []]
+    const state: number[] = []
+    const parent: number[] = []
     for (let now = at; now > 0; now = this.#from[now] as number) {
       this.#states.read(now, state)
       this.#states.read(this.#from[now] as number, parent)

@@ -113,7 +113,8 @@ export class NumberMap {
   }
 
   #grow(): void {
-    const [keys, values] = [this.#keys, this.#values]
+    const keys = this.#keys
+    const values = this.#values
     this.#keys = new Float64Array(keys.length * 2)
     this.#values = new Uint32Array(keys.length * 2)
     for (let at = 0; at < keys.length; at++) {

@@ -150,7 +150,8 @@ export function newPair(): TransportOptions['keyPair'] {
 
 /** Two pairs in order of their public keys. */
 export function orderedPairs(): [TransportOptions['keyPair'], TransportOptions['keyPair']] {
-  const [a, b] = [newPair(), newPair()]
+  const a = newPair()
+  const b = newPair()
   return Buffer.compare(a.publicKey, b.publicKey) < 0 ? [a, b] : [b, a]
 }
 

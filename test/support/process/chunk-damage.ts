@@ -68,7 +68,8 @@ export function loseCopy(path: string): void {
  * damage is still there, or null without such a copy.
  */
 export function flipBit(path: string, position: number): (() => boolean) | null {
-  const [bytes, start] = [readIfPresent(path), fileOf(path) === path ? 0 : recordAt(path)?.at]
+  const bytes = readIfPresent(path)
+  const start = fileOf(path) === path ? 0 : recordAt(path)?.at
   if (!bytes?.length || start === undefined) return null
   const at = position % bytes.length
   const flipped = bytes.readUInt8(at) ^ 1

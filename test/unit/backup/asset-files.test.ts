@@ -87,7 +87,8 @@ test('a delayed delete spares a file that an undo has found stored', async () =>
 })
 
 test('deploys that never start do not push out the version that the hosts still run', async () => {
-  const [access, photo] = [await accessOf(db), randomBytes(20_000)]
+  const access = await accessOf(db)
+  const photo = randomBytes(20_000)
   await deploy(photo)
   const running = await presentOf(access, 'site')
   await noteStarted(access, running, Number((await db.getItem(keyOf('site')))?.revision))

@@ -179,7 +179,8 @@ test('a prune that is aborted between its removals may have been applied', async
 })
 
 test('a machine without the scheduled folder names its member, and the command to run there', async () => {
-  const [folder, { name }] = [`${lab.folder}-scheduled`, lab.node.status()]
+  const folder = `${lab.folder}-scheduled`
+  const { name } = lab.node.status()
   await backups.schedule({ target: folder, key: null })
   await eventually('a backup', () => lab.node.status().backup?.ageMs != null)
   renameSync(folder, `${folder}.away`)
@@ -199,7 +200,8 @@ test('a machine without the scheduled folder names its member, and the command t
 })
 
 test('a folder that the member lacks is not scheduled, and the old schedule stays', async () => {
-  const [old, target] = [`${lab.folder}-old`, `${lab.folder}-laptop`]
+  const old = `${lab.folder}-old`
+  const target = `${lab.folder}-laptop`
   await backups.schedule({ target: old, key: null })
   const db = await lab.node.client()
   const admin = db.admin.bind(db)

@@ -30,7 +30,8 @@ test.after.each(async () => {
 })
 
 async function start(machine?: () => StateMachine): Promise<() => Promise<Client>> {
-  const [topic, data] = ['the levels of snapshots', temporaryDirectory()]
+  const topic = 'the levels of snapshots'
+  const data = temporaryDirectory()
   const node = await createNode(
     { topic, data, expect: 1, listen: '127.0.0.1:0', dht: 'off', lan: false, local: false },
     { log: false, ...(machine && { machine }) },
@@ -83,7 +84,8 @@ test('each level since the first with backups is served, and the node keeps its 
 
 test('the runs of 0.4.0 and 0.5.0 are recognised, and a plain copy is never refused', async () => {
   const open = await start()
-  const [run, other] = [await open(), await open()]
+  const run = await open()
+  const other = await open()
   assert.is(await unstatedLevel(other), FEATURE_LEVEL)
   await holdPoint(run, HOLD, 'begin')
   assert.is(await unstatedLevel(run), 4)
@@ -100,10 +102,8 @@ test('a custom machine is converted, also one that allows a single clone', async
   const defined = defineMachine({ name: 'long', initial: { text: 'x'.repeat(6e5) }, commands: {} })
   for (const machine of [defined, () => new Counter()]) {
     const db = await (await start(machine))()
-    const [lowered, own] = [
-      await restored(db, 4, machine()),
-      await restored(db, FEATURE_LEVEL, machine()),
-    ]
+    const lowered = await restored(db, 4, machine())
+    const own = await restored(db, FEATURE_LEVEL, machine())
     assert.is(lowered.hash(), own.hash())
     assert.is(await unstatedLevel(db), 4)
   }

@@ -274,7 +274,9 @@ test('Ctrl-C says how to resume', async () => {
 })
 
 test('an export and backup get give a file its stored date and executable bit', async () => {
-  const [file, folder, extracted] = [fresh(), fresh(), fresh()]
+  const file = fresh()
+  const folder = fresh()
+  const extracted = fresh()
   fs.writeFileSync(file, 'true', { mode: 0o755 })
   fs.utimesSync(file, 1_433_116_800, 1_433_116_800)
   await lab.raft(`files put ${file} empty/run.sh`)
@@ -290,7 +292,8 @@ test('an export and backup get give a file its stored date and executable bit', 
 })
 
 test('backup get compares the content of a file that is there, and not its date', async () => {
-  const [file, folder] = [fresh(), fresh()]
+  const file = fresh()
+  const folder = fresh()
   fs.writeFileSync(file, 'whole')
   await lab.raft(`files put ${file} empty/same/a`)
   await lab.raft('backup run T')

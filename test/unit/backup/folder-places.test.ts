@@ -36,7 +36,8 @@ test('a folder on the data disk never counts, nor one on a machine that is no me
     }
 
     // The restored cluster has another member, whose machine has none of the folders.
-    const [file, data] = [`${lab.folder}.snapshot`, temporaryDirectory()]
+    const file = `${lab.folder}.snapshot`
+    const data = temporaryDirectory()
     await lab.raft(`snapshot save ${file}`)
     await node.stop()
     for (const one of [lab.folder, `${lab.folder}-later`]) rmSync(one, { recursive: true })
@@ -49,7 +50,8 @@ test('a folder on the data disk never counts, nor one on a machine that is no me
 })
 
 test('the place of a backup by hand is noted before its command ends, also during a tick', async () => {
-  const [directory, location] = [temporaryDirectory(), temporaryDirectory()]
+  const directory = temporaryDirectory()
+  const location = temporaryDirectory()
   writeFileSync(`${location}/${CONFIG_FILES[0]}`, '{}')
   const notes: Record<string, string> = {}
   const runtime = {

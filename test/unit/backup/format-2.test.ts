@@ -27,7 +27,8 @@ const [first, second] = (await repository.backups(await repository.names())) as 
 ]
 const pathsOf = async (backup: StoredBackup) =>
   (await repository.segmentsOf(backup)).map(({ id }) => PATHS.segment(id))
-const [older, newer] = [await pathsOf(first), await pathsOf(second)]
+const older = await pathsOf(first)
+const newer = await pathsOf(second)
 const pruned = async (isAlone = true, signal = new AbortController().signal) =>
   prune(repository, await planPrune(repository, [{ everyMs: 1, count: 1 }], { isAlone }), {
     signal,

@@ -154,7 +154,8 @@ test('a backup that has lost a file does not displace the last whole one', async
 test('reading back takes a share each time, and comes round to every file', async () => {
   const paths = [...(await repository.files()).keys()].filter((path) => /^backups|\.0$/.test(path))
   for (const path of paths) writeFileSync(join(location, path), 'changed')
-  const [counts, { signal }] = [[] as number[], new AbortController()]
+  const counts = [] as number[]
+  const { signal } = new AbortController()
   const chunks = [...(await repository.target.list('chunks/')).keys()]
   for (const path of chunks) await repository.write(path, Buffer.alloc(33 * 1024 * 1024))
   for (let before: ReadBack | undefined; counts.length < 3; counts.push(before.damaged.length))

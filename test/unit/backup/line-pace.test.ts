@@ -6,11 +6,14 @@ import { Dice } from '../../../node/testing/dice.ts'
 
 /** Returns a function that runs for some seconds on a line of so many Mbit/s. */
 function line() {
-  const [rate, dice] = [new LineRate(), new Dice(1)]
-  let [queueMs, nowMs] = [0, 0]
+  const rate = new LineRate()
+  const dice = new Dice(1)
+  let queueMs = 0
+  let nowMs = 0
   return (seconds: number, megabits: number) => {
     const steps = (1000 * seconds) / PROBE_MS
-    let [share, meanMs] = [0, 0]
+    let share = 0
+    let meanMs = 0
     for (let step = 0; step < steps; step++, nowMs += PROBE_MS) {
       const stallMs = step % 40 === 39 ? 200 : 0
       rate.probed(30 + queueMs + dice.below(6) + stallMs, rate.bytesPerSecond, nowMs)

@@ -54,7 +54,8 @@ for (const [name, damage] of Object.entries(DAMAGES))
         await outputOf(`backup restore ${lab.target}${flag} --data ${fresh()}`, 1),
         /Damaged: photos\/bad\n.*(lost 1 chunk|1 chunk could not be read)/s,
       )
-    const [got, exported] = [fresh(), fresh()]
+    const got = fresh()
+    const exported = fresh()
     assert.match(await lab.raft(`backup get T photos/ ${got}`, 1), `photos/bad: ${chunk} is `)
     assert.match(await lab.raft(`export --all ${exported} --from T`, 1), `${chunk} is `)
     for (const folder of [got, `${exported}/buckets/photos`])
@@ -159,7 +160,8 @@ test('an object that always gives 500 is damaged, but a bucket that does is wait
     const line = `backup verify ${mock.url} --no-encryption --repair --data ${lab.data}`
     return (await command(line, env)).output
   }
-  let [isBroken, endMs] = [true, 0]
+  let isBroken = true
+  let endMs = 0
   const [one, all] = await Promise.all([
     verified((method, key) => {
       if (key === chunk && method === 'PUT') isBroken = false

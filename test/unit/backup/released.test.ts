@@ -150,7 +150,8 @@ for (const kind of ['encrypted', 'plain'] as const) {
     const verified = (repairs: boolean) => verifyBackups(repository, { repairs, stage })
     for (const damage of Object.values(HIDDEN_DAMAGES))
       for (const path of paths) {
-        const [file, content] = [join(repository.location, path), await repository.read(path)]
+        const file = join(repository.location, path)
+        const content = await repository.read(path)
         damage(file)
         assert.equal(await repository.read(path), content, path)
         const { damaged, damagedCopies } = await verified(false)

@@ -74,7 +74,8 @@ parts('a demo counts only in a private folder, and while no other node runs', as
     const nodes = await localNodes({ flags: {}, io: { env: { RAFT_P2P_DATA_ROOT: dataRoot } } })
     return nodes.filter(({ live }) => live).map(({ path }) => path)
   }
-  const [demo, real] = [await take(folder), await take(root)]
+  const demo = await take(folder)
+  const real = await take(root)
   assert.equal(await found(), [real.path])
   await real.lock.release()
   assert.equal(await found(), [demo.path])

@@ -11,7 +11,9 @@ import { exposeCollector } from '../../../cli/node/v8-flags.ts'
 const MIB = 1024 * 1024
 
 test('it collects after 12 MiB of growth, and stops polling when there is none', () => {
-  let [liveBytes, deadBytes, collections] = [500 * MIB, 0, 0]
+  let liveBytes = 500 * MIB
+  let deadBytes = 0
+  let collections = 0
   const buffers = new DeadBuffers({
     bufferBytes: () => liveBytes + deadBytes,
     isMarking: () => false,
@@ -43,7 +45,9 @@ test('it collects after 12 MiB of growth, and stops polling when there is none',
 })
 
 test('it waits for a full collection that is under way', () => {
-  let [bytes, isMarking, collections] = [0, true, 0]
+  let bytes = 0
+  let isMarking = true
+  let collections = 0
   const buffers = new DeadBuffers({
     bufferBytes: () => bytes,
     isMarking: () => isMarking,

@@ -21,7 +21,8 @@ import { metadataOf } from '../../../client/files/local-metadata.ts'
 import { isObjectKey } from '../../../protocol/object-names.ts'
 import '../../support/seed.ts'
 
-const [NFC, NFD] = ['\u00e9', 'e\u0301']
+const NFC = '\u00e9'
+const NFD = 'e\u0301'
 const top = fs.mkdtempSync(join(tmpdir(), 'folder-parts-'))
 const fresh = (): string => fs.mkdtempSync(join(top, 'one-'))
 test.after(() => fs.rmSync(top, { recursive: true }))
@@ -44,7 +45,8 @@ async function isRemembered(teach: (hashes: KnownHashes, path: string) => unknow
 
 /** Hashes the file as if its last change were `ageMs` ago. */
 function learnAt(ageMs: number, hashes: KnownHashes, path: string, meanwhile = async () => {}) {
-  const [{ now }, { ctimeMs }] = [Date, fs.lstatSync(path)]
+  const { now } = Date
+  const { ctimeMs } = fs.lstatSync(path)
   Date.now = () => ctimeMs + ageMs
   const learnt = hashes.learn(path, () => meanwhile().then(() => 'etag'))
   Date.now = now
@@ -123,7 +125,9 @@ test('a damaged cache is empty, and one that cannot be written fails nothing', (
 })
 
 test('the cache avoids the copied folder, also behind a link, and a place that others can write', () => {
-  const [folder, link, open] = [fresh(), join(fresh(), 'link'), fresh()]
+  const folder = fresh()
+  const link = join(fresh(), 'link')
+  const open = fresh()
   fs.symlinkSync(folder, link)
   fs.mkdirSync(join(open, 'raft-p2p/hashes'), { recursive: true })
   fs.chmodSync(join(open, 'raft-p2p/hashes'), 0o777)

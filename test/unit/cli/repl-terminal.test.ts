@@ -71,7 +71,8 @@ terminal('Ctrl-C clears the line, and on an empty line leaves', async () => {
 
 terminal('elect leads until Ctrl-C, and another shell sees it', async () => {
   const lab = await openShellLab()
-  const [leader, observer] = [new FakeTerminal(lab), new FakeTerminal(lab)]
+  const leader = new FakeTerminal(lab)
+  const observer = new FakeTerminal(lab)
   for (const screen of [leader, observer]) await screen.shows(/> $/)
   observer.types('elect --watch billing\r')
   await observer.shows(/\nno leader\n/)

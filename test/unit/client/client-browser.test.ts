@@ -107,7 +107,9 @@ addresses('forms', () => {
 
 addresses('a round begins behind the address that failed, and has each address once', () => {
   const known = new Addresses(['a:1', 'b:1', 'ws://a:1/'], { learning: true })
-  const [a, b, c] = [clientUrl('a:1'), clientUrl('b:1'), clientUrl('c:1')]
+  const a = clientUrl('a:1')
+  const b = clientUrl('b:1')
+  const c = clientUrl('c:1')
   assert.is(known.learn('ws://c:1'), c)
   assert.is(known.learn('ws://b:1'), b)
   assert.equal(known.round(null), [a, b, c])

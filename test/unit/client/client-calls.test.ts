@@ -485,7 +485,8 @@ calls('command and query carry the bytes of any state machine', () =>
 
 calls('a caller may reuse its Buffer as soon as command or query has returned', () =>
   using({}, async ({ db }) => {
-    const [key, value] = [Buffer.from('k'), Buffer.from('v')]
+    const key = Buffer.from('k')
+    const value = Buffer.from('v')
     const put = Buffer.from(
       encodeKvOperation({ type: 'put', key, value, condition: { type: 'none' } }),
     )

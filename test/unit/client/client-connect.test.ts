@@ -258,7 +258,8 @@ connecting(
 
 connecting('a client without a connection dials a node as soon as discovery sees it', async () => {
   const cluster = await StandInCluster.start(2)
-  const [first, second] = [cluster.node(1), cluster.node(2)]
+  const first = cluster.node(1)
+  const second = cluster.node(2)
   const listeners = new Set<(url: string) => void>()
   const dialled: string[] = []
   // No round has the second address, so only the notice leads there.

@@ -359,7 +359,8 @@ leading('a move waits for the answers that are due and sends nothing twice', () 
   using(2, async ({ cluster, db }) => {
     await db.put('k', 'v')
     let release = () => {}
-    const [one, two] = [cluster.node(1), cluster.node(2)]
+    const one = cluster.node(1)
+    const two = cluster.node(2)
     one.frames.length = 0
     one.hold = new Promise((resolve) => {
       release = resolve

@@ -121,7 +121,8 @@ sending('halves once for all requests that had left, and grows until the next re
 sending('clients that share a node come to fair shares of what it takes', () => {
   const takes = 1000
   const windows = Array.from({ length: 20 }, () => new RequestWindow())
-  let [answered, refused] = [0, 0]
+  let answered = 0
+  let refused = 0
   for (let round = 0; round < 400; round++) {
     // Each client sends what its window allows, and the node accepts requests round-robin.
     const open = windows.map(({ size }) => size)

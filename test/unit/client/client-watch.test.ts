@@ -358,11 +358,9 @@ watching('changes are pushed, without a request for each', async () => {
 watching('a watch that is not read delays no equal one, keeps little, and rejoins', async () => {
   const lab = await openLab()
   const db = await open(lab)
-  const [slow, forgotten, fast] = [
-    await begin(lab, db, 'k'),
-    await begin(lab, db, 'k'),
-    await begin(lab, db, 'k'),
-  ]
+  const slow = await begin(lab, db, 'k')
+  const forgotten = await begin(lab, db, 'k')
+  const fast = await begin(lab, db, 'k')
   for (let at = 1; at <= 40; at++) {
     const next = at === 1 ? fast.first : fast.loop.next()
     await db.put('k', new Uint8Array(50_000))

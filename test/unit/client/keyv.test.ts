@@ -61,7 +61,8 @@ async function entriesOf(keyv: Keyv): Promise<unknown[]> {
 }
 
 own('without key prefixes each key is its own, whatever it looks like', async () => {
-  const [a, b] = [bareKeyv('bare/', 'a'), bareKeyv('bare/', 'b')]
+  const a = bareKeyv('bare/', 'a')
+  const b = bareKeyv('bare/', 'b')
   const none = bareKeyv('bare/', '')
   const keys = ['x', 'a:x', 'b:x']
   await none.set('x', 'of none')
@@ -80,7 +81,8 @@ own(
   async () => {
     const keys = ['set', 'deleted', 'user:1']
     for (const key of keys) await db.put(`old/${key}`, '{"value":"old"}')
-    const [a, b] = [bareKeyv('old/', 'a'), bareKeyv('old/', 'b')]
+    const a = bareKeyv('old/', 'a')
+    const b = bareKeyv('old/', 'b')
     assert.equal(await a.get(keys), ['old', 'old', 'old'])
     await a.set('set', 'new')
     assert.is(await a.delete('deleted'), true)

@@ -77,7 +77,8 @@ test('it is free at once when the work throws, and the caller gets the error', a
 
 test('a holder that is cut off stops before its lease ends, and fails with lock-lost', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, other] = [world.process(), world.process()]
+  const holder = world.process()
+  const other = world.process()
   let leases = 0
   const call = codeOf(
     lock(holder, async ({ signal }) => {
@@ -119,7 +120,8 @@ test('a short outage costs nothing', async (level) => {
 
 test('a holder that was frozen finds its signal aborted, and another has a higher token', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, other] = [world.process(), world.process()]
+  const holder = world.process()
+  const other = world.process()
   const held: Held[] = []
   const work = (process: SimulatedProcess) => async (one: Held) => {
     held.push(one)
@@ -151,7 +153,8 @@ test('a holder of a long lease hears soon that its machine has slept', async (le
   const clock: Clock = {
     now: () => process.now() + sleptMs,
     measure() {
-      const [elapsedMs, beforeMs] = [process.measure(), sleptMs]
+      const elapsedMs = process.measure()
+      const beforeMs = sleptMs
       return () => elapsedMs() + sleptMs - beforeMs
     },
     wait: (ms, signal) => process.wait(ms, signal),
@@ -168,7 +171,8 @@ test('a holder of a long lease hears soon that its machine has slept', async (le
 
 test('a transaction with the proof of an old holder changes nothing', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, other] = [world.process(), world.process()]
+  const holder = world.process()
+  const other = world.process()
   const write = async (process: SimulatedProcess, { proof }: Held, value: string) => {
     const { succeeded } = await process.db.txn({ if: [proof], do: [['put', 'stock', value]] })
     return succeeded
@@ -281,7 +285,9 @@ test("the caller's signal aborts that of the work, and the result still counts",
 
 test('a caller that lost its position while it waited queues again', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, frozen, other] = [world.process(), world.process(), world.process()]
+  const holder = world.process()
+  const frozen = world.process()
+  const other = world.process()
   const order: string[] = []
   void lock(holder, () => holder.wait(30_000))
   await world.run(0)
@@ -299,7 +305,8 @@ test('a caller that lost its position while it waited queues again', async (leve
 
 test('a wait outlasts the history', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, other] = [world.process(), world.process()]
+  const holder = world.process()
+  const other = world.process()
   void lock(holder, () => holder.wait(30_000))
   await world.run(0)
   world.firstRevision = 1000
@@ -340,7 +347,9 @@ test('a semaphore lets so many in, and the next one as soon as any of them leave
 
 test('observers see who is elected, and when no one is', async (level) => {
   const world = new SimulatedWorld(level)
-  const [a, b, observer] = [world.process(), world.process(), world.process()]
+  const a = world.process()
+  const b = world.process()
+  const observer = world.process()
   const seen: (string | null)[] = []
   const stop = new AbortController()
   const watch = async () => {
@@ -382,7 +391,8 @@ test('observers see who is elected, and when no one is', async (level) => {
 
 test("leadership ends with the caller's signal", async (level) => {
   const world = new SimulatedWorld(level)
-  const [a, b] = [world.process(), world.process()]
+  const a = world.process()
+  const b = world.process()
   const stop = new AbortController()
   const leadership = await elect(a.db, 'boss', 'a', { signal: stop.signal }, a)
   let next = 0
@@ -441,7 +451,8 @@ test('waitMs ends a call that gets no answer', async (level) => {
     [0, false, 3_000],
   ] as const) {
     const world = new SimulatedWorld(level)
-    const [holder, other] = [world.process(), world.process()]
+    const holder = world.process()
+    const other = world.process()
     void lock(holder, () => holder.wait(60_000))
     await world.run(0)
     other.isCutOff = !isQueued
@@ -473,7 +484,8 @@ test('a wait may be longer than a timer', async (level) => {
 
 test('close() ends a wait, also in an outage', async (level) => {
   const world = new SimulatedWorld(level)
-  const [holder, other] = [world.process(), world.process()]
+  const holder = world.process()
+  const other = world.process()
   void codeOf(lock(holder, () => holder.wait(60_000)))
   await world.run(0)
   const call = codeOf(lock(other, () => {}))

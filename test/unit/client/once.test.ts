@@ -96,7 +96,8 @@ test('a function that throws does not run again, unless the caller wants it', as
 test('when the runner dies, the others fail or run it again, after its lease', async (level) => {
   for (const retry of [false, true]) {
     const world = new SimulatedWorld(level)
-    const [runner, other] = [world.process(), world.process()]
+    const runner = world.process()
+    const other = world.process()
     void run(runner, () => runner.wait(60_000))
     await world.run(0)
     runner.isFrozen = true
@@ -114,7 +115,8 @@ test('when the runner dies, the others fail or run it again, after its lease', a
 
 test('a frozen runner that another caller replaced fails, and its result is dropped', async (level) => {
   const world = new SimulatedWorld(level)
-  const [runner, other] = [world.process(), world.process()]
+  const runner = world.process()
+  const other = world.process()
   const tokens: number[] = []
   const work = (process: SimulatedProcess, result: string) => async (held: Held) => {
     tokens.push(held.token)
@@ -138,7 +140,8 @@ test('a frozen runner that another caller replaced fails, and its result is drop
 
 test('a run that is deleted while it goes on is followed by the next one, and overlaps with none', async (level) => {
   const world = new SimulatedWorld(level)
-  const [first, second] = [world.process(), world.process()]
+  const first = world.process()
+  const second = world.process()
   let running = 0
   const work = (process: SimulatedProcess, result: string) => async () => {
     assert.is(++running, 1)
@@ -198,7 +201,8 @@ test('an outage just as the key is taken delays the run', async (level) => {
 
 test('other callers do not take a long outage at the start for an unfinished run', async (level) => {
   const world = new SimulatedWorld(level)
-  const [first, second] = [world.process(), world.process()]
+  const first = world.process()
+  const second = world.process()
   loseAnswer(first, () => Object.assign(first, { isCutOff: true }))
   const calls = [run(first, () => 'first')]
   await world.run(0)
@@ -286,7 +290,8 @@ test('a killed run with retry leaves nothing for ever, and a long one keeps its 
 
 test('a caller that waits for a run older than the history does not poll', async (level) => {
   const world = new SimulatedWorld(level)
-  const [runner, other] = [world.process(), world.process()]
+  const runner = world.process()
+  const other = world.process()
   void run(runner, () => runner.wait(120_000).then(() => 'sent'))
   await world.run(0)
   await runner.db.put('other', '')

@@ -74,7 +74,8 @@ test('others go on when a process is frozen, busy or cut off', async () => {
 test('with retry each tick runs once, and again if its process is lost or stops', async () => {
   const world = new SimulatedWorld()
   const processes = [world.process(), world.process(), world.process()]
-  const [began, ended]: [number[], number[]] = [[], []]
+  const began: number[] = []
+  const ended: number[] = []
   let running = 0
   const stops = processes.map((process, index) => {
     const stop = new AbortController()
@@ -161,7 +162,8 @@ test('an error goes to onError, or ends the schedule in this process', async () 
 /** Registers a process, and collects the seconds of its ticks and the messages that it is told. */
 function observed(world: SimulatedWorld, options: Parameters<typeof start>[2] = {}) {
   const process = world.process()
-  const [ran, told]: [number[], string[]] = [[], []]
+  const ran: number[] = []
+  const told: string[] = []
   const onError = (error: unknown, { token }: Tick) => told.push(`${token} ${error}`)
   const work = ({ at }: Tick) => ran.push((+at - START_MS) / 1000)
   return { process, ran, told, ended: start(process, work, { onError, ...options }) }

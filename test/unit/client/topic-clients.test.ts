@@ -137,7 +137,8 @@ topics('a role is as much as the client asked for', async () => {
 })
 
 topics('a node of another topic is refused, and a real one beside it is found', async () => {
-  const [stranger, real] = [await openNode(OTHER), await openNode()]
+  const stranger = await openNode(OTHER)
+  const real = await openNode()
   assert.is(await refusal(connect(stranger.url, { topic: CAPABILITY })), 'unauthorised')
   const db = await open([stranger.url, real.url], { topic: CAPABILITY })
   await db.put('a', 'b')
@@ -193,7 +194,8 @@ topics('the whole state as a file, part by part, for admins alone', async () => 
 
 topics('a malformed frame and a frame that is too large end a client', async () => {
   const { url } = await openNode(CAPABILITY, { frameBytesMax: 3 * 1024 * 1024 })
-  const [malformed, large] = [await openRaw(url), await openRaw(url)]
+  const malformed = await openRaw(url)
+  const large = await openRaw(url)
   malformed.socket.send(new Uint8Array(9))
   large.socket.send(new Uint8Array(3 * 1024 * 1024 + 1))
   assert.is(await eventually('the end', () => malformed.closes[0]), 1002)
@@ -216,7 +218,8 @@ topics('a client that reads nothing is cut off, and no other', async () => {
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
   toClose.push(() => proxy.close())
   const { port } = proxy.address() as AddressInfo
-  const [reader, good] = [await openRaw(`ws://127.0.0.1:${port}`), await openRaw(url)]
+  const reader = await openRaw(`ws://127.0.0.1:${port}`)
+  const good = await openRaw(url)
   const query = encodeKvQuery({ type: 'get', key: new TextEncoder().encode('a') })
   const ask = (): void => {
     const writer = new ByteWriter()

@@ -74,7 +74,8 @@ function source(): Discovery & { events: DiscoveryEvents | null; told: string[] 
 const all = suite('all sources')
 
 all('it has swept when every source has, and says so once', async () => {
-  const [one, two] = [source(), source()]
+  const one = source()
+  const two = source()
   const { events, log } = listener()
   const combined = createDiscovery([one, two])
   combined.announce(self, events)

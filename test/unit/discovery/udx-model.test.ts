@@ -74,7 +74,8 @@ for (const [name, quality, shareMin, queueMsMax] of [
     const flow = new Flow(quality)
     flow.run(25 * quality.rttMs + 2000)
     flow.lines[0].queuedMs.length = 0
-    const [share, queueMs] = [flow.run(15_000), flow.lines[0].queueMsAt(0.95)]
+    const share = flow.run(15_000)
+    const queueMs = flow.lines[0].queueMsAt(0.95)
     assert.ok(share >= shareMin && queueMs <= queueMsMax, `${share} at ${queueMs} ms`)
   })
 
@@ -85,7 +86,8 @@ test('it follows a line that gets thinner, longer and wider, and keeps its speed
     for (const line of flow.lines) line.quality = { ...HOME, ...change }
     flow.run(25_000)
     flow.lines[0].queuedMs.length = 0
-    const [share, queueMs] = [flow.run(5000), flow.lines[0].queueMsAt(0.95)]
+    const share = flow.run(5000)
+    const queueMs = flow.lines[0].queueMsAt(0.95)
     assert.ok(share > 0.8 && queueMs < 100, `${JSON.stringify(change)}: ${share} at ${queueMs} ms`)
   }
   flow.run(60_000, false)
@@ -124,7 +126,8 @@ test('it outlasts a cut of 15 s with few packets, and gives up after a longer on
 
 test('hostile packets neither grow the buffers nor break the sender', () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const [dice, receiver] = [new Dice(seed), new Receiver(FIRST_SEQ)]
+    const dice = new Dice(seed)
+    const receiver = new Receiver(FIRST_SEQ)
     let sent = 0
     const sender = new Sender(() => sent++, FIRST_SEQ)
     sender.write(Buffer.alloc(500_000))

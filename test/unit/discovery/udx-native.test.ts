@@ -21,7 +21,8 @@ test.after.each(async () => {
 })
 
 async function pairOf(other: Kind, quality: Quality): Promise<[Stream, Stream]> {
-  const [a, b] = [await openEnd('own', 1), await openEnd(other, 2)]
+  const a = await openEnd('own', 1)
+  const b = await openEnd(other, 2)
   const relay = await startRelay([a.port, b.port], quality)
   closers.push(a.close, b.close, relay.close)
   // The acknowledgement of the last end can be lost, and an end may also be reset.

@@ -19,7 +19,7 @@ function parse(answer: string, sizes = [answer.length]) {
       seen.body += bytes.toString('latin1')
     },
   })
-  for (let [at, turn] = [0, 0]; at < answer.length; turn++) {
+  for (let at = 0, turn = 0; at < answer.length; turn++) {
     assert.not(parser.isComplete)
     const part = answer.slice(at, at + (sizes[turn % sizes.length] as number))
     parser.push(Buffer.from(part, 'latin1'))

@@ -9,7 +9,9 @@ import { compressing } from '../../../functions/bindings/asset-compression.ts'
 const caller = () => Object.assign(new EventEmitter(), { req: { socket: {} } }) as ServerResponse
 
 test('a file beyond the budget stays plain until another caller has left', async () => {
-  const [first, second, large] = [caller(), caller(), 20 * 2 ** 20]
+  const first = caller()
+  const second = caller()
+  const large = 20 * 2 ** 20
   assert.ok(compressing('gzip', large, first))
   assert.is(compressing('gzip', large, second), null)
   first.emit('close')

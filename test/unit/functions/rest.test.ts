@@ -12,7 +12,8 @@ for (const moment of ['getItem', 'txn', 'end'] as const) {
   test(`all instances stop or none does, with work before ${moment}`, async () => {
     const { client } = await openShellLab()
     const { lease } = await client.grantLease(60_000)
-    const [registry, stopped] = [new Registry(() => client, 'key'), [] as number[]]
+    const registry = new Registry(() => client, 'key')
+    const stopped = [] as number[]
     const rests = [1, 2, 3].map((member) => {
       const instance = {
         name: 'app',

@@ -20,11 +20,13 @@ for (const minify of [false, true]) {
       ...output,
     })
     const [map = '', code = ''] = built.outputFiles.map(({ text }) => text)
-    const [ours, theirs] = [new SourceLookup(map), new SourceMap(JSON.parse(map))]
+    const ours = new SourceLookup(map)
+    const theirs = new SourceMap(JSON.parse(map))
     let compared = 0
     for (let at = 0; at < code.length; at += 499) {
       const before = code.slice(0, at).split('\n')
-      const [line, column] = [before.length - 1, before.at(-1)?.length ?? 0]
+      const line = before.length - 1
+      const column = before.at(-1)?.length ?? 0
       const entry = theirs.findEntry(line, column) as Record<string, number>
       // Node answers with the last segment of an earlier line, too.
       const isMapped = entry.generatedLine === line

@@ -6,7 +6,8 @@ import { followTriggers } from '../../../functions/host/triggers.ts'
 import { closeLabs, type Lab, openLab } from '../../support/gateway-lab.ts'
 import { eventually } from '../../support/wait.ts'
 
-const [PLACE, MISSED] = ['functions/f/place', 'functions/f/missed']
+const PLACE = 'functions/f/place'
+const MISSED = 'functions/f/missed'
 let db: Client
 let lab: Lab
 

@@ -192,7 +192,8 @@ discovered('a real cluster is found, and somebody in between reads nothing', asy
     }
   })
   await announce(host, await listen(middle), host.port)
-  const [key, value] = ['a very secret key', 'a very secret value']
+  const key = 'a very secret key'
+  const value = 'a very secret value'
   assert.is((await run(host, commands.put, [key, value])).code, 0)
   assert.equal(await run(host, commands.get, [key]), { code: 0, stdout: value })
   assert.match((await run(host, commands.status, [])).stdout, /leader/)

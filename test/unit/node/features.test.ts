@@ -6,7 +6,9 @@ import { Features } from '../../../node/features.ts'
 const features = suite('features')
 
 features('listen one after the other, and all close at once in the reverse order', async () => {
-  const [all, calls, ends] = [new Features(), [] as string[], [] as (() => void)[]]
+  const all = new Features()
+  const calls = [] as string[]
+  const ends = [] as (() => void)[]
   for (const name of ['files', 'domains']) {
     all.add({
       async listen() {

@@ -40,8 +40,10 @@ test('a failed assertion in the sweeper rejects the upkeep', async () => {
 
 test('a download that is closed twice does not release the pin of another', async () => {
   const host = new FakeHost()
-  const [copies, blobs] = [new Copies(host), [host.randomId()]]
-  const [first, second] = [copies.pins.pin(blobs), copies.pins.pin(blobs)]
+  const copies = new Copies(host)
+  const blobs = [host.randomId()]
+  const first = copies.pins.pin(blobs)
+  const second = copies.pins.pin(blobs)
   first()
   assert.throws(first, /released only once/)
   assert.equal(await copies.pinnedOn(1, blobs), blobs)

@@ -179,7 +179,8 @@ function compareListing(
 
 /** Adds each pair of a change and an outcome to `seen`. */
 function runSeed(seed: number, seen: Set<string>): void {
-  const [dice, model] = [new Dice(seed), new CatalogModel()]
+  const dice = new Dice(seed)
+  const model = new CatalogModel()
   let { machine } = new FakeHost()
   // This one is never cloned or restored.
   const { machine: straight } = new FakeHost()
@@ -189,7 +190,8 @@ function runSeed(seed: number, seen: Set<string>): void {
     const inline = new Uint8Array(change.type === 'putInline' ? change.content.size : 0).fill(step)
     const operation = encodeChange(change, inline)
     const where = `seed ${seed}, step ${step}: ${JSON.stringify(change)}`
-    const [hash, bytes] = [machine.hash(), machine.bytes]
+    const hash = machine.hash()
+    const bytes = machine.bytes
     const outcomes = decodeOutcomes(machine.apply(operation))
     straight.apply(operation)
     assert.equal(outcomes, model.apply(change, inline), where)
@@ -309,7 +311,8 @@ test('a blob with more chunks than one change frees stays garbage until the last
 test('an upload ends with its bucket, and its parts become garbage', () => {
   const host = new FakeHost()
   const path = { bucket: 'abc', key: 'k', upload: ID }
-  const [summary, attributes] = [{ createdMs: 0, activeMs: 0 }, { headers: [] }]
+  const summary = { createdMs: 0, activeMs: 0 }
+  const attributes = { headers: [] }
   const content = { size: 1, etag: '', modifiedMs: 0 }
   const blob = { id: ID, chunks: [{ crc: 0, holders: [1] }] }
   host.change(CREATE)

@@ -5,7 +5,8 @@ import { Copies } from '../../../objects/chunks/copies.ts'
 import { FakeHost } from './fake-host.ts'
 
 test('large files hold up neither small ones nor the state of an app', () => {
-  const [host, sent] = [new FakeHost(), [] as unknown[]]
+  const host = new FakeHost()
+  const sent = [] as unknown[]
   host.tell = (_, [, bytes]) => new Promise(() => sent.push(bytes?.length))
   const copies = new Copies(host)
   const write = (size: number, isAppState = false) => {

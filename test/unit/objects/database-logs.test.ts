@@ -25,7 +25,10 @@ import { gather, ObjectStore } from '../../../objects/store.ts'
 import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
 import { FakeHost } from './fake-host.ts'
 
-const [bucket, FOLDER, PAGE, PAGES] = ['fn-shop', 'v1/do/class/object/', 512, 300]
+const bucket = 'fn-shop'
+const FOLDER = 'v1/do/class/object/'
+const PAGE = 512
+const PAGES = 300
 const caller = { rights: () => ({ read: [''], write: [''] }) }
 const keyOf = (end: number) =>
   `${FOLDER}log/ze/${' abc'[end.toString(16).length]}${end.toString(16)}`
@@ -34,14 +37,16 @@ const apply = (replay: Replay, key: string, content: Buffer[]) =>
 
 /** Writes a log of two lanes, as workerd does. */
 async function open(seed: number) {
-  const [host, dice] = [new FakeHost(), new Dice(seed)]
+  const host = new FakeHost()
+  const dice = new Dice(seed)
   const store = new ObjectStore(host)
   const merger = new LogMerger(store)
   await store.createBucket(caller, bucket, {})
   const lanes = [0, 1].map(() => Buffer.alloc(PAGES * PAGE))
   let end = 0
   const write = async (count = dice.between(1, 3)) => {
-    const [lane, first] = [dice.below(2), end]
+    const lane = dice.below(2)
+    const first = end
     end += dice.between(1, 3)
     const pages = Array.from({ length: count }, () => {
       const number = dice.between(1, PAGES)
@@ -52,7 +57,8 @@ async function open(seed: number) {
     const bytes = gzipSync(
       pagesFrameOf(1, { type: 'pages', lane, first, last: end - 1, pageCount: PAGES, pages }),
     )
-    const [size, path] = [bytes.length, { bucket, key: keyOf(end) }]
+    const size = bytes.length
+    const path = { bucket, key: keyOf(end) }
     const request = { ...path, attributes: { headers: [] }, condition: {} }
     await store.put(caller, request, { size, bytes: [bytes], digest: () => ({ size, etag: 'x' }) })
     return { merged: merger.stored(caller, path) }
@@ -72,7 +78,8 @@ async function open(seed: number) {
       end,
       ['db', 'a-facet/db'].map((name) => ({ name, size: PAGES * PAGE })),
     )
-    const [key, content] = [snapshotKeyOf(FOLDER, 1, end), Buffer.concat([head, ...lanes])]
+    const key = snapshotKeyOf(FOLDER, 1, end)
+    const content = Buffer.concat([head, ...lanes])
     return async () => {
       const replay = new Replay(temporaryDirectory())
       await apply(replay, key, [content])
@@ -178,7 +185,8 @@ test('the files of the pinned workerd are read, and damage gives a RangeError', 
   const objects: { Key: string; base64: string }[] = JSON.parse(
     `${gunzipSync(readFileSync(fixture))}`,
   )
-  const [replay, dice] = [new Replay(temporaryDirectory()), new Dice(1)]
+  const replay = new Replay(temporaryDirectory())
+  const dice = new Dice(1)
   for (const { Key, base64 } of objects.reverse()) {
     const file = databaseFileOf(Key)
     if (file?.folder !== prefixOfStore({ type: 'd1', database: 'main' })) continue

@@ -37,7 +37,8 @@ async function open() {
   await store.createBucket(caller, bucket, {})
   const put = async (prefix: string, files: Files, by: object = {}) => {
     for (const [name, content] of Object.entries(files)) {
-      const [bytes, key] = [Buffer.from(content), prefix + name]
+      const bytes = Buffer.from(content)
+      const key = prefix + name
       const size = bytes.length
       await store.put(
         { ...caller, ...by },

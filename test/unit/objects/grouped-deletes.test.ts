@@ -11,7 +11,8 @@ const bucket = 'fn-shop'
 const owner: Caller = { rights: () => ({ read: [''], write: [''] }) }
 
 async function open() {
-  const [host, keys] = [new FakeHost(), ['a', 'b', 'c']]
+  const host = new FakeHost()
+  const keys = ['a', 'b', 'c']
   const store = new ObjectStore(host)
   await store.createBucket(owner, bucket, {})
   for (const key of keys)
@@ -20,7 +21,9 @@ async function open() {
       { bucket, key, attributes: { headers: [] }, condition: {} },
       { size: 0, bytes: [], digest: () => ({ size: 0, etag: 'x' }) },
     )
-  const [deletes, write, log] = [new GroupedDeletes(store), host.write.bind(host), [] as unknown[]]
+  const deletes = new GroupedDeletes(store)
+  const write = host.write.bind(host)
+  const log = [] as unknown[]
   host.write = (operation) => write(operation).finally(() => log.push(operation))
   const left = () => keys.filter((key) => host.catalog.summary(bucket, key) !== null)
   const remove = (key: string, { caller = owner, from = bucket, condition = {} } = {}) =>

@@ -9,7 +9,8 @@ const DATA = Buffer.alloc(2 * CHUNK + 1).map((_, at) => at % 251)
 for (const edge of [2 ** 16, 2 ** 18, 2 ** 20, CHUNK, 2 * CHUNK]) {
   test(`streams of about ${edge} bytes`, async () => {
     for (const size of [edge - 1, edge, edge + 1]) {
-      const [data, chunks] = [DATA.subarray(0, size), [] as Buffer[]]
+      const data = DATA.subarray(0, size)
+      const chunks = [] as Buffer[]
       for await (const chunk of inChunks([data.subarray(0, 7), data.subarray(7)], CHUNK))
         chunks.push(chunk)
       assert.ok(Buffer.concat(chunks).equals(data))

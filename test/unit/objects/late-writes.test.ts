@@ -21,7 +21,10 @@ import { ObjectStore } from '../../../objects/store.ts'
 import { FakeHost } from './fake-host.ts'
 
 const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }) }
-const [bucket, key, upload, attributes] = ['bucket', 'a', 'a'.repeat(24), { headers: [] }]
+const bucket = 'bucket'
+const key = 'a'
+const upload = 'a'.repeat(24)
+const attributes = { headers: [] }
 const waitingAt = (host: FakeHost, hasGivenUp = () => false): Caller => ({
   ...ROOT,
   since: momentOn(host),
@@ -50,10 +53,8 @@ const sourceIn = async ({ host }: ObjectStore) => {
   return object ?? (assert.unreachable() as never)
 }
 const other = { bucket: 'other', store: upload, createdMs: 0, settings: {} }
-const [create, drop] = [
-  change(() => ({ type: 'createBucket', ...other })),
-  change(() => ({ type: 'deleteBucket', bucket: other.bucket })),
-]
+const create = change(() => ({ type: 'createBucket', ...other }))
+const drop = change(() => ({ type: 'deleteBucket', bucket: other.bucket }))
 
 interface Kind {
   readonly held: Write
@@ -117,10 +118,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
       summary: { createdMs: 0, activeMs: 0 },
     })),
     held(store, caller, round) {
-      const [part, content] = [
-        { bucket, key, upload, number: 1 },
-        { size: 1, etag: `${round}`, modifiedMs: 0 },
-      ]
+      const part = { bucket, key, upload, number: 1 }
+      const content = { size: 1, etag: `${round}`, modifiedMs: 0 }
       return store.transfers.write(part, [Buffer.of(round)], (written) =>
         store.change(caller, { type: 'putPart', ...part, content, ...written }),
       )
@@ -185,7 +184,8 @@ for (const [
     test(`${name} is held on its way to the log, and the node ${isNoticed ? 'sees' : 'misses'} the caller go`, async () => {
       const [host, store] = await open()
       await before?.(store, ROOT, 0)
-      let [release, hasGivenUp] = [(): void => {}, false]
+      let release = (): void => {}
+      let hasGivenUp = false
       const write = host.write.bind(host)
       const isHeld = new Promise<void>((resolve) => {
         host.write = (operation) => {
@@ -344,7 +344,8 @@ test('each change that has a fence is tried, and each change of an object or buc
 test('all concurrent writers of one object succeed, and level 5 gets no fence', async () => {
   for (const level of [5, undefined]) {
     const [host, store] = await open(level)
-    const [write, fences] = [host.write.bind(host), new Set<boolean>()]
+    const write = host.write.bind(host)
+    const fences = new Set<boolean>()
     host.write = (operation) => {
       fences.add('seen' in (decodeChange(operation)?.head ?? {}))
       return host.sleep(5).then(() => write(operation))

@@ -83,7 +83,8 @@ export class Level6Changes {
   #ofFile(catalog: Catalog): Change[] {
     const dice = this.#dice
     const [key = '', other = ''] = dice.shuffle(FILES)
-    const [object, source] = [this.#object(key), catalog.object(bucket, other)]
+    const object = this.#object(key)
+    const source = catalog.object(bucket, other)
     const kind = dice.pick(['put', 'put', 'upload', 'copy', 'revive'])
     if (kind === 'put' || source === null) return this.#put(key)
     const { extents, version } = source
@@ -92,7 +93,8 @@ export class Level6Changes {
       return [
         { type: 'copy', ...object, attributes, extents, source: { bucket, key: other, version } },
       ]
-    const [blob, upload] = [this.#blob(), dice.hex(ID_DIGITS)]
+    const blob = this.#blob()
+    const upload = dice.hex(ID_DIGITS)
     const summary = { createdMs: 0, activeMs: 0 }
     return [
       { type: 'createUpload', bucket, key, upload, attributes, summary },
@@ -149,7 +151,8 @@ export class Level6Changes {
 
 /** The third of these appends makes its value `bytesMax` long, and the fourth one byte longer. */
 export function longAppends(bytesMax: number): Uint8Array[] {
-  const [key, condition] = [Buffer.from('long'), { type: 'none' } as const]
+  const key = Buffer.from('long')
+  const condition = { type: 'none' } as const
   return [bytesMax / 2, bytesMax / 2 - 1, 1, 1].map((length) =>
     encodeKvOperation({ type: 'append', key, value: Buffer.alloc(length, 'a'), condition }).slice(),
   )

@@ -38,7 +38,8 @@ const started = (
 ) => outcomeOf(diskOf(directory, objectsDir).check(expected))
 
 test('a folder that vanishes gets no write, not even before the next check', async () => {
-  const [data, mount] = [temporaryDirectory(), temporaryDirectory()]
+  const data = temporaryDirectory()
+  const mount = temporaryDirectory()
   const disk = diskOf(data, join(mount, 'chunks'))
   await disk.check(null)
   rmSync(disk.path, { recursive: true })
@@ -48,7 +49,8 @@ test('a folder that vanishes gets no write, not even before the next check', asy
 })
 
 test('the chunks can be moved, and a forgotten flag is noticed', async () => {
-  const [data, other] = [temporaryDirectory(), join(temporaryDirectory(), 'chunks')]
+  const data = temporaryDirectory()
+  const other = join(temporaryDirectory(), 'chunks')
   await started(data)
   assert.match(await started(data, other), `The chunks were in ${data}/objects.d`)
   renameSync(join(data, 'objects.d'), other)
@@ -58,10 +60,8 @@ test('the chunks can be moved, and a forgotten flag is noticed', async () => {
 
 test('two nodes never share a folder', async () => {
   const folder = temporaryDirectory()
-  const [first, second] = [
-    diskOf(temporaryDirectory(), folder),
-    diskOf(temporaryDirectory(), folder),
-  ]
+  const first = diskOf(temporaryDirectory(), folder)
+  const second = diskOf(temporaryDirectory(), folder)
   assert.match(
     `${await Promise.all([first, second].map((one) => outcomeOf(one.check(null))))}`,
     'another node',
@@ -82,7 +82,8 @@ test('a folder of 0.3.0 is marked only if the copies of its member are there', a
 })
 
 test('a plain objects.d may be copied or deleted, but a dangling link is a missing disk', async () => {
-  const [data, restored] = [temporaryDirectory(), temporaryDirectory()]
+  const data = temporaryDirectory()
+  const restored = temporaryDirectory()
   const folder = join(data, 'objects.d')
   await started(data)
   cpSync(folder, join(restored, 'objects.d'), { recursive: true })

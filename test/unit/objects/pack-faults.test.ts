@@ -13,7 +13,9 @@ import { Compactor } from '../../../objects/upkeep/compactor.ts'
 import { Throttle } from '../../../objects/upkeep/throttle.ts'
 import { FakeHost } from './fake-host.ts'
 
-const [store, DATA, COUNT] = ['a'.repeat(24), Buffer.from('abc'), 40]
+const store = 'a'.repeat(24)
+const DATA = Buffer.from('abc')
+const COUNT = 40
 const LAST_AT = (INDEX_BLOCKS + COUNT - 1) * BLOCK_BYTES
 
 const failing = (code: string) => () => Promise.reject(Object.assign(new Error(code), { code }))
@@ -28,7 +30,8 @@ async function restarted() {
     size: DATA.length,
     crc: crc32(DATA),
   }))
-  const [before, own] = [new OwnCopies(host), new OwnCopies(host)]
+  const before = new OwnCopies(host)
+  const own = new OwnCopies(host)
   await Promise.all(files.map((file) => before.write(file, DATA)))
   const [path, bytes] = [...host.files][0] as [string, Uint8Array]
   const compactor = new Compactor(host, own, new Throttle(host))

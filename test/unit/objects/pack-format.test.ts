@@ -6,8 +6,10 @@ import { OwnCopies, pathOf } from '../../../objects/chunks/own-copies.ts'
 import { encodeIndex, encodeRecord, scanPack } from '../../../objects/packs/format.ts'
 import { FakeHost } from './fake-host.ts'
 
-const [ID, store] = ['c'.repeat(24), 'a'.repeat(24)]
-const [name, bytes] = ['0123456789abcdef01234567-0102', Buffer.from('abc')]
+const ID = 'c'.repeat(24)
+const store = 'a'.repeat(24)
+const name = '0123456789abcdef01234567-0102'
+const bytes = Buffer.from('abc')
 const FILE = { store, name, size: 3, crc: 0x3524_41c2 }
 const ENTRY = '0123456789abcdef01234567 0102 0004 00000003'
 
@@ -53,7 +55,8 @@ test('a restored file serves in place of a damaged record, and is deleted with i
 test('2,000 tiny chunks fill three packs, and are found after a restart', async () => {
   const host = new FakeHost()
   const files = Array.from({ length: 2000 }, () => ({ ...FILE, name: `${host.randomId()}-0000` }))
-  const [own, restarted] = [new OwnCopies(host), new OwnCopies(host)]
+  const own = new OwnCopies(host)
+  const restarted = new OwnCopies(host)
   await Promise.all(files.map((file) => own.write(file, bytes)))
   assert.is(host.files.size, 3)
   for (const file of files) assert.is(`${await restarted.read(file)}`, 'abc')

@@ -24,7 +24,8 @@ test('an index is added up to the first chunk that another pack has', () => {
     const index = checkedIndex(id, encodeIndex(id, entries)) as Buffer
     return { pack, rest: decodeEntries(table.addUntilKnown(pack, index)) }
   }
-  const [first, last] = [entryOf('ff', 0, 0), entryOf('ff', 9000, 1)]
+  const first = entryOf('ff', 0, 0)
+  const last = entryOf('ff', 9000, 1)
   const { pack, rest } = add('a'.repeat(24), [first, last])
   assert.equal([rest, pack.blocks], [[], blocksOf(last).end])
   for (const entry of [first, last]) assert.equal(table.find(entry.name), { ...entry, pack })

@@ -23,7 +23,9 @@ import { rounds } from '../../support/short-run.ts'
 import { FakeHost } from './fake-host.ts'
 import { createBucket, deleteFile, putFile } from './point-changes.ts'
 
-const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
+const MINUTE = 60_000
+const HOUR = 3_600_000
+const DAY = 86_400_000
 const CAPACITY = 60 * CHUNK_BYTES
 const SCHEDULES = ['1h:1d,1d:7d', '6h:1d,7d:28d', '1d:3d,30d:360d', 'off']
 
@@ -168,10 +170,8 @@ class Year extends FakeHost {
   checkEviction(): void {
     const gone = this.evicted.splice(0)
     if (gone.length === 0) return
-    const [usedBytes, liveBytes] = [
-      this.catalog.bytesOn(1),
-      this.bytesWithout([...this.known.keys()]),
-    ]
+    const usedBytes = this.catalog.bytesOn(1)
+    const liveBytes = this.bytesWithout([...this.known.keys()])
     const warning = `${this.warnings.at(-1)}`
     assert.match(warning, 'removed early')
     assert.is(pointsStatusOf(this, this.catalog).points?.evictedMsAgo, 0)
@@ -302,7 +302,8 @@ const EVENTS: Readonly<Record<string, (year: Year, dice: Dice) => Promise<unknow
   },
 
   async setting(year, dice) {
-    const [schedule, percent] = [dice.pick(SCHEDULES), dice.pick([10, 100, 100])]
+    const schedule = dice.pick(SCHEDULES)
+    const percent = dice.pick([10, 100, 100])
     for (const ms of [0, 11 * MINUTE, 11 * MINUTE]) await year.pass(ms)
     const { atOnce } = await planPoints(year, { schedule })
     year.limits = { ...year.limits, restorePoints: schedule, pointsPercent: percent }

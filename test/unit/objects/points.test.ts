@@ -54,12 +54,11 @@ function start() {
 
 for (const revives of [false, true]) {
   test(`a blob stays while an object or a point names it, ${revives ? 'also after it is revived' : 'and no longer'}`, () => {
-    const [{ host, newBlob, take }, dice] = [start(), new Dice(SEED)]
-    const [objects, points, made] = [
-      new Map<string, string>(),
-      new Map<string, string[]>(),
-      [host.randomId()],
-    ]
+    const { host, newBlob, take } = start()
+    const dice = new Dice(SEED)
+    const objects = new Map<string, string>()
+    const points = new Map<string, string[]>()
+    const made = [host.randomId()]
     const outcomeOf = (change: Change) =>
       decodeOutcomes(host.machine.apply(encodeChange(change)))[0]
     const left = () => {
@@ -68,7 +67,8 @@ for (const revives of [false, true]) {
       return host.catalog.chunks('', '', 1000).map(({ name }) => blobOf(name))
     }
     for (let step = 0; step < 600; step++) {
-      const [key, kind] = [`${dice.below(5)}`, dice.below(revives ? 7 : 5)]
+      const key = `${dice.below(5)}`
+      const kind = dice.below(revives ? 7 : 5)
       if (kind <= 1) {
         const blob = newBlob()
         host.change({ type: 'putBlob', ...OBJECT, key, blob })

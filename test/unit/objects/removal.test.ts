@@ -17,7 +17,8 @@ const DATA = new Uint8Array(100).fill(7)
 /** The catalog lists one chunk on n1, which has just started, and on n2, which is down. */
 function start({ hasFile }: { hasFile: boolean }) {
   const host = new FakeHost()
-  const [store, id] = [host.randomId(), host.randomId()]
+  const store = host.randomId()
+  const id = host.randomId()
   const members = [1, 2, 3].map((memberId) => ({ memberId, isReachable: memberId !== 2 }))
   host.cluster = { self: 1, isLeader: false, members }
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })

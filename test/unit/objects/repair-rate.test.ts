@@ -26,7 +26,8 @@ function start({
   const host = new FakeHost()
   host.notes = notes
   host.wallClockMs = () => wallMs + host.nowMs()
-  const [store, data] = [host.randomId(), new Uint8Array(size).fill(7)]
+  const store = host.randomId()
+  const data = new Uint8Array(size).fill(7)
   host.cluster = {
     self: 1,
     isLeader: false,

@@ -10,10 +10,8 @@ import { DELETE_REASONS, type PointInfo } from '../../../protocol/points.ts'
 
 const pointsOf = (...reasons: string[]) =>
   reasons.map((reason, from) => ({ from, stored: { reason, atMs: from } }) as unknown as Point)
-const [SCRIPT, CONFIRMED] = [
-  `${DELETE_REASONS.script}keys a/`,
-  `${DELETE_REASONS.confirmed}keys a/`,
-]
+const SCRIPT = `${DELETE_REASONS.script}keys a/`
+const CONFIRMED = `${DELETE_REASONS.confirmed}keys a/`
 
 test('each kind of point has a limit of its own', () => {
   const points = pointsOf('before the migration 1.sql', CONFIRMED, ...Array(60).fill(SCRIPT))

@@ -36,10 +36,8 @@ async function segmentsOf(
   const spans = snapshotSpans(META, cutIntoPieces(MACHINE, records), isKeyValue)
   for await (const batch of cutSegments(spans, cutting, before))
     segments.push(...batch.map((one) => ({ ...one, id: '' })))
-  const [reading, pieces] = [
-    new SnapshotReading(framedSize(segments)),
-    cutIntoPieces(MACHINE, records),
-  ]
+  const reading = new SnapshotReading(framedSize(segments))
+  const pieces = cutIntoPieces(MACHINE, records)
   const compare = (piece: Uint8Array) => assert.is(Buffer.compare(piece, pieces.next().value), 0)
   for (const one of segments) assert.is(reading.push(framed(one, one.content), compare), null)
   assert.ok(reading.isWhole && pieces.next().done)
@@ -138,7 +136,8 @@ function clone() {
 }
 
 test('a spill releases the clone, leaves no file, and changes no piece', async () => {
-  const [state, directory] = [clone(), temporaryDirectory()]
+  const state = clone()
+  const directory = temporaryDirectory()
   for (let at = 0; at < 100; at++) {
     const piece = await state.pieces.next()
     if (at === 9) await state.pieces.spill(directory)

@@ -74,7 +74,8 @@ test('a second point stores little, is counted once, and outlives the first', as
 })
 
 test('a removal at any step of the next point keeps the others whole, and erases its own', async () => {
-  const [host, dice] = [new Points(), new Dice(SEED)]
+  const host = new Points()
+  const dice = new Dice(SEED)
   let points = [await host.take()]
   for (let round = 0; round < 40; round++) {
     host.edit(`secret ${round}.`, dice.pick([10, 1e5, 2e5]))

@@ -65,7 +65,8 @@ function cluster(
       }),
   })
   return (marks, isOfApp = false, zonesMin = 1) => {
-    const [attempt, bytes] = [new Attempt(), new Uint8Array(0)]
+    const attempt = new Attempt()
+    const bytes = new Uint8Array(0)
     attempts.set(bytes, attempt)
     spreader
       .spread(new Layout(n1, members, { ...STORE, ...marks }, true), FILE, bytes, {
@@ -101,7 +102,9 @@ test('the next member replaces one that fails, and a late copy joins the holders
 
 test("with one voter its copy is enough, and the stand-by's is not", async () => {
   const start = cluster(2, [], new FakeHost(), 'ab', [n1])
-  const [alone, without, zoned] = [start(), start(), start({}, false, 2)]
+  const alone = start()
+  const without = start()
+  const zoned = start({}, false, 2)
   for (const attempt of [alone, zoned]) {
     await attempt.end(n1)
     assert.is(attempt.spread, null)
@@ -118,7 +121,8 @@ test("with one voter its copy is enough, and the stand-by's is not", async () =>
 test('of two members with files among three voters, one is enough, but only after the other has failed', async () => {
   const host = new FakeHost()
   const start = cluster(3, [], host, '', RANKING, [], [n3])
-  const [attempt, failing] = [start(), start()]
+  const attempt = start()
+  const failing = start()
   await attempt.end(n2)
   await host.run(5000)
   assert.is(attempt.spread, null)
@@ -213,7 +217,8 @@ test('the error names a full disk before other causes, once every write has ende
 })
 
 test('members that are out of reach do not lower the majority', async () => {
-  const [alone, noMember] = [cluster(3, [n2, n3])(), cluster(0)()]
+  const alone = cluster(3, [n2, n3])()
+  const noMember = cluster(0)()
   await alone.end(n1)
   for (const { error } of [alone, noMember]) {
     assert.is(error?.code, 'ServiceUnavailable')

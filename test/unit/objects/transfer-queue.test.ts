@@ -4,13 +4,15 @@ import * as assert from 'uvu/assert'
 import { TransferQueue } from '../../../objects/chunks/transfer-queue.ts'
 
 async function queueOf(owners: string) {
-  let [nowMs, wake] = [0, () => {}]
+  let nowMs = 0
+  let wake = () => {}
   const sleep = () =>
     new Promise<void>((resolve) => {
       wake = resolve
     })
   const queue = new TransferQueue({ nowMs: () => nowMs, sleep }, 2)
-  const [states, ends] = [[...owners].map(() => 'waits'), [] as (() => void)[]]
+  const states = [...owners].map(() => 'waits')
+  const ends = [] as (() => void)[]
   for (const [at, owner] of [...owners].entries()) {
     queue.enter(owner).then(
       (end) => {

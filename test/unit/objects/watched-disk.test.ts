@@ -4,7 +4,8 @@ import * as assert from 'uvu/assert'
 import { WatchedDisk } from '../../../objects/chunks/watched-disk.ts'
 import { FakeHost } from './fake-host.ts'
 
-const [SMALL, LARGE] = [new Uint8Array(256 * 1024), new Uint8Array(256 * 1024 + 1)]
+const SMALL = new Uint8Array(256 * 1024)
+const LARGE = new Uint8Array(256 * 1024 + 1)
 
 for (const [threads, bytes, expected] of [
   [2, SMALL, 1],

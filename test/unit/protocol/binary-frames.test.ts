@@ -158,7 +158,8 @@ test('a frame that waits in a full socket keeps its bytes while other sockets se
     useBinaryFrames(near, { bytesMax: BYTES_MAX })
     return { near, far }
   }
-  const [slow, other] = [await open(), await open()]
+  const slow = await open()
+  const other = await open()
   const sent: Buffer[] = []
   for (let waiting = 0; waiting < 3; ) {
     sent.push(Buffer.alloc(9000, String(sent.length)))

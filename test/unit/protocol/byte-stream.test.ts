@@ -52,7 +52,9 @@ for (const scheme of ['ws', 'wss']) {
     await nextTurn()
     const sent = seededBytes(8192 * KIB)
     const chunks: Buffer[] = []
-    let [turnBytes, mostBytes, isClosed] = [0, 0, false]
+    let turnBytes = 0
+    let mostBytes = 0
+    let isClosed = false
     receiver.on('data', (chunk) => {
       chunks.push(chunk)
       turnBytes += chunk.length

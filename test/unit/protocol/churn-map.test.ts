@@ -7,7 +7,8 @@ import { ChurnMap } from '../../../base/churn-map.ts'
 test('keeps values and their order like a Map', () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 200, maxLength: 400 })
   const property = fc.property(steps, (all) => {
-    const [passing, plain] = [new ChurnMap<number, number>(), new Map<number, number>()]
+    const passing = new ChurnMap<number, number>()
+    const plain = new Map<number, number>()
     for (const [value, [isSet, key]] of all.entries()) {
       for (const map of [passing, plain]) {
         if (isSet) map.set(key, value)

@@ -118,7 +118,8 @@ function outcomes([dialler, responder]: readonly [TopicProof, TopicProof]): stri
 }
 
 cpace('two ends with one topic prove it to each other, others do not', () => {
-  const [pizza, pasta] = [word('pizza'), word('pasta')]
+  const pizza = word('pizza')
+  const pasta = word('pasta')
   assert.equal(outcomes(proofs([pizza, pizza])), ['proved', 'proved'])
   assert.equal(outcomes(proofs([pizza, pasta])), ['wrong-topic', 'wrong-topic'])
   const relayed = [hash, new Uint8Array(seededBytes(64))] as const

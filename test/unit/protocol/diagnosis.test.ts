@@ -458,10 +458,8 @@ diagnosis('the headline says that no backup would survive its machine, and healt
 })
 
 diagnosis('each backup stands once in the status, and no two targets look alike', () => {
-  const [byHand, older] = [
-    { target: '/b', ageMs: 9000 },
-    { target: '/backups', ageMs: 20_000 },
-  ]
+  const byHand = { target: '/b', ageMs: 9000 }
+  const older = { target: '/backups', ageMs: 20_000 }
   assert.is(backupText({ ageMs: 9000, others: [byHand] }), '9 s old in /b; no schedule')
   assert.is(backupText({ ageMs: 9000 }), '9 s old; no schedule')
   assert.is(

@@ -38,7 +38,8 @@ function opened(wire: Wire, isInitiator: boolean, seen: unknown[]): Promise<Nois
 }
 
 async function linked() {
-  const [near, far] = [new Wire(), new Wire()]
+  const near = new Wire()
+  const far = new Wire()
   near.other = far
   far.other = near
   const seen: unknown[] = []

@@ -182,7 +182,8 @@ table('no operation grows the state by more than the quota has counted for it', 
     const machine = new KvMachine()
     for (const bytes of all) {
       const { type } = decodeOperation(bytes)
-      const [before, announced] = [machine.bytes, machine.growth(bytes)]
+      const before = machine.bytes
+      const announced = machine.growth(bytes)
       machine.apply(bytes)
       const grown = machine.bytes - before
       const logBytes = COMMAND_HEADER_BYTES + bytesInBatch(bytes)

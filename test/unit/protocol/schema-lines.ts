@@ -11,7 +11,8 @@ const SAMPLES = [true, null, ['a', 'b'], chunkName('a'.repeat(24), 0)]
 function rangeOf(what: string, max: number, accepts: (number: number) => boolean): string[] {
   const first = Array.from({ length: 65 }, (_, at) => at).find(accepts)
   if (first === undefined) return []
-  let [last, refused] = [first, max + 1]
+  let last = first
+  let refused = max + 1
   while (refused - last > 1) {
     const middle = last + Math.floor((refused - last) / 2)
     if (accepts(middle)) last = middle

@@ -38,7 +38,8 @@ const listOf = (level: number) => new URL(`../../fixtures/v${level}/schema.txt`,
 const committed = (level: number) => readFileSync(listOf(level), 'utf8').split('\n').filter(Boolean)
 
 test('released changes, fields, outcomes and row keys stay, and new ones have a new level', () => {
-  const [lines, released] = [schemaLines(), [] as string[]]
+  const lines = schemaLines()
+  const released = [] as string[]
   for (let level = OBJECTS_LEVEL; level <= RELEASED_LEVEL; level++)
     released.push(...committed(level))
   assert.equal(

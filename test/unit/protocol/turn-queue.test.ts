@@ -34,7 +34,8 @@ test('beyond a backlog of 32 MiB the oldest work runs at once, also if it is emp
 
 test('a small message waits only for a large one of its own connection', async () => {
   const { connect } = queued([KIB * KIB])
-  const [loud, quiet] = [connect(), connect()]
+  const loud = connect()
+  const quiet = connect()
   const order: string[] = []
   loud(KIB * KIB, () => order.push('large'))
   loud(1, () => order.push('small'))

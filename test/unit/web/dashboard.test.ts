@@ -21,7 +21,8 @@ import {
 
 /** Each write took 3 ms. */
 function scrape(startedAt: number, writes: number): string {
-  const [out, commit] = [new Exposition('raft_p2p_server_'), new Histogram()]
+  const out = new Exposition('raft_p2p_server_')
+  const commit = new Histogram()
   for (let count = 0; count < writes; count++) commit.add(3)
   out.counter('writes_total', '', writes)
   out.histogram('commit_duration_seconds', '', commit)
@@ -58,7 +59,8 @@ dashboard('rates add up over processes, and silence is a gap', () => {
 dashboard('the page believes neither a deposed leader nor a node that is cut off', () => {
   const status = (role: string, term: number, leaderId: number | null, alive: number) =>
     ({ role, term, leaderId, quorum: { alive } }) as NodeStatus
-  const [follower, alone] = [status('follower', 3, 3, 2), status('candidate', 4, null, 1)]
+  const follower = status('follower', 3, 3, 2)
+  const alone = status('candidate', 4, null, 1)
   assert.is(bestInformed([status('leader', 2, 1, 3), alone, follower]), follower)
   assert.is.not(bestInformed([alone, status('follower', 3, null, 2)]), alone)
 })

@@ -73,7 +73,8 @@ function reasonsAgainst(path: string, root: string, withheld: Withheld): Secret[
 }
 
 function reasonAt(path: string, root: string, { code, topicFile }: Withheld): Secret | null {
-  const [name, real] = [basename(path), realpathSync(path)]
+  const name = basename(path)
+  const real = realpathSync(path)
   if (real === topicFile) return { what: 'a topic', certainty: 'certain' }
   if (code.includes(real) || /^_worker\.[cm]?[jt]s\b/i.test(name)) return SERVER_CODE
   const secret = secretByName(path)

@@ -103,7 +103,8 @@ class BunServer {
     const { websocket } = this.#options
     if (!websocket) throw new TypeError('an upgrade needs "websocket" in Bun.serve, which has none')
     if (!asksForSocket(request) || this.#upgrades.has(request)) return false
-    const [headers, name] = [new Headers(given.headers ?? {}), 'sec-websocket-protocol']
+    const headers = new Headers(given.headers ?? {})
+    const name = 'sec-websocket-protocol'
     const protocol = headers.get(name) ?? request.headers.get(name)?.split(',')[0]
     if (protocol) headers.set(name, protocol)
     const { socket, response } = acceptSocket(headers)

@@ -42,7 +42,9 @@ export class Scope {
 
   /** Returns `import.meta` as all three runtimes have it, with the facts of a CommonJS module. */
   metaOf(path: string, module?: object): object {
-    const [url, dir, main] = [pathToFileURL(path).href, dirname(path), path === this.#main]
+    const url = pathToFileURL(path).href
+    const dir = dirname(path)
+    const main = path === this.#main
     const mainModule = Object.assign(module ?? {}, {
       filename: this.#main,
       path: dirname(this.#main),

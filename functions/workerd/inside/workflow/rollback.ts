@@ -62,10 +62,12 @@ export class Rollback {
 
   #attemptsOf(stepKey: string, { rollback, rollbackConfig, config }: Handler): Attempts {
     const { history, error, changed } = this.#parts
-    const [key, step] = [`u:${stepKey}`, history.step(stepKey) as StepRecord]
+    const key = `u:${stepKey}`
+    const step = history.step(stepKey) as StepRecord
     const { ord, type, name, count, stream, value } = step
     const record = history.step(key) ?? { ord, type, name, count }
-    const [ctx, stepName] = [contextOf(step, config), stepNameOf(step)]
+    const ctx = contextOf(step, config)
+    const stepName = stepNameOf(step)
     const output = (): unknown => (stream ? storedStream(history.storage, stepKey, stream) : value)
     // Only a timeout that the code has asked for may cut a handler.
     const timeout = rollbackConfig?.timeout ?? '100 years'

@@ -234,14 +234,16 @@ export class Run implements Link {
   ): Pick<Call, 'key' | 'record'> {
     const count = (this.#counts.get(`${type}:${name}`) ?? 0) + 1
     this.#counts.set(`${type}:${name}`, count)
-    const [history, key] = [this.#history, `s:${type}:${count}:${name}`]
+    const history = this.#history
+    const key = `s:${type}:${count}:${name}`
     const stored = history.step(key)
     if (stored !== undefined) return { key, record: stored }
     if (this.#isReplayOnly) return { key, record: { ord: 0, type, name, count } }
     const { eventType, ...fields } = first() as Partial<StepRecord> & { eventType?: string }
     const record = { ...history.newStep(type, name, count), ...fields }
     history.putStep(key, record)
-    const [stepName, durationMs] = [stepNameOf(record), (record.deadline ?? 0) - history.now()]
+    const stepName = stepNameOf(record)
+    const durationMs = (record.deadline ?? 0) - history.now()
     if (type === 'waitForEvent') history.log('wait_started', { stepName, eventType })
     if (type === 'sleep' && !hasEnded(record))
       history.log('sleep_started', { stepName, durationMs: Math.max(durationMs, 0) })
@@ -305,7 +307,8 @@ export class Run implements Link {
 
   /** After an outage several may be due. They end in the order that they would have had. */
   #endEarliest(): void {
-    const [history, waits] = [this.#history, this.#waits]
+    const history = this.#history
+    const waits = this.#waits
     let due: Call | undefined
     let dueMs = NEVER
     for (const call of this.#calls.values()) {

@@ -26,7 +26,10 @@ export async function storeStream(
   signal.addEventListener('abort', cancel)
   deleteStream(storage, key)
   const buffer = new Uint8Array(CHUNK_BYTES)
-  let [head, chunks, bytes, filled] = [new Uint8Array(), 0, 0, 0]
+  let head = new Uint8Array()
+  let chunks = 0
+  let bytes = 0
+  let filled = 0
   const flush = (): void => {
     const chunk = buffer.slice(0, filled)
     if (chunks === 0) head = chunk.slice(0, 4 * PREVIEW_LENGTH)

@@ -102,10 +102,8 @@ export class Workflow {
     if (this.history.meta !== undefined)
       throw refusal('already_exists', `Workflow instance with id "${id}" already exists`)
     const { successRetention, errorRetention } = retention ?? {}
-    const [success, error] = [
-      msOf(successRetention ?? '30 days', exactMsOrNaN),
-      msOf(errorRetention ?? '30 days', exactMsOrNaN),
-    ]
+    const success = msOf(successRetention ?? '30 days', exactMsOrNaN)
+    const error = msOf(errorRetention ?? '30 days', exactMsOrNaN)
     this.#begin({ id, params, created: now(), retention: { success, error } })
   }
 
@@ -128,7 +126,8 @@ export class Workflow {
   }
 
   resume(): void {
-    const [{ history }, { status, pausedAt = 0 }] = [this, this.#meta]
+    const { history } = this
+    const { status, pausedAt = 0 } = this.#meta
     if (status !== 'paused' && status !== 'waitingForPause') return
     // Waits go on with the time that they had left.
     const pausedMs = history.now() - pausedAt
@@ -156,7 +155,8 @@ export class Workflow {
 
   /** With `from`, the steps that began before that one keep their outcomes. */
   restart({ from }: { readonly from?: StepAddress } = {}): void {
-    const [{ history }, { id, params, created, retention, started }] = [this, this.#meta]
+    const { history } = this
+    const { id, params, created, retention, started } = this.#meta
     const steps = history.steps()
     const first = steps.findIndex(
       ([, { type, name, count }]) =>
@@ -210,7 +210,8 @@ export class Workflow {
   /** Returns when the alarm is needed. */
   #advance(): number {
     const { history } = this
-    const [{ meta }, nowMs] = [history, history.now()]
+    const { meta } = history
+    const nowMs = history.now()
     if (meta === undefined) return NEVER
     if (meta.expires !== undefined) {
       if (meta.expires > nowMs) return meta.isListed ? NEVER : meta.expires
@@ -252,7 +253,8 @@ export class Workflow {
   }
 
   #advanceRollback(run: Run): number {
-    const [{ history }, { after = 'errored', error, thrown }] = [this, this.#meta]
+    const { history } = this
+    const { after = 'errored', error, thrown } = this.#meta
     const watchMs = history.now() + WATCH_MS
     const cause = thrown ?? error
     this.#rollback ??= this.#rollbackOf(run, cause === undefined ? terminated() : revived(cause))
@@ -281,7 +283,8 @@ export class Workflow {
   }
 
   #start(): Run {
-    const [{ history }, { id, params, created, started, status }] = [this, this.#meta]
+    const { history } = this
+    const { id, params, created, started, status } = this.#meta
     const { runCode, stepsMax = 10_000 } = this.#parts
     history.delete('rest')
     history.update({ started: true, dormant: undefined })

@@ -50,7 +50,8 @@ function requestHeadersOf(fields: readonly HeaderField[]): RequestHeaders | null
   const headers = new Map<string, string>()
   let mayBePseudo = true
   for (const field of fields) {
-    const [name, value] = [field[0], field[1]]
+    const name = field[0]
+    const value = field[1]
     const earlier = headers.get(name)
     if (BREAKS_VALUE.test(value)) return null
     if (PSEUDO_HEADERS.has(name)) {

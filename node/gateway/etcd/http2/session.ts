@@ -220,7 +220,8 @@ export class Http2Session {
     if (has(frame, FLAG.ack)) return requireSize(payload.length === 0)
     requireSize(payload.length % SETTING_BYTES === 0)
     for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-      const [id, value] = [payload.readUInt16BE(at), payload.readUInt32BE(at + 2)]
+      const id = payload.readUInt16BE(at)
+      const value = payload.readUInt32BE(at + 2)
       if (id === SETTING.initialWindowSize) this.#writer.streamWindow = requireWindow(value)
       const isWrongSize = value < PAYLOAD_BYTES_MAX || value > FRAME_SIZE_SETTING_MAX
       if (id === SETTING.maxFrameSize ? isWrongSize : id === SETTING.enablePush && value > 1)

@@ -55,7 +55,8 @@ export async function writeKey(
 }
 
 export async function getKey(store: Store, exchange: Exchange): Promise<void> {
-  const [key, consistency] = [keyOf(store, exchange), consistencyOf(exchange)]
+  const key = keyOf(store, exchange)
+  const consistency = consistencyOf(exchange)
   const revision = numberOf(exchange.target, 'revision')
   const read = await (revision === null
     ? store.get(exchange.call, key, consistency)
@@ -122,7 +123,8 @@ export async function listKeys(store: Store, exchange: Exchange): Promise<void> 
   requireBound(after, store.limits)
   const print = printPage(exchange, keyListPieces)
   const request = { prefix, after, ...pageOf(exchange) }
-  const [from = null, to = null] = [query.get('from'), query.get('to')]
+  const from = query.get('from') ?? null
+  const to = query.get('to') ?? null
   const revision = numberOf(exchange.target, 'revision') ?? 0
   if (from === null && to === null && revision === 0)
     await store.list(exchange.call, request, print)

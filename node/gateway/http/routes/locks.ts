@@ -41,7 +41,8 @@ export async function acquireLock(
   find: FindDelegate,
 ): Promise<void> {
   const body = await jsonBody(store, exchange, (json) => json)
-  const [name, places] = [nameIn(body, 'name'), wholeIn(body, 'places', 1) ?? 1]
+  const name = nameIn(body, 'name')
+  const places = wholeIn(body, 'places', 1) ?? 1
   const options = { ...holdingIn(body), caller: textIn(body, 'caller') }
   const handed = await delegated(exchange, find, (delegate, signal) =>
     delegate.lock(name, places, { ...options, signal }),
@@ -55,7 +56,9 @@ export async function campaign(
   find: FindDelegate,
 ): Promise<void> {
   const body = await jsonBody(store, exchange, (json) => json)
-  const [name, value, options] = [nameIn(body, 'name'), nameIn(body, 'value'), holdingIn(body)]
+  const name = nameIn(body, 'name')
+  const value = nameIn(body, 'value')
+  const options = holdingIn(body)
   const handed = await delegated(exchange, find, (delegate, signal) =>
     delegate.elect(name, value, { ...options, signal }),
   )
@@ -107,14 +110,16 @@ export async function finishOnce(
   const numbers = Object.fromEntries(
     Object.entries(query).map(([name, word]) => [name, /^\d+$/.test(word) ? Number(word) : word]),
   )
-  const [lease, token] = [wholeIn(numbers, 'lease', 1), wholeIn(numbers, 'token', 1)]
+  const lease = wholeIn(numbers, 'lease', 1)
+  const token = wholeIn(numbers, 'token', 1)
   if (lease === undefined || token === undefined) {
     throw refuse(
       'bad-request',
       'both "lease" and "token" are required: use those from POST /v1/once/begin',
     )
   }
-  const [name, keepMs] = [nameIn(query, 'name'), keepMsIn(numbers)]
+  const name = nameIn(query, 'name')
+  const keepMs = keepMsIn(numbers)
   const value = await exchange.body('a result', RESULT_BYTES_MAX)
   const isBytes = exchange.request.headers['content-type']?.startsWith(ONCE_TYPES.bytes) === true
   if (!isBytes && value.length > 0) {

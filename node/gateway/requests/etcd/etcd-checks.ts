@@ -160,7 +160,8 @@ function writesOf(steps: readonly KvRequest[]): Writes {
   for (const step of steps) if (step.type === 'deleteRange') all.deletes.push(rangeOfSpan(step))
   for (const step of steps) {
     if (step.type !== 'txn') continue
-    const [success, failure] = [writesOf(step.success), writesOf(step.failure)]
+    const success = writesOf(step.success)
+    const failure = writesOf(step.failure)
     for (const [text, key] of new Map([...success.puts, ...failure.puts])) add(text, key)
     all.deletes.push(...success.deletes, ...failure.deletes)
   }

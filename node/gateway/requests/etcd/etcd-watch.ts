@@ -75,7 +75,8 @@ export class EtcdWatch {
     request: WatchCreateRequest,
     { revision, compactRevision }: Revisions,
   ) {
-    const [{ range }, { startRevision }] = [parts.scope, request]
+    const { range } = parts.scope
+    const { startRevision } = request
     const from = startRevision === 0 ? revision + 1 : startRevision
     const isKey = request.rangeEnd.length === 0
     this.revision = revision

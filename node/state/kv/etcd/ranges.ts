@@ -107,8 +107,10 @@ function* select(
   const field = SORTED_FIELDS[request.sortTarget] ?? 'key'
   const order: ItemOrder = { field, isDescending: request.sortOrder === SORT_ORDER.descend }
   const countMax = limit > 0 ? limit + 1 : Number.POSITIVE_INFINITY
-  const [isFiltered, isExhaustive] = [hasFilter(request), needsAll(request)]
-  let [count, valueBytes] = [0, 0]
+  const isFiltered = hasFilter(request)
+  const isExhaustive = needsAll(request)
+  let count = 0
+  let valueBytes = 0
   for (const item of items) {
     if (answer.pace.isDue()) yield
     if (item === null || (isFiltered && !passes(item, request))) continue

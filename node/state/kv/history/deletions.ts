@@ -76,15 +76,19 @@ export class Deletions {
    */
   mayHave(range: KeyRange, { first, last }: Pick<Span, 'first' | 'last'>): boolean {
     if (first < this.#knownFrom) return true
-    const [from, to] = [range.from.subarray(0, KEY_BYTES_MAX), range.to]
-    const [low, end] = [packBytes(from), to && packBytes(to)]
+    const from = range.from.subarray(0, KEY_BYTES_MAX)
+    const to = range.to
+    const low = packBytes(from)
+    const end = to && packBytes(to)
     for (const span of this.#spans) {
       const isInTime = span.first <= last && span.last >= first
       if (isInTime && span.high >= low && (end === null || span.low < end)) return true
     }
     for (const chunk of [...this.#chunks, this.#open.since(0)]) {
       for (const reader = new ByteReader(chunk); reader.remaining > 0; ) {
-        const [revision, length, at] = [reader.u64(), reader.u8(), reader.at]
+        const revision = reader.u64()
+        const length = reader.u8()
+        const at = reader.at
         if (revision > last) return false
         reader.skip(length)
         if (revision < first || compareStored(chunk, at, length, from) < 0) continue
@@ -122,7 +126,8 @@ export class Deletions {
     this.#knownFrom = reader.u64()
     const spans: Span[] = []
     while (reader.remaining > 0) {
-      const [low, high] = [packBytes(reader.bytes()), packBytes(reader.bytes())]
+      const low = packBytes(reader.bytes())
+      const high = packBytes(reader.bytes())
       spans.push({ low, high, first: reader.u64(), last: reader.u64() })
     }
     this.#spans = spans
@@ -132,7 +137,8 @@ export class Deletions {
 function spansIn(chunk: Uint8Array): Span[] {
   const spans: Span[] = []
   for (const reader = new ByteReader(chunk); reader.remaining > 0; ) {
-    const [revision, key] = [reader.u64(), packBytes(reader.raw(reader.u8()))]
+    const revision = reader.u64()
+    const key = packBytes(reader.raw(reader.u8()))
     spans.push({ low: key, high: key, first: revision, last: revision })
   }
   return spans

@@ -71,7 +71,9 @@ export class EventBlock {
     if (this.#outline !== null) return this.#outline
     const events = new EventCursor(this.bytes)
     events.next()
-    let [lowestKey, highestKey, count] = [events.key, events.key, 1]
+    let lowestKey = events.key
+    let highestKey = events.key
+    let count = 1
     const firstRevision = events.revision
     for (; events.next(); count++) {
       if (events.compareKey(highestKey) > 0) highestKey = events.key

@@ -69,7 +69,8 @@ export class ItemList {
     const words = this.#words
     const array = this.#arrays[words[WORDS * index] as number] as Uint8Array | KvItem
     if (!(array instanceof Uint8Array)) return array
-    const [start, end] = [words[WORDS * index + 1] as number, words[WORDS * index + 2] as number]
+    const start = words[WORDS * index + 1] as number
+    const end = words[WORDS * index + 2] as number
     return end === 0 ? pastItemAt(array, start) : new PackedItem(array, start, end)
   }
 

@@ -34,7 +34,8 @@ export class SortedItems {
    * first and the last block are searched.
    */
   *runs({ from, to }: KeyRange): Generator<Run> {
-    const [low, high] = [packBytes(from), to && packBytes(to)]
+    const low = packBytes(from)
+    const high = to && packBytes(to)
     if (high !== null && high <= low) return
     const [firstLow, first] = this.#order.getPairOrNextLower(low) as [string, number]
     const last = high === null ? null : this.#order.nextLowerPair(high)?.[1]

@@ -263,7 +263,8 @@ export class Users {
   }
 
   #set(account: Account): void {
-    const [accounts, key] = [this.#accounts[account.of], encodeURIComponent(account.name)]
+    const accounts = this.#accounts[account.of]
+    const key = encodeURIComponent(account.name)
     const before = accounts.get(key)
     this.#rights.clear()
     this.#heads.clear()

@@ -213,7 +213,8 @@ function files(cluster: Installation): Feature[] {
           assert.is(status, 200)
           results.push(headers.etag, headers['last-modified'], digestOf(body))
         }
-        const [source, copy] = [join(temporaryDirectory(), 'a'), join(temporaryDirectory(), 'b')]
+        const source = join(temporaryDirectory(), 'a')
+        const copy = join(temporaryDirectory(), 'b')
         writeFileSync(source, uploaded)
         await cluster.run(['files', 'put', source, `files/${round}`])
         await cluster.run(['files', 'get', `files/${round}`, copy], { at: 2 })
@@ -597,7 +598,8 @@ function operations(cluster: Installation): Feature[] {
       name: 'an admin operation of a program, with its dry run',
       since: '0.6.0',
       async probe() {
-        const [{ administer }, db] = [await adminLibraryOf(cluster), await cluster.admin()]
+        const { administer } = await adminLibraryOf(cluster)
+        const db = await cluster.admin()
         const { blob } = await administer(db, 'points.take', { reason: 'by a program' })
         const { losses } = await administer(db, 'points.remove', { blob, dryRun: true })
         assert.is(losses.length, 1)

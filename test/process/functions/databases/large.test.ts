@@ -14,7 +14,8 @@ const test = suite('a large database')
 let app: AppNode
 const sql = (text: string, name = 'big') => app.until(call('sql', text), undefined, name)
 const exported = async (name: string) => {
-  const [file, digest] = [join(temporaryDirectory(), 'export.sql'), createHash('md5')]
+  const file = join(temporaryDirectory(), 'export.sql')
+  const digest = createHash('md5')
   await app.raft('d1', 'export', name, file)
   for await (const piece of createReadStream(file)) digest.update(piece)
   return { file, digest: digest.digest('hex') }
@@ -34,7 +35,8 @@ test.after(cleanUp)
 test('1,500 small writes leave few objects, from which a takeover reads all', async () => {
   const insert = "INSERT INTO notes VALUES ('it''s; 😀' || char(10) || hex(randomblob(100)), 7)"
   for (let round = 0; round < 15; round++) await app.ask(call('repeat', insert, 100), 'big')
-  const [{ length }, rows] = [await databaseFiles(app, 'big'), await sql('SELECT * FROM notes')]
+  const { length } = await databaseFiles(app, 'big')
+  const rows = await sql('SELECT * FROM notes')
   assert.ok(length < 150, `${length} objects`)
   signalAll(app.instancePids, 'SIGKILL')
   assert.equal([rows.length, await sql('SELECT * FROM notes')], [1500, rows])
@@ -70,7 +72,8 @@ test('140 MB of blobs are exported, and imported again', async () => {
 test('an export is of one instant, while the app writes', async () => {
   await sql('CREATE TABLE debits (amount)', 'piped')
   await sql('CREATE TABLE credits (amount)', 'piped')
-  let [count, isOver] = [0, false]
+  let count = 0
+  let isOver = false
   const both = call('batch', 'INSERT INTO debits VALUES (1)', 'INSERT INTO credits VALUES (1)')
   const write = async () => {
     for (; !isOver; count++) await app.ask(both, 'piped')
@@ -78,7 +81,8 @@ test('an export is of one instant, while the app writes', async () => {
   const writing = write()
   try {
     for (let round = 0; round < 5; round++) {
-      const [before, text] = [count, await app.raft('d1', 'export', 'piped', '-')]
+      const before = count
+      const text = await app.raft('d1', 'export', 'piped', '-')
       const [debits, credits] = ['debits', 'credits'].map(
         (one) => text.split(`INTO "${one}"`).length - 1,
       )

@@ -21,8 +21,10 @@ import { type AppNode, signalAll } from '../workerd/app-cluster.ts'
 import { call, series, sqlApp, startNodes } from './sql-app.ts'
 
 const test = suite('late writes')
-const [folder, bucket] = [temporaryDirectory(), 'fn-shop']
-const [HOLD, HELD] = [join(folder, 'hold'), join(folder, 'held')]
+const folder = temporaryDirectory()
+const bucket = 'fn-shop'
+const HOLD = join(folder, 'hold')
+const HELD = join(folder, 'held')
 /**
  * In the node's HTTP server, it holds back the next PUT whose URL ends as the file HOLD says, until
  * the file HELD is deleted.
@@ -163,7 +165,8 @@ test("an S3 client's PUT arrives after its retry and its next version", () =>
 
 test('the clean-up of a deploy arrives after the next deploy has found its blob stored', () =>
   asAdmin(app.node, async (admin) => {
-    const [access, bytes] = [await accessOf(admin), Buffer.from('code')]
+    const access = await accessOf(admin)
+    const bytes = Buffer.from('code')
     const blob = { ...idOfBlob(bytes), bytes: () => bytes }
     const late: (() => Promise<unknown>)[] = []
     const timingOut = new Proxy(admin, {

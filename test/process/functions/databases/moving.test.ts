@@ -18,7 +18,8 @@ test('no write fails or runs twice while its owner stops, and no read after a ki
   const [first, second, third] = await startNodes({}, {}, {})
   await first.raft('deploy', sqlApp('app'))
   await first.until(call('sql', 'CREATE TABLE IF NOT EXISTS notes (text)'), undefined, 'app')
-  let [count, isOver] = [0, false]
+  let count = 0
+  let isOver = false
   const write = async (app: AppNode): Promise<void> => {
     for (; !isOver; await sleep(20)) {
       await app.ask(INSERT, 'app')
@@ -47,7 +48,8 @@ test('no call to a Durable Object fails or runs twice while its owner stops', as
   await first.raft('deploy', sqlApp('app', undefined, BOXES))
   await second.until(call('ping'), undefined, 'app')
   await first.until(call('box', 'one', 'put', 'key', 0), undefined, 'app')
-  let [count, isOver] = [0, false]
+  let count = 0
+  let isOver = false
   const write = async (): Promise<void> => {
     for (; !isOver; await sleep(20)) {
       assert.is(await second.ask(call('box', 'one', 'get', 'key'), 'app'), count)
@@ -70,7 +72,8 @@ test('the first call to an object after a restore succeeds', async () => {
   const [old] = await startNodes({})
   await old.raft('deploy', sqlApp('app', undefined, BOXES))
   await old.until(call('box', 'one', 'put', 'key', 'value'), undefined, 'app')
-  const [target, data] = [[temporaryDirectory(), '--no-encryption'], temporaryDirectory()]
+  const target = [temporaryDirectory(), '--no-encryption']
+  const data = temporaryDirectory()
   await old.raft('backup', 'init', ...target)
   await old.raft('backup', 'run', ...target)
   await old.killAll()

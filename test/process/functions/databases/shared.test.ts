@@ -11,7 +11,8 @@ import { call, refusal, sqlApp, startNodes } from './sql-app.ts'
 
 const MAIN = { database_name: 'main', database_id: randomUUID() }
 const FILES = { r2_buckets: [{ binding: 'FILES', bucket_name: 'files' }] }
-const [site, job] = [sqlApp('site', MAIN, FILES), sqlApp('job', MAIN, FILES)]
+const site = sqlApp('site', MAIN, FILES)
+const job = sqlApp('job', MAIN, FILES)
 const NOTES = call('sql', 'SELECT DISTINCT * FROM notes ORDER BY 1')
 
 const test = suite('shared databases and buckets')
@@ -46,7 +47,8 @@ test('a cron job writes to the database of its site', async () => {
 
 test('objects keep their bytes, names and metadata, on each runtime', async () => {
   for (const at of apps) {
-    const [key, body] = [`grün/😀 ${randomUUID()}`, randomBytes(at === app ? 9e6 : 1e5)]
+    const key = `grün/😀 ${randomUUID()}`
+    const body = randomBytes(at === app ? 9e6 : 1e5)
     const upload = call('upload', key, { customMetadata: { by: 'ü' } })
     assert.is((await at.send(upload, 'job', { method: 'PUT', body })).status, 200)
     const head = await at.ask(call('r2', 'head', key), 'site')

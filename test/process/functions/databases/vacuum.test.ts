@@ -68,7 +68,8 @@ test('deleted rows leave the bucket, and all else stays as it was', async () => 
         'PRAGMA quick_check',
       ].map(sql),
     )
-  const [rows, before] = [await contents(), await storedContent(app, 'shop')]
+  const rows = await contents()
+  const before = await storedContent(app, 'shop')
   assert.ok(before.includes('forgetme'))
   const hint = printed(await refusal(app, 'd1', 'execute', 'DB', 'vacuum;'), 'd1 vacuum')
   assert.match(await app.raft('d1', 'vacuum', 'DB', '--dry-run'), 'shop stops meanwhile')
@@ -79,7 +80,8 @@ test('deleted rows leave the bucket, and all else stays as it was', async () => 
 })
 
 test('no write fails or is lost meanwhile, with the command on each runtime', async () => {
-  let [count, isOver] = [0, false]
+  let count = 0
+  let isOver = false
   const write = async () => {
     for (; !isOver; count++) await sql('INSERT INTO visits VALUES (NULL)')
   }

@@ -34,7 +34,8 @@ async function ask(url: string, given: object, method = 'GET') {
     request(url, { method, headers }, resolve).on('error', reject).end()
   })
   const { headers, statusCode: status } = answer
-  const [bytes, coding] = [await buffer(answer), headers['content-encoding']]
+  const bytes = await buffer(answer)
+  const coding = headers['content-encoding']
   const decode = coding === 'br' ? brotliDecompressSync : gunzipSync
   const text = `${coding && method === 'GET' ? decode(bytes) : bytes}`
   return { status, headers, coding, text, sentBytes: bytes.length }

@@ -72,7 +72,8 @@ async function blobCount(name: string): Promise<number> {
  * with the others uploaded.
  */
 async function killInUpload(site: string): Promise<void> {
-  const [name, last] = ['functions/site/deploy', join(site, 'public/z')]
+  const name = 'functions/site/deploy'
+  const last = join(site, 'public/z')
   const before = await blobCount('site')
   const running = await db.lock(name, async () => {
     const started = new Running({ command: [...runtimeCommand('node'), 'deploy', site], env })

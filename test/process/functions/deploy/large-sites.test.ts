@@ -152,7 +152,8 @@ step('undo brings back the files of its version, and leaves those of a rollback'
 })
 
 step('an export has them by their names, and a backup brings a removed site back', async () => {
-  const [out, target] = [join(temporaryDirectory(), 'out'), join(temporaryDirectory(), 'backups')]
+  const out = join(temporaryDirectory(), 'out')
+  const target = join(temporaryDirectory(), 'backups')
   await n1.raft('export', '--all', out)
   for (const [path, content] of Object.entries(filesOf(7)))
     assert.ok(readFileSync(join(out, 'apps/site/assets', path)).equals(Buffer.from(content)), path)

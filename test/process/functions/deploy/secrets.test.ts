@@ -47,7 +47,8 @@ const backups = temporaryDirectory()
 
 test.before(async () => {
   app = (await startApps([{ args: ['--s3', '127.0.0.1:0'] }]))[0] as AppNode
-  const [folder, data] = [temporaryDirectory(), `${app.node.options.data}`]
+  const folder = temporaryDirectory()
+  const data = `${app.node.options.data}`
   const keep = (what: string, path: string) => outputs.set(what, readFileSync(path))
   await app.raft('bucket', 'create', 'photos')
   await app.raft('user', 'add', 'ada')

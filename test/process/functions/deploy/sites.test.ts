@@ -132,7 +132,8 @@ test('a derived name does not replace a Worker', async () => {
 })
 
 test('dev follows a site that becomes a Pages project', async () => {
-  const [folder, port] = [folderOf('grows', { 'index.html': 'home' }), await freePort()]
+  const folder = folderOf('grows', { 'index.html': 'home' })
+  const port = await freePort()
   const dev = new Running({
     command: [...runtimeCommand('node'), 'dev', folder, '--port', `${port}`],
   })

@@ -28,7 +28,8 @@ const PHOTOS = Array.from({ length: 20 }, (_, at) => at)
 const PHOTO_BYTES = 10e6
 
 const step = canLimitMemory() ? story(test) : test.skip
-const [site, target] = [temporaryDirectory(), join(temporaryDirectory(), 'backups')]
+const site = temporaryDirectory()
+const target = join(temporaryDirectory(), 'backups')
 let group: MemoryCgroup
 let app: AppNode
 let point = 0

@@ -75,7 +75,8 @@ export async function chat(first: string, second = first): Promise<string[]> {
     await hear()
     return { socket, hear }
   }
-  const [a, b] = [await enter(first), await enter(second)]
+  const a = await enter(first)
+  const b = await enter(second)
   for (const message of ['grüß', 'x'.repeat(300), Buffer.alloc(70_000, 'y')]) {
     a.socket.send(message)
     await b.hear()

@@ -84,7 +84,8 @@ test('so do locks, elections, jobs and keep-alives over HTTP, also of a released
   const released = haveRelease('0.4.0')
     ? await importRelease<typeof current>('0.4.0', 'client/node.js')
     : current
-  const [db, old] = [await current.connect(url), await released.connect(url)]
+  const db = await current.connect(url)
+  const old = await released.connect(url)
   const { lease } = await db.grantLease(10_000)
   const keepAlive = () =>
     http(url, '/v1/leases/keepalive', { method: 'POST', body: JSON.stringify({ lease }) })

@@ -15,7 +15,8 @@ import { type AppNode, startApps } from '../workerd/app-cluster.ts'
 import { filesOf, lastingProject, usageOf } from './lasting-app.ts'
 
 const COUNT = Number(process.env.SOAK_COUNT ?? 500)
-const [ROUNDS, AT_ONCE] = [5, 10]
+const ROUNDS = 5
+const AT_ONCE = 10
 /** A Workflow that stays open takes two descriptors and 0.5 MB. */
 const FILES_MAX = 50
 const MB_EACH_MAX = 0.2
@@ -27,7 +28,7 @@ test('memory and descriptors level off, and the function sleeps afterwards', asy
   await n1.raft('deploy', lastingProject('soak'))
   const [pid] = n1.instancePids as [number]
   const sizesMb: number[] = []
-  for (let [round, next] = [1, 0]; round <= ROUNDS; round++) {
+  for (let round = 1, next = 0; round <= ROUNDS; round++) {
     const caller = async (): Promise<void> => {
       while (next < (COUNT * round) / ROUNDS) {
         const id = `n${next++}`
@@ -49,14 +50,17 @@ test('memory and descriptors level off, and the function sleeps afterwards', asy
       () =>
         usageOf(pid).files < FILES_MAX || n1.ask('counts', 'soak').then(() => pause(500, false)),
     )
-    const [instance, host, node] = [usageOf(pid), usageOf(n1.hostPid), usageOf(n1.node.pid)]
+    const instance = usageOf(pid)
+    const host = usageOf(n1.hostPid)
+    const node = usageOf(n1.node.pid)
     const objects = (await filesOf(n1, 'soak', 'v1/')).length
     const figures = JSON.stringify({ each: next, instance, host, node, objects })
     console.log(figures)
     if (process.env.SOAK_REPORT) appendFileSync(process.env.SOAK_REPORT, `${figures}\n`)
     sizesMb.push(instance.mb)
   }
-  const [second = 0, last = 0] = [sizesMb[1], sizesMb.at(-1)]
+  const second = sizesMb[1] ?? 0
+  const last = sizesMb.at(-1) ?? 0
   assert.ok(last - second < (MB_EACH_MAX * COUNT * (ROUNDS - 2)) / ROUNDS, `${sizesMb} MB`)
   await eventually('its sleep', () => n1.instancePids.length === 0 || pause(500, false), 90_000)
   assert.equal(await n1.ask('flow,n0,status', 'soak'), { status: 'complete', output: 'plain' })

@@ -9,7 +9,8 @@ const SOURCES = join(ROOT, 'test/fixtures/wall-clock')
 /** Returns the wall clock of a node with `env`, its host and its instances, or null without cc. */
 export function fakeClock() {
   const folder = temporaryDirectory()
-  const [file, library] = [join(folder, 'offset'), join(folder, 'offset.so')]
+  const file = join(folder, 'offset')
+  const library = join(folder, 'offset.so')
   if (process.platform !== 'linux' || spawnSync('cc', ['--version']).status !== 0) {
     console.log('SKIP a C compiler for Linux is not installed here')
     return null

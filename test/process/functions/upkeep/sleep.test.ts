@@ -74,7 +74,8 @@ test('it sleeps, and wakes for a request, and without its owner for an alarm and
 
 test('a socket through another node, a timer and a large database keep it awake', async () => {
   const apps = await start(2)
-  const [[n1, n2], names] = [apps, ['socket', 'timer', 'large', 'plain']]
+  const [n1, n2] = apps
+  const names = ['socket', 'timer', 'large', 'plain']
   for (const name of names) await n1.raft('deploy', projectOf(name, APP, CONFIG))
   const ids = await Promise.all(names.map((name) => n1.ask(name, name)))
   const socket = new WebSocket(`${n2.url}/fn/socket/open`)

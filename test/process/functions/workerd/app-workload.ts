@@ -22,7 +22,8 @@ let pauseMs = 0
 let isOver = false
 
 async function useRegister(app: AppNode, key: string, op: 'get' | 'put'): Promise<boolean> {
-  const [callUs, value] = [nowUs(), op === 'put' ? `v${serial++}` : null]
+  const callUs = nowUs()
+  const value = op === 'put' ? `v${serial++}` : null
   const { status, text } = await app.send(
     op === 'put' ? `${key}-write/register?${value}` : `${key}-read/register`,
   )

@@ -34,7 +34,8 @@ const ROWS = `SELECT ${['users', 'posts', 'likes', 'notes', 'tasks']
   .join(" || ' ' || ")} AS text`
 const ALL = '12 12 12 12 12'
 const CASCADED = '1 1 1 1- 11'
-const [OFF, ON] = ['PRAGMA foreign_keys=OFF;', 'PRAGMA foreign_keys=ON;']
+const OFF = 'PRAGMA foreign_keys=OFF;'
+const ON = 'PRAGMA foreign_keys=ON;'
 
 function rebuild(table: string, key = '', where = ''): string {
   return `CREATE TABLE \`__new_${table}\` (id INTEGER PRIMARY KEY, ref ${key}, added);--> statement-breakpoint

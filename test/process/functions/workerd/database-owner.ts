@@ -21,7 +21,8 @@ export function databaseOwnerOf(apps: readonly AppNode[]): Promise<AppNode> {
     return eventually('the owner of the database', async () => {
       for (const app of apps) {
         // A new object starts on the instance that is asked first.
-        const [name, before] = [randomUUID(), (await files()).map((file) => folderOf(file))]
+        const name = randomUUID()
+        const before = (await files()).map((file) => folderOf(file))
         await app.until(`object-write/${name}?probe`)
         if ((await app.until(`object-owner/${name}`)) !== (await app.until('instance'))) continue
         const all = await files()

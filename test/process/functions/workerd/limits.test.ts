@@ -36,7 +36,8 @@ for (const [path, reason] of [
   ['grow', 'more than 1024 MB'],
 ] as const) {
   test(`an instance that does ${path} is replaced`, async () => {
-    const [noisy, quiet] = [await app.ask('', 'noisy'), await app.ask('', 'quiet')]
+    const noisy = await app.ask('', 'noisy')
+    const quiet = await app.ask('', 'quiet')
     const sent = app.send(path, 'noisy')
     await eventually(
       () => app.log,

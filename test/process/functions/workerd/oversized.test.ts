@@ -72,7 +72,8 @@ test.after(cleanUp)
 async function outcomeOf(call: string): Promise<[string, number]> {
   const first = (file: string): number =>
     Number(/\d+/.exec(readFileSync(`/proc/${n1.hostPid}/${file}`, 'utf8')))
-  const [bytes, cpuNs] = [first('io'), first('schedstat')]
+  const bytes = first('io')
+  const cpuNs = first('schedstat')
   const outcome = await n1.ask(`${CALLS.indexOf(call)}`, 'large')
   console.log(
     `${Math.round((first('schedstat') - cpuNs) / 1e6)} ms: ${call.slice(0, 50)}: ${outcome}`,

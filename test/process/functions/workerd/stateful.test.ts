@@ -61,7 +61,8 @@ test("R2 objects of each size pass each runtime's bucket proxy whole", async () 
 })
 
 test('an R2 bucket is read and written over S3', async () => {
-  const [Bucket, prefix] = ['fn-stateful', 'v1/services/r2/files/']
+  const Bucket = 'fn-stateful'
+  const prefix = 'v1/services/r2/files/'
   const keys = JSON.parse(await first.raft('bucket', 'access', `${Bucket}/${prefix}`, '--json'))
   const s3 = sdkClient(await endpointOf(first.node), {
     accessKeyId: keys.accessKey,

@@ -20,7 +20,8 @@ test('the deletes after a snapshot share log operations', async () => {
   for (let count = 1; count <= WRITES; count++)
     assert.is(await app.ask('object-increment/a'), count)
   const folder = join(`${app.node.options.data}`, 'wal')
-  let [operations, batches] = [0, 0]
+  let operations = 0
+  let batches = 0
   const found = () => `${operations} operations have deleted ${batches} batches`
   // The deletes follow the writes in the background.
   await eventually(

@@ -112,7 +112,8 @@ export async function runLoad({ nodes, count, startsMs, faultsMs, longMs }: Load
   const follow = async (admin: Client): Promise<void> => {
     while (unfinished().length > 0 && performance.now() < progressMs + SILENT_MS_MAX + 3 * longMs) {
       for (const { key, value } of (await admin.list('apps/flows/', { limit: count })).items) {
-        const [id, lines] = [Number(key.split('/').at(-1)), value.trimEnd().split('\n')]
+        const id = Number(key.split('/').at(-1))
+        const lines = value.trimEnd().split('\n')
         const isNew = new Set(lines).size > new Set(did[id]).size
         if (isNew) progressMs = Math.max(progressMs, performance.now())
         did[id] = lines

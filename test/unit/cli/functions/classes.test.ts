@@ -51,7 +51,8 @@ classes('step by step, pruned or replayed in full, migrations give the same keys
       const keyOf = (wanted: string) =>
         deployed.classes.find((one) => one.className === wanted)?.storageKey
       for (const [from, to, pruned] of steps) {
-        const [fromKey, toKey] = [keyOf(from), keyOf(to)]
+        const fromKey = keyOf(from)
+        const toKey = keyOf(to)
         all.push({
           tag: `v${all.length}`,
           created: fromKey ? [] : [{ className: from, hasSql: true }],

@@ -10,7 +10,8 @@ import { sharedStores } from '../../../../functions/store/workerd-bindings.ts'
 import { writeFiles } from '../../../support/project-files.ts'
 import { temporaryDirectory } from '../../../support/storage/storage.ts'
 
-const [A, B] = [randomUUID(), randomUUID()]
+const A = randomUUID()
+const B = randomUUID()
 /** It stands for a cluster in which the new function has no bucket yet. */
 const client = {
   status: async () => ({ featureLevel: 5 }),
@@ -26,7 +27,8 @@ function versionOf(file: object, environment: string | null = null) {
     'wrangler.json': { main: 'index.js', ...file },
   })
   const config = configOf(`${folder}/wrangler.json`, environment)
-  const [name, env] = [`${config.name}`, Object.fromEntries(config.workerd.env)]
+  const name = `${config.name}`
+  const env = Object.fromEntries(config.workerd.env)
   const bindings = { origin: name, workerd: { env } } as Bindings
   return { name, config, bindings, stored: { bindings } }
 }

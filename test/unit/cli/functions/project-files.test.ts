@@ -130,7 +130,8 @@ test('a file that cannot be read, or is in the wrong place, never counts as abse
   for (const [files, name] of cases) {
     const mixed = Buffer.concat([Buffer.from('# a\n'), wide('privé\r\n')])
     assert.match(await refusalOf({ ...files, [name]: mixed }), `${name}:2 has a NUL`)
-    const [link, folder] = [folderOf(files), folderOf(files)]
+    const link = folderOf(files)
+    const folder = folderOf(files)
     symlinkSync('gone', join(link, name))
     mkdirSync(join(folder, name))
     for (const path of [link, folder]) assert.match(await refusalIn(path), `${name}: E`)

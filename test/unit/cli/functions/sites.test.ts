@@ -110,7 +110,8 @@ test('no secret is published, by name, content or link, even on request', async 
 
 test('an archive with a secret is published only by name', async () => {
   const zipOf = (text: string): Buffer => {
-    const [head, data] = [Buffer.alloc(30), deflateRawSync(text)]
+    const head = Buffer.alloc(30)
+    const data = deflateRawSync(text)
     head.write('PK\x03\x04')
     head.writeUInt16LE(8, 8)
     head.writeUInt16LE(1, 26)

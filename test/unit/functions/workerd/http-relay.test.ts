@@ -11,7 +11,8 @@ import { relayHttp, type Verdict } from '../../../../functions/workerd/cluster/h
 
 const host = '127.0.0.1'
 const agent = new Agent({ keepAlive: true, maxSockets: 1 })
-const [judged, served]: [string[], unknown[]] = [[], []]
+const judged: string[] = []
+const served: unknown[] = []
 const ports = { relay: 0, server: 0 }
 const server = createHttpServer(async (incoming, outgoing) => {
   served.push(incoming.url)

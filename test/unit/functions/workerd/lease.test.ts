@@ -5,14 +5,16 @@ import * as assert from 'uvu/assert'
 import { HostLease } from '../../../../functions/workerd/cluster/lease.ts'
 
 test('the gate is never open after the lease has expired, however its renewals are delayed or lost', async () => {
-  const [ttlMs, stepMs] = [3000, 100]
+  const ttlMs = 3000
+  const stepMs = 100
   const seen = { reopened: 0, ended: 0 }
   const delay = fc.constantFrom(0, 0, 100, 400, 1400, 2800)
   const calls = fc.array(fc.tuple(delay, delay, fc.constantFrom(false, false, false, true)), {
     minLength: 8,
   })
   const isSafe = fc.asyncProperty(calls, async (fates) => {
-    let [nowMs, expiresMs] = [0, ttlMs]
+    let nowMs = 0
+    let expiresMs = ttlMs
     const timers = new Map<() => void, number>()
     const wait = (ms: number) => new Promise<void>((resolve) => timers.set(resolve, nowMs + ms))
     const client = {

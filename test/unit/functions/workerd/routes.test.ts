@@ -29,7 +29,8 @@ test('a flood of URLs displaces only those that are not in use', () => {
 })
 
 test('a count is exact only if its request has overlapped no other', () => {
-  const [counts, query] = [new QueryCounts(), { database: 'main', owner: '127.0.0.1:23000' }]
+  const counts = new QueryCounts()
+  const query = { database: 'main', owner: '127.0.0.1:23000' }
   counts.add(query)
   const first = counts.begin()
   counts.add(query)

@@ -19,7 +19,8 @@ async function runWith(
   fault: (world: WorkflowWorld, commit: number) => void,
 ): Promise<number> {
   const world = new WorkflowWorld(new Function(`return ${program.source}`)(), seed)
-  const [draw, unsent] = [seeded(seed), new Set(program.events)]
+  const draw = seeded(seed)
+  const unsent = new Set(program.events)
   world.onCommit = (commit) => fault(world, commit)
   world.onDid = (text) => {
     for (const event of [...unsent].filter(({ after }) => after === text)) {

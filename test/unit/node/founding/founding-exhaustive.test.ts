@@ -72,7 +72,8 @@ reductions('folded, it reaches the same histories as in single steps', () => {
     { nodes: [two, guest, two], roundsMax: 1 },
     { nodes: [two, two, two], roundsMax: 1 },
   ]) {
-    const [folded, single] = [new Set<string>(), new Set<string>()]
+    const folded = new Set<string>()
+    const single = new Set<string>()
     const few = walkFolded(world, { histories: folded })
     const many = walkSteps(world, { histories: single })
     assert.ok(few.complete && many.complete && many.states > few.states)
@@ -87,7 +88,8 @@ reductions('what is left out decides nothing', () => {
     { nodes: [three, two, two], roundsMax: 3 },
     { nodes: [two, { ...two, restartsAs: [guest] }, two], roundsMax: 2, mayWait: true },
   ]) {
-    const [all, needed] = [new Set<string>(), new Set<string>()]
+    const all = new Set<string>()
+    const needed = new Set<string>()
     const many = walkFolded(world, { durable: all, forget: 'compare' })
     const few = walkFolded(world, { durable: needed, forget: true })
     assert.is(many.violation, null)

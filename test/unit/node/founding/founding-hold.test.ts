@@ -7,7 +7,10 @@ import type { Sighting } from '../../../../node/founding/hold.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import { disk, offerAmong, record } from '../../../support/founding/founding-lab.ts'
 
-const [a, b, c, d] = [disk(0), disk(1), disk(2), disk(3)]
+const a = disk(0)
+const b = disk(1)
+const c = disk(2)
+const d = disk(3)
 const MINUTE_MS = 60_000
 const heard: Sighting = {
   nodeKey: d.nodeKey,

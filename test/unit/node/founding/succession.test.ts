@@ -8,7 +8,8 @@ import { Bench } from '../../../support/founding/founding-bench.ts'
 import { disk, record } from '../../../support/founding/founding-lab.ts'
 
 const OLD = 'f'.repeat(32)
-const [CHILD, SIBLING] = [successorId(OLD, '1'.repeat(32)), successorId(OLD, '2'.repeat(32))]
+const CHILD = successorId(OLD, '1'.repeat(32))
+const SIBLING = successorId(OLD, '2'.repeat(32))
 const GRANDCHILD = successorId(CHILD, '3'.repeat(32))
 
 /**

@@ -98,7 +98,8 @@ test('a watch gets a revision whole, though it takes several reads', async () =>
 
 test('a waiting watch has the progress of the node, but not while it is being woken', async () => {
   const { ask, watch } = await open()
-  const [first, second] = [await watch(span('a')), await watch(span('b'))]
+  const first = await watch(span('a'))
+  const second = await watch(span('b'))
   const seen = new Promise((resolve) => first.next(() => resolve(second.progress)))
   const woken = new Promise((resolve) => second.next(resolve))
   await ask(put('other', ''))
@@ -110,7 +111,8 @@ test('a waiting watch has the progress of the node, but not while it is being wo
 
 test('compaction refuses a new watch and spares a running one; a full history ends that too', async () => {
   const { service, ask, watch } = await open()
-  const [running, slow] = [await watch(span('a')), await watch(span('a'))]
+  const running = await watch(span('a'))
+  const slow = await watch(span('a'))
   for (const value of ['1', '2']) await ask(put('a', value))
   await ask({ type: 'compact', revision: 4 })
   assert.equal(await news(await watch(span('a'), { startRevision: 3 })), { compactRevision: 4 })

@@ -44,7 +44,8 @@ source('a refusal that will pass is a stream that ends, and keeps the last id', 
 })
 
 source('a ticket opens watches at every node, and nothing else', async () => {
-  const [first, second] = [await openLab(), await openLab({ requireToken: true })]
+  const first = await openLab()
+  const second = await openLab({ requireToken: true })
   const { ticket, validMs } = (await askTicket(first, TOKENS.admin)).json
   assert.equal([await watchStatus(second, ticket), validMs], [200, 60_000])
   for (const call of ['GET /v1/kv', 'GET /v1/status', 'PUT /v1/kv/a', 'POST /v1/watch/ticket']) {
@@ -63,7 +64,8 @@ source('a ticket opens watches at every node, and nothing else', async () => {
 
 source('a ticket and its stream end with the token that asked for it', async () => {
   const lab = await openLab({ ...epochOf(1), earlier: epochOf(0) })
-  const [old, fresh] = [await askTicket(lab, 'write0'), await askTicket(lab, 'read1')]
+  const old = await askTicket(lab, 'write0')
+  const fresh = await askTicket(lab, 'read1')
   const wire = new Wire(lab.port)
   wire.send(`GET /v1/watch?ticket=${old.json.ticket} HTTP/1.1\r\nHost: node.example\r\n\r\n`)
   await wire.shows(/x-accel-buffering: no.*\nid: 0~\S+\n/s)

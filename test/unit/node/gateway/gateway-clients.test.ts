@@ -104,7 +104,8 @@ const SESSIONS = 16_384
 
 /** One client writes; another one opens so many sessions; the first one repeats its write. */
 async function repeatAfterFlood(lab: Lab): Promise<{ status: string; refused: number }> {
-  const [client, attacker] = [new TestClient(lab), new TestClient(lab)]
+  const client = new TestClient(lab)
+  const attacker = new TestClient(lab)
   await Promise.all([client.open(), attacker.open()])
   const id = await session(client)
   const write = put(id, 1, 'a', 'one')
@@ -424,7 +425,9 @@ async function admitted(client: TestClient, count: number): Promise<number> {
 ws('a busy node gives each client a share, and has all its room again afterwards', async () => {
   const lab = await openLab({ limits: { sharedRequestsMax: 12 } })
   const open = () => new TestClient(lab).open()
-  const [first, second, third] = [await open(), await open(), await open()]
+  const first = await open()
+  const second = await open()
+  const third = await open()
   lab.service.holding = true
   assert.is(await admitted(first, 20), 12)
   assert.is(await admitted(second, 20), 6)
@@ -442,7 +445,8 @@ ws('a busy node gives each client a share, and has all its room again afterwards
 ws('reads that only wait for their client take no share from others', async () => {
   // No client has room for the answer to a read.
   const lab = await openLab({ limits: { sharedRequestsMax: 10, readerBytesMax: 0 } })
-  const [reader, writer] = [await new TestClient(lab).open(), await new TestClient(lab).open()]
+  const reader = await new TestClient(lab).open()
+  const writer = await new TestClient(lab).open()
   reader.send(...gets(10))
   await eventually('the reads', () => lab.service.seen.length > 0)
   const ids = writer.send(...Array.from({ length: 10 }, () => put(1, 1, 'a', 'b')))

@@ -73,7 +73,8 @@ async function upgrade(lab: Lab, role: Role | null, ...more: string[]): Promise<
 }
 
 full('the library says overloaded, also when another address is dead', async () => {
-  const [lab, dead] = [await openLab({ limits: { clientsMax: 1 } }), await openLab()]
+  const lab = await openLab({ limits: { clientsMax: 1 } })
+  const dead = await openLab()
   await dead.gateway.close()
   await open(urlOf(lab), { token: TOKENS.write })
   const errors = await Promise.all([
@@ -89,7 +90,8 @@ full('the library says overloaded, also when another address is dead', async () 
 })
 
 full('a refused client takes another node, or the slot that becomes free', async () => {
-  const [lab, other] = [await openLab({ limits: { clientsMax: 1 } }), await openLab()]
+  const lab = await openLab({ limits: { clientsMax: 1 } })
+  const other = await openLab()
   const options = { token: TOKENS.write, followLeader: false }
   const first = await open(urlOf(lab), options)
   await open([urlOf(lab), urlOf(other)], options)

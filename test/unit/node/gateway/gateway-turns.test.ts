@@ -54,7 +54,9 @@ async function withoutStall<T>({ service: { machine } }: Lab, load: () => Promis
   const { parse, stringify } = JSON
   const { now } = performance
   const query = machine.query.bind(machine)
-  let [nowMs, turnStartMs, longestMs] = [0, 0, 0]
+  let nowMs = 0
+  let turnStartMs = 0
+  let longestMs = 0
   function spend<Made extends { readonly length: number }>(made: Made, perMs: number): Made {
     nowMs += made.length / perMs
     longestMs = Math.max(longestMs, nowMs - turnStartMs)

@@ -91,7 +91,9 @@ test('a node that stops answers, and closes the connection', async () => {
 
 test('an idle connection is closed, but not one that waits for an answer or streams', async () => {
   const { service, port } = await openLab({ limits: { keepAliveMs: 1 } })
-  const [waiting, watching, idle] = [new Wire(port), new Wire(port), new Wire(port)]
+  const waiting = new Wire(port)
+  const watching = new Wire(port)
+  const idle = new Wire(port)
   const read = requestOf('GET /v1/kv/a')
   await ask(watching, read)
   await ask(watching, requestOf('GET /v1/watch?key=a'))

@@ -84,7 +84,8 @@ async function left(
   others: readonly number[] = [],
 ) {
   const lab = await openLab({ processes })
-  const [holder, other] = [await open(lab), await open(lab)]
+  const holder = await open(lab)
+  const other = await open(lab)
   await hold(holder)
   const wanted = [process.pid, ...others]
   await eventually(
@@ -117,7 +118,8 @@ holders('a lease is granted when the node knows its process, however soon that d
     know = resolve
   })
   const lab = await openLab({ processes })
-  const [holder, other] = [await open(lab), await open(lab)]
+  const holder = await open(lab)
+  const other = await open(lab)
   const granted = holder.grantLease(TTL_MS, { endsWithProcess: true })
   while ((await leasesOf(other)).length === 0);
   know()
@@ -200,7 +202,8 @@ holders('a state machine without leases is never asked to end one', async () => 
 
 holders('the client tells the next node when it has lost the first one', async () => {
   if (!isLinux) return
-  const [first, second] = [new Table(), new Table()]
+  const first = new Table()
+  const second = new Table()
   const labs = [await openLab({ processes: first }), await openLab({ processes: second })]
   const client = await connect(labs.map(({ port }) => `ws://127.0.0.1:${port}`))
   clients.push(client)

@@ -51,7 +51,9 @@ budget(
   'one turn makes only so many bytes of answers, and clients are served round-robin',
   async () => {
     const lab = new Lab()
-    const [a, b, c] = [lab.open('a'), lab.open('b'), lab.open('c')]
+    const a = lab.open('a')
+    const b = lab.open('b')
+    const c = lab.open('c')
     a.ask(1)
     for (const one of [a, b, c]) one.ask(2)
     assert.is(lab.served.length, 3)
@@ -98,7 +100,8 @@ budget('when all room is taken, those who take nothing are cut off, and others g
 
 budget('reads that wait have a limit, and a client that asks for little is not refused', () => {
   const lab = new Lab()
-  const [greedy, modest] = [lab.open('greedy'), lab.open('modest')]
+  const greedy = lab.open('greedy')
+  const modest = lab.open('modest')
   const taken = greedy.ask(300).filter(Boolean).length
   assert.ok(taken > 50 && taken < 110, `${taken} were taken`)
   assert.equal(modest.ask(5), [true, true, true, true, true])

@@ -11,7 +11,8 @@ const sizes = suite('sizes in a transaction')
 for (const part of ['if', 'do', 'else'] as const) {
   sizes(`a key or value in ${part} may reach its limit, and not pass it`, () => {
     const codeWith = (keyBytes: number, valueBytes: number) => {
-      const [key, value] = ['k'.repeat(keyBytes), 'v'.repeat(valueBytes)]
+      const key = 'k'.repeat(keyBytes)
+      const value = 'v'.repeat(valueBytes)
       const item = part === 'if' ? [key, 'value', '=', value] : ['put', key, value]
       const transaction = toTransaction({ do: [], [part]: [item] } as never)
       return refusalOf(() => requireSizes(transaction, LIMITS))?.code ?? null

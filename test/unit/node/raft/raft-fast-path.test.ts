@@ -21,7 +21,8 @@ function rounds(voters: number): number {
     settings: {},
     configuration: configurationOf(voters),
   })
-  const [leader, self] = [peerIdOf(memberIdentity(1)), peerIdOf(memberIdentity(2))]
+  const leader = peerIdOf(memberIdentity(1))
+  const self = peerIdOf(memberIdentity(2))
   const raft = new Raft({
     self,
     tickMs: TICK_MS,

@@ -235,7 +235,8 @@ log('an installed snapshot takes the place of the log once its save has ended', 
 
 log('of two snapshots installed in a row, the save of the first does not count', () => {
   const one = logOf([1], 1)
-  const [first, second] = [snapshotAt(2, 5), snapshotAt(2, 9)]
+  const first = snapshotAt(2, 5)
+  const second = snapshotAt(2, 9)
   one.reset(first.id, first.configuration)
   one.reset(second.id, second.configuration)
   one.stabilise([], first.id)

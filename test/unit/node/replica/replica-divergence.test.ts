@@ -24,7 +24,8 @@ const states = suite('states that differ')
 
 /** A key that no command has written. */
 function corrupt(node: ReplicaNode): void {
-  const [key, value] = [bytesOf('ghost'), bytesOf('x')]
+  const key = bytesOf('ghost')
+  const value = bytesOf('x')
   const operation = encodeKvOperation({ type: 'put', key, value, condition: { type: 'none' } })
   node.machine.apply(operation)
 }

@@ -14,7 +14,8 @@ const payload = new Uint8Array(HELD_BYTES_MAX / 4)
 function frameOf(word: string): PeerFrame {
   if (word === 'other') return { type: 'forwardReply', replies: [] }
   const indexes = (word.match(/\d/g) ?? []).map(Number)
-  const [last, term] = [Math.max(...indexes), word.endsWith("'") ? 2 : 1]
+  const last = Math.max(...indexes)
+  const term = word.endsWith("'") ? 2 : 1
   if (word[0] === 'h') {
     return { type: 'raft', message: { type: 'heartbeat', term, commit: 0, readRound: last } }
   }

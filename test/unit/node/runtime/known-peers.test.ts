@@ -21,7 +21,8 @@ const known = suite('known peers')
 
 function node(number: number): PeerIdentity & { readonly name: string; readonly urls: string[] } {
   const digit = number.toString(16)
-  const [nodeKey, storageId] = [digit.repeat(64), digit.repeat(32)]
+  const nodeKey = digit.repeat(64)
+  const storageId = digit.repeat(32)
   return { nodeKey, storageId, name: `n${number}`, urls: [] }
 }
 

@@ -12,10 +12,12 @@ import { MemberReports } from '../../../../node/runtime/monitors/member-reports.
 import type { Link } from '../../../../node/transport/transport.ts'
 
 function member(memberId: number): Member {
-  const [nodeKey, storageId] = [`${memberId}`.repeat(64), `${memberId}`.repeat(32)]
+  const nodeKey = `${memberId}`.repeat(64)
+  const storageId = `${memberId}`.repeat(32)
   return { memberId, nodeKey, storageId, name: `n${memberId}`, urls: [] }
 }
-const [N1, N2] = [member(1), member(2)]
+const N1 = member(1)
+const N2 = member(2)
 
 /** The reports on n1. n2 answers with n1's own last report, with some fields changed. */
 function lab() {

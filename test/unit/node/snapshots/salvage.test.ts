@@ -20,7 +20,8 @@ import { encodeOperation, keyedCommand } from '../../../sim/operations.ts'
 
 /** A stopped node with several segments, and the hash of its state at each index. */
 function history(snapshotEntries: number) {
-  const [timeline, dice] = [new Timeline(), new Dice(1)]
+  const timeline = new Timeline()
+  const dice = new Dice(1)
   const network = new SimNetwork(timeline, dice, CALM, { recode: null })
   const hooks = { crashed: (_: unknown, error: unknown) => assert.unreachable(`${error}`) }
   const machine = new SimMachine({ timeline, network, hooks }, dice, {

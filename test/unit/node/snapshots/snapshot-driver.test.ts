@@ -179,7 +179,8 @@ const TEXTS = Array.from({ length: 40 }, (_, i) => `piece ${i} of the state; `)
 const fetching = suite('fetching a snapshot')
 
 fetching('a few pulls at a time, until the state is loaded as it was written', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const info = source.take(9, TEXTS)
   assert.ok(info.sizeBytes > 10 * CHUNK)
   target.fetching.onOffer(offerOf('s', info))
@@ -190,7 +191,8 @@ fetching('a few pulls at a time, until the state is loaded as it was written', (
 })
 
 fetching('after a broken link it goes on where it was', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const offer = offerOf('s', source.take(9, TEXTS))
   target.fetching.onOffer(offer)
   exchange(target, source, 2)
@@ -208,7 +210,8 @@ fetching('after a broken link it goes on where it was', () => {
 })
 
 fetching('after a restart too', () => {
-  const [source, first] = [new Source(), new Target()]
+  const source = new Source()
+  const first = new Target()
   const offer = offerOf('s', source.take(9, TEXTS))
   first.fetching.onOffer(offer)
   exchange(first, source, 1)
@@ -221,7 +224,9 @@ fetching('after a restart too', () => {
 })
 
 fetching('another leader with another file does not start it anew while bytes come', () => {
-  const [old, next, target] = [new Source(), new Source(), new Target()]
+  const old = new Source()
+  const next = new Source()
+  const target = new Target()
   const offer = offerOf('s', old.take(9, TEXTS))
   const newer = offerOf('n', next.take(12, ['newer']))
   target.fetching.onOffer(offer)
@@ -239,7 +244,8 @@ fetching('another leader with another file does not start it anew while bytes co
 })
 
 fetching('the same file from another node: what is under way is asked of that one', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const info = source.take(9, TEXTS)
   target.fetching.onOffer(offerOf('gone', info))
   assert.ok(target.frames.splice(0).every(({ to }) => to === 'gone'))
@@ -253,7 +259,8 @@ fetching('the same file from another node: what is under way is asked of that on
 })
 
 fetching('a file that is gone is left for the next offer', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const info = source.take(9, TEXTS)
   source.take(12, ['newer'])
   target.fetching.onOffer(offerOf('s', info))
@@ -262,7 +269,8 @@ fetching('a file that is gone is left for the next offer', () => {
 })
 
 fetching('lost chunks are asked for again, repeated and odd ones are ignored', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const info = source.take(9, TEXTS)
   target.fetching.onOffer(offerOf('s', info))
   target.frames.length = 0
@@ -278,7 +286,8 @@ fetching('lost chunks are asked for again, repeated and odd ones are ignored', (
 })
 
 fetching('on a slow line no pull is repeated while chunks come', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   for (let served = 0; served < target.frames.length; served++) {
     const { frame: pull } = target.frames[served] as { frame: PeerFrame & { type: 'snapshotPull' } }
@@ -306,7 +315,8 @@ fetching('it pulls more as more comes, but not from a node of feature level 1', 
 })
 
 fetching('damaged bytes are noticed, and it begins anew after a rest', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   const info = source.take(9, ['short'])
   const offer = offerOf('s', info)
   target.fetching.onOffer(offer)
@@ -327,7 +337,8 @@ fetching('damaged bytes are noticed, and it begins anew after a rest', () => {
 })
 
 fetching('a log that has come so far by itself ends it', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   target.fetching.committed(8)
   assert.ok(target.fetching.progress)
@@ -338,7 +349,8 @@ fetching('a log that has come so far by itself ends it', () => {
 const sending = suite('sending a snapshot')
 
 sending('an older file is served to its end when a newer one has taken its place', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   exchange(target, source, 1)
   source.take(12, ['newer'])
@@ -358,7 +370,8 @@ sending('an older file is served to its end when a newer one has taken its place
 })
 
 sending('a follower that makes no progress holds neither file nor log for ever', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   exchange(target, source, 1)
   source.take(12, ['newer'])
@@ -368,7 +381,8 @@ sending('a follower that makes no progress holds neither file nor log for ever',
 })
 
 sending('after a lost link the file that was begun is finished, and not the newest', () => {
-  const [source, target] = [new Source(), new Target()]
+  const source = new Source()
+  const target = new Target()
   target.fetching.onOffer(offerOf('s', source.take(9, TEXTS)))
   exchange(target, source, 1)
   target.fetching.linkClosed('s')
@@ -409,7 +423,8 @@ sending('a file that cannot be opened is a broken one, and harms nobody but itse
 sending(
   'a file that is damaged where it lies is noticed when who had all of it begins anew',
   () => {
-    const [source, target] = [new Source(), new Target()]
+    const source = new Source()
+    const target = new Target()
     const info = source.take(9, TEXTS)
     const offer = offerOf('s', info)
     const bytes = source.storage.files.whole.get(info.checksum)?.bytes ?? new Uint8Array(0)

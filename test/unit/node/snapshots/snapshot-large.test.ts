@@ -17,7 +17,8 @@ import { temporaryDirectory } from '../../../support/storage/storage.ts'
 const folder = temporaryDirectory()
 const storage = openSnapshots({ disk: nodeDisk, directory: folder })
 const { Worker } = threads
-let [info, path] = [{} as SnapshotInfo, '']
+let info = {} as SnapshotInfo
+let path = ''
 
 const load = (checksum: string) =>
   new Promise<StorageError | null>((done) => {
@@ -67,7 +68,8 @@ test('a reader that is closed ends its thread', async () => {
 test('large records share a buffer only if they are borrowed', () => {
   const records = [200_000, 70_000, 5, 131_063].map((size, at) => Buffer.alloc(size, `${at}ab`))
   for (const borrows of [false, true]) {
-    const [joined, buffers] = [[] as Uint8Array[], new Set()]
+    const joined = [] as Uint8Array[]
+    const buffers = new Set()
     const joiner = new PieceJoiner((record) => {
       joined.push(borrows ? record.slice() : record)
       buffers.add(record.buffer)

@@ -154,7 +154,8 @@ test('a release wakes only those that hold now, and an end only its own caller',
 })
 
 test('a node that lags behind says waiting, and wakes the caller when it has the claim', () => {
-  const [leader, follower] = [machineAt(2), machineAt(2)]
+  const leader = machineAt(2)
+  const follower = machineAt(2)
   const request = claim(leader)
   const waits = new ClaimWaiters()
   const statuses = [follower.claimStatusOf(request)]

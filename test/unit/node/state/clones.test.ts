@@ -65,7 +65,8 @@ test('one snapshot after the other is whole, and so is the original', () => {
 
 test('the release of a clone takes nothing from another one', () => {
   const machine = filled()
-  const [first, second] = [machine.clone(), machine.clone()]
+  const first = machine.clone()
+  const second = machine.clone()
   change(machine, 5000)
   first.release()
   change(machine, 5000)

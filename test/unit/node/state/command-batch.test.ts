@@ -98,7 +98,8 @@ batches('a malformed command changes nothing, and those beside it run', () => {
     return encodeCommand({ kind, sessionKey: SESSION_KEY, ...numbers, operation })
   }
   const write = (sequence: number) => {
-    const [key, value] = [Uint8Array.of(sequence), NOTHING]
+    const key = Uint8Array.of(sequence)
+    const value = NOTHING
     const condition = { type: 'none' } as const
     return command('operation', sequence, encodeKvOperation({ type: 'put', key, value, condition }))
   }

@@ -35,7 +35,8 @@ model('agree on each result, state and hash, also across snapshots', () => {
     let machine = fresh()
     for (let at = 0; at < COMMANDS; at++) {
       const where = `seed ${seed}, command ${at}`
-      const [draw, before] = [dice.next(), { text: plain.text, hash: machine.hash() }]
+      const draw = dice.next()
+      const before = { text: plain.text, hash: machine.hash() }
       const clone = dice.below(10) === 0 ? machine.clone() : null
       const call = encodeCall('scramble', [draw, ARGUMENT])
       const result = plain.scramble(draw, ARGUMENT)

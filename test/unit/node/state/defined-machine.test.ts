@@ -126,7 +126,8 @@ defined('the state holds only what comes back from a snapshot', () => {
     assert.is(call(machine, 'odd', what), refusal)
   for (const what of ['zero', 'text']) {
     assert.is(call(machine, 'odd', what), null)
-    const [one, other] = [machine, restored(machine)]
+    const one = machine
+    const other = restored(machine)
     assert.is(one.hash(), other.hash())
     assert.equal(call(one, 'push', 1), call(other, 'push', 1))
     assert.is(one.hash(), other.hash())
@@ -157,7 +158,8 @@ defined('bytes that are no call, and calls as deep as the stack, fail alike', ()
 })
 
 defined('two machines of one definition share nothing', () => {
-  const [one, other] = [making(), making()]
+  const one = making()
+  const other = making()
   call(one, 'vote', 'tea')
   assert.equal(outcome(other.query(encodeCall('counts', []))), {})
 })

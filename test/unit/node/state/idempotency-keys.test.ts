@@ -168,7 +168,8 @@ table('any life: against a plain map, with clones and restores', () => {
 })
 
 table('equal keys have equal hashes, whatever way led there', () => {
-  const [a, b] = [new Lab(), new Lab()]
+  const a = new Lab()
+  const b = new Lab()
   const run = () => Uint8Array.of(7)
   for (const key of [1, 2, 3]) a.keys.apply(keyed(key), false, run)
   b.keys.apply(keyed(3), false, run)

@@ -150,7 +150,8 @@ models(
         return isCut ? bytes.subarray(0, at) : bytes.fill(byte, at, at + 1)
       })
     const property = fc.property(fc.array(damaged), (all) => {
-      const [whole, sliced] = [new KvMachine(), new KvMachine()]
+      const whole = new KvMachine()
+      const sliced = new KvMachine()
       for (const bytes of all) {
         assert.type(whole.mayPause(bytes), 'boolean')
         assert.ok(whole.extraWork(bytes) >= 0)

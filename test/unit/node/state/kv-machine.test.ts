@@ -118,7 +118,8 @@ for (const type of KV_OPERATION_TYPES) {
       const { hasValue } = OPERATIONS[type]
       const parts = { type, key: utf8('k'), condition: NONE, ...(hasValue && { value: utf8('2') }) }
       const operation = encodeKvOperation(parts as KvOperation)
-      const [growth, bytes] = [machine.growth(operation), machine.bytes]
+      const growth = machine.growth(operation)
+      const bytes = machine.bytes
       const result = decodeKvResult(machine.apply(operation))
       const changes = (before === null ? 0 : 1) + (type === 'delete' && before === null ? 0 : 1)
       const count = type === 'increment' ? { count: Number(before ?? 0) + 2 } : {}

@@ -20,7 +20,8 @@ function keyspaceOf(historyBytes: number): Keyspace {
 }
 
 function put(keyspace: Keyspace, name: number, bytes = 65_536): void {
-  const [key, revision] = [Uint8Array.of(name), keyspace.revision + 1]
+  const key = Uint8Array.of(name)
+  const revision = keyspace.revision + 1
   const value = new Uint8Array(Buffer.alloc(bytes, `${revision},`))
   const rest = { createRevision: revision, version: revision, lease: 0, mediaType: 'a/b' }
   keyspace.put(keyspace.items.find(key), { key, value, revision, ...rest })
@@ -58,7 +59,8 @@ function* traceOf(historyBytes: number): Generator<Uint8Array> {
   keyspace.revision = 2 ** 32 - 150
   for (let step = 1; step <= 300; step++) {
     const { items, history, revision } = keyspace
-    const [name, bytes] = [random.next() % 5, SIZES[random.next() % (SIZES.length + 2)]]
+    const name = random.next() % 5
+    const bytes = SIZES[random.next() % (SIZES.length + 2)]
     if (bytes === undefined) keyspace.delete(items.find(Uint8Array.of(name)), revision + 1)
     else put(keyspace, name, bytes)
     items.check()

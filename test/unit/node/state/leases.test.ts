@@ -99,7 +99,8 @@ test('a snapshot holds them all, and damage is refused', () => {
   assert.is(copy.grant(1000), 4)
   const isMalformed = (error: unknown) => error instanceof MalformedError
   assert.throws(() => Leases.decode(bytes.subarray(0, -1)), isMalformed)
-  const [head, rest] = [bytes.subarray(0, 16), bytes.subarray(16)]
+  const head = bytes.subarray(0, 16)
+  const rest = bytes.subarray(16)
   assert.throws(() => Leases.decode(Uint8Array.from([...head, ...rest, ...rest])), isMalformed)
 })
 

@@ -355,7 +355,8 @@ clocks(
     const { lab, proposed, tick, apply } = clockLab()
     Object.assign(lab, { dueMs: null, hasLeases: true })
     const lead = (seconds: number): number[] => {
-      const [before, beganMs] = [proposed.length, lab.logTimeMs]
+      const before = proposed.length
+      const beganMs = lab.logTimeMs
       lab.raft.term++
       lab.raft.log.termAt = () => lab.raft.term
       tick(1, 0)

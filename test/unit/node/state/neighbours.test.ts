@@ -75,10 +75,8 @@ test('a watch fails exactly if a change of its own range is gone, also after a s
     const request = dice.below(3) === 0 ? quiet : put('noise', 'x'.repeat(20_000))
     for (const one of [machine, model]) apply(one, request)
     if (dice.below(40) === 0) machine = restored(machine)
-    const [watched, from] = [
-      key.slice(0, dice.between(1, 2)),
-      Math.max(1, model.revision - dice.below(60)),
-    ]
+    const watched = key.slice(0, dice.between(1, 2))
+    const from = Math.max(1, model.revision - dice.below(60))
     const own = model.events.filter(
       ({ item }) => item.revision >= from && wordOf(item.key).startsWith(watched),
     )
@@ -190,7 +188,8 @@ test('long reads show the state at their start, while writes and snapshots go on
   let clone = machine.clone()
   for (let step = 0; step < 150; step++) {
     for (let at = 0; at < 60; at++) {
-      const [name, value] = [key(), String(dice.below(10)).repeat(dice.pick([3, 3, 300, 2000]))]
+      const name = key()
+      const value = String(dice.below(10)).repeat(dice.pick([3, 3, 300, 2000]))
       const request =
         dice.below(60) === 0 ? deleteRange(span(name, `${name.slice(0, 3)}99`)) : put(name, value)
       for (const one of [machine, model]) apply(one, request)

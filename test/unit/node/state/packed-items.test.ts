@@ -204,7 +204,8 @@ packed('every number comes back, whichever of its words are zero', () => {
   })
   fc.assert(
     fc.property(item, (given) => {
-      const [wanted, written] = [new ByteWriter(), new ByteWriter()]
+      const wanted = new ByteWriter()
+      const written = new ByteWriter()
       writeItem(wanted, given)
       const items = new PackedItems()
       const lanes = hashBytes(wanted.room, 0, wanted.length)

@@ -54,7 +54,8 @@ test('it changes nothing, with any bytes, in removed blocks, and in a clone whos
 })
 
 test('the hint for an etcd request is the hash of its first key, and 0 once that key is cut off', () => {
-  const [key, none] = [keyOf(7), new Uint8Array(0)]
+  const key = keyOf(7)
+  const none = new Uint8Array(0)
   const flags = { prevKv: false, ignoreValue: false, ignoreLease: false }
   const compare = { key, rangeEnd: none, result: 0, target: 2, value: none, number: 5n }
   const requests = [

@@ -180,7 +180,8 @@ quota(
     const { replica } = lab.leader
     for (let i = 0; i < 100; i++) {
       const steps = Array.from({ length: 100 }, (_, at) => {
-        const [key, value] = [Uint8Array.of(i, at), new Uint8Array(0)]
+        const key = Uint8Array.of(i, at)
+        const value = new Uint8Array(0)
         return { type: 'put', key, value, condition: { type: 'none' } } as const
       })
       const operation = encodeMultiKeyOperation({

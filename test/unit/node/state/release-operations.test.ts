@@ -90,7 +90,8 @@ for (const [release, path, whole] of [
     const released = await importRelease<{ KvMachine: typeof KvMachine }>(release, path)
     const histories = fc.array(fc.oneof(whole, changed), { minLength: 30, maxLength: 60 })
     const property = fc.property(histories, (history) => {
-      const [old, present] = [new released.KvMachine(), new KvMachine()]
+      const old = new released.KvMachine()
+      const present = new KvMachine()
       if (level > 1) for (const machine of [old, present]) machine.useLevel(level)
       for (const [at, bytes] of history.entries()) {
         if (present.levelOf(bytes) > level) continue
@@ -111,9 +112,13 @@ renewing('0.5.0: leases with logged and unlogged renewals, and outages', async (
     '0.5.0',
     'node/state/kv/kv.js',
   )
-  const [old, present, dice] = [new released.KvMachine(), new KvMachine(), new Dice(1)]
+  const old = new released.KvMachine()
+  const present = new KvMachine()
+  const dice = new Dice(1)
   for (const machine of [old, present]) machine.useLevel(5)
-  let [timeMs, granted, prolonged] = [0, 0, 0]
+  let timeMs = 0
+  let granted = 0
+  let prolonged = 0
   const recentLease = () => Math.max(1, granted - dice.below(6))
   for (let step = 0; step < 2000; step++) {
     const isGrant = dice.below(4) === 0
@@ -130,7 +135,8 @@ renewing('0.5.0: leases with logged and unlogged renewals, and outages', async (
       ageMs: dice.below(2000),
     }))
     const completeMs = dice.pick([null, null, null, dice.below(2000)])
-    const [outageMs, before] = [dice.pick([0, 0, 0, 0, dice.between(1, 20_000)]), present.hash()]
+    const outageMs = dice.pick([0, 0, 0, 0, dice.between(1, 20_000)])
+    const before = present.hash()
     for (const machine of [old, present])
       runWhole(machine.renewableLeases.renew(timeMs, { renewals, completeMs }))
     prolonged += Number(present.hash() !== before)
@@ -155,7 +161,8 @@ for (const [release, bytesMax] of [
       release,
       'node/state/kv/kv.js',
     )
-    const [old, present] = [new released.KvMachine(), new KvMachine()]
+    const old = new released.KvMachine()
+    const present = new KvMachine()
     for (const machine of [old, present]) machine.useLevel(RELEASES[release].featureLevel)
     const grown = longAppends(bytesMax).map((bytes) => {
       const before = present.hash()
@@ -240,7 +247,9 @@ for (const [release, changesOf] of [
     const seen = new Set<unknown>()
     for (let seed = roundsWith(release, 'seeds of catalog changes', 8); seed > 0; seed--) {
       const dice = new Dice(seed)
-      const [old, present, changes] = [new released.KvMachine(), new KvMachine(), changesOf(dice)]
+      const old = new released.KvMachine()
+      const present = new KvMachine()
+      const changes = changesOf(dice)
       for (const machine of [old, present]) machine.useLevel(level)
       const compare = (bytes: Uint8Array, ours: KvMachine, theirs: KvMachine): Uint8Array => {
         const result = ours.apply(bytes)
@@ -252,7 +261,8 @@ for (const [release, changesOf] of [
         return result
       }
       for (let step = 0; step < 400; step++) {
-        const [change, ofUser] = [changes.next(present.catalog), drawUserChange(dice)]
+        const change = changes.next(present.catalog)
+        const ofUser = drawUserChange(dice)
         const inline = new Uint8Array(change.type === 'putInline' ? change.content.size : 0).fill(
           step,
         )
@@ -286,7 +296,8 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
     '0.2.0',
     'node/state/kv/kv.js',
   )
-  const [old, present] = [new released.KvMachine(), new KvMachine()]
+  const old = new released.KvMachine()
+  const present = new KvMachine()
   for (const machine of [old, present]) machine.useLevel(2)
   const succeeds = (request: KvRequest): boolean => {
     const bytes = encodeEtcdRequest(request).slice()
@@ -309,7 +320,8 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
     value: new Uint8Array(256 * work),
     number: 0n,
   })
-  const [all, keys] = [span('k', 'l'), present.size]
+  const all = span('k', 'l')
+  const keys = present.size
   succeeds(put('one', 'v'))
   // On a single key, the operand for the rest of the work would have megabytes.
   const width = 128
@@ -328,7 +340,8 @@ large('0.2.0: large transactions reach the limit on work at the same step', asyn
         countOnly: round % 8 === 0,
       },
     })
-    let [fits, fails] = [0, 32_768]
+    let fits = 0
+    let fails = 32_768
     while (fails - fits > 1) {
       const work = (fits + fails) / 2
       if (succeeds(txn([put('one', 'v'), read], [most, ...costing(work)]))) fits = work

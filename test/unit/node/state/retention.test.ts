@@ -7,7 +7,8 @@ import { Retention } from '../../../../node/state/kv/history/retention.ts'
 const MIB = 1024 * 1024
 
 for (const historyMib of [16, 1]) {
-  const [historyBytes, bytes] = [historyMib * MIB, new Uint8Array((historyMib * MIB) / 16)]
+  const historyBytes = historyMib * MIB
+  const bytes = new Uint8Array((historyMib * MIB) / 16)
 
   /**
    * Each step adds blocks, which count as 1 MiB of the default history, and then waits. Returns the

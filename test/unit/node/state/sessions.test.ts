@@ -200,7 +200,8 @@ sessions('whatever callers open, those that have more give way to those that hav
     restored.apply(last, () => NOTHING)
     assert.is(restored.hash(), lab.sessions.hash(), 'a restored member chooses the same')
     const stays = ({ id }: { id: number }): boolean => lab.run(id, 1).status === 'done'
-    const [kept, lost] = [opened.filter(stays), opened.filter((one) => !stays(one))]
+    const kept = opened.filter(stays)
+    const lost = opened.filter((one) => !stays(one))
     assert.is(lost.length, SESSIONS_GIVEN_UP)
     const addresses = countsOf(kept.map(({ address }) => address))
     const connections = countsOf(kept.map(({ connection }) => connection))
@@ -257,7 +258,8 @@ function live(lab: Lab, seed: number, steps: number): void {
 
 sessions('the same commands give the same hash; any one more gives another', () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const [a, b] = [new Lab(), new Lab()]
+    const a = new Lab()
+    const b = new Lab()
     live(a, seed, 300)
     live(b, seed, 300)
     assert.is(a.sessions.hash(), b.sessions.hash())
@@ -278,7 +280,8 @@ sessions('the same commands give the same hash; any one more gives another', () 
 })
 
 sessions('equal contents have equal hashes, whatever way led there', () => {
-  const [a, b] = [new Lab(), new Lab()]
+  const a = new Lab()
+  const b = new Lab()
   for (const lab of [a, b]) {
     lab.open()
     lab.open()

@@ -111,7 +111,8 @@ levels('a snapshot of a later level is refused as such, in a folder and in a bac
 })
 
 levels('a log segment of a later format is neither opened, dumped nor salvaged', async () => {
-  const [directory, storageId] = [temporaryDirectory(), 'd'.repeat(32)]
+  const directory = temporaryDirectory()
+  const storageId = 'd'.repeat(32)
   const options = { disk: nodeDisk, directory, storageId }
   const wal = createWal(options)
   await promised((done) =>

@@ -25,7 +25,8 @@ import { checkKnown, openFixture } from './released-data.ts'
 const { record, applied, checkState, replayChanges } = await openFixture(4)
 
 test('random changes of every type, which write every kind of row, have the recorded results and hashes', () => {
-  const [letters, seen] = [new Set<string>(), new Set<unknown>()]
+  const letters = new Set<string>()
+  const seen = new Set<unknown>()
   for (const { machine, operation, result } of replayChanges()) {
     for (const { key } of machine.catalog?.table.scan('') ?? []) letters.add(key.charAt(0))
     const [outcome] = decodeOutcomes(result)
@@ -48,7 +49,8 @@ test('the snapshot and the log give the recorded hash, and level 4 admits every 
 
 test('each note is read with all its fields, also those that the directory lacks', () => {
   const notes = record?.access?.notes ?? {}
-  const [acme, key] = ['https://authority.example/directory', 'a key']
+  const acme = 'https://authority.example/directory'
+  const key = 'a key'
   const automatic = {
     ...{ kind: 'app', to: 'shop', acme, email: 'operator@node.example' },
     certificate: { cert: 'a certificate', key, epoch: 1, acme },

@@ -94,11 +94,13 @@ test('each file is read from the packs, and has the holders that it was acknowle
 test('the closed and the open pack, each with an erased record, are written as the release did', () => {
   const kinds = packs.map(([path, bytes]) => {
     const id = basename(path)
-    const [{ records, debris }, checked] = [scanPack(id, bytes), checkedIndex(id, bytes)]
+    const { records, debris } = scanPack(id, bytes)
+    const checked = checkedIndex(id, bytes)
     const index = checked && decodeEntries(checked)
     assert.equal(debris, [])
     const written = Buffer.alloc(bytes.length)
-    let [end, hasGap] = [0, false]
+    let end = 0
+    let hasGap = false
     for (const { block, bytes: content, ...chunk } of records) {
       const encoded = Buffer.concat(encodeRecord(id, block, { ...chunk, pieces: [content] }))
       written.set(encoded, block * BLOCK_BYTES)

@@ -56,7 +56,9 @@ const FENCED =
   'putInline putPart revive setAcl setPublicPrefix tag'
 
 test('random changes that use all of level 6 have the recorded results and hashes', () => {
-  const [fenced, keeping, events] = [new Set<string>(), new Set<string>(), new Set<string>()]
+  const fenced = new Set<string>()
+  const keeping = new Set<string>()
+  const events = new Set<string>()
   let before: number[] = []
   for (const { machine, operation, result } of replayChanges()) {
     const change = operation[0] === OBJECTS_CODE ? decodeChange(operation, 6)?.head : undefined
@@ -166,7 +168,8 @@ test('each note and setting is read with all its fields, also those that the dir
 // A purge compacts the log, which the fixture has whole. So its note is written here.
 test('the note of a purge empties the history', async () => {
   const { applied, entries } = await openFixture(6)
-  const [last, history] = [entries.at(-1), applied.changes]
+  const last = entries.at(-1)
+  const history = applied.changes
   assert.ok(record?.access && last && history)
   const purge = { id: '0'.repeat(16), revision: history.revision, pending: [1, 2], entries: 0 }
   checkKnown('a purge', purge, isPurge)

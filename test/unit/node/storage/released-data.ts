@@ -80,7 +80,8 @@ export async function openFixture(level: number) {
 
 /** Reads the chunks in a data directory, as its node would. */
 export function chunksIn(data: string, catalog: Catalog) {
-  const [folder, host] = [join(data, 'objects.d'), new FakeHost()]
+  const folder = join(data, 'objects.d')
+  const host = new FakeHost()
   const paths = filesIn(folder)
   for (const path of paths) host.files.set(path, readFileSync(join(folder, path)))
   const store = `${paths.find((path) => path.includes('/packs/'))?.split('/')[0]}`

@@ -247,7 +247,9 @@ carriers('over sockets, the relay can neither read nor change what it forwards',
     receive.call(this, from, frame)
   }
   try {
-    const [a, b, r] = [await lab.peer(), await lab.peer(), await lab.peer()]
+    const a = await lab.peer()
+    const b = await lab.peer()
+    const r = await lab.peer()
     const seen: Buffer[] = []
     tap = ({ body }) => seen.push(Buffer.from(body))
     dial(r.start(), a.start(), b.start())

@@ -5,7 +5,8 @@ import { Dialer } from '../../../../node/transport/carriers/dialer.ts'
 import { TRANSPORT_LIMITS } from '../../../../node/transport/limits.ts'
 import type { DialResult } from '../../../../node/transport/links/peer-link.ts'
 
-const [OWN, OTHER] = ['a'.repeat(64), 'b'.repeat(64)]
+const OWN = 'a'.repeat(64)
+const OTHER = 'b'.repeat(64)
 const URL = 'ws://10.0.0.1:7700'
 const HOUR_MS = 3_600_000
 

@@ -16,7 +16,8 @@ function linked({
   isLost = (_: number): boolean => false,
   refusedWrite = 0,
 } = {}) {
-  const [writes, got] = [[] as (readonly StreamFrame[])[], [] as Uint8Array[]]
+  const writes = [] as (readonly StreamFrame[])[]
+  const got = [] as Uint8Array[]
   const send = (to: object, frames: readonly StreamFrame[]) => {
     const isUp = writes.push(frames) !== refusedWrite
     for (const frame of frames.filter((_, at) => isUp && !isLost(at)))

@@ -67,7 +67,8 @@ class Line {
   /** Starts endless streams, each with this many bytes under way. */
   stream(send: (frame: WireFrame) => void, count: number, windowBytes = 8 * PIECE.length): void {
     for (let left = count; left > 0; left--) {
-      const [id, piece] = [this.#refills.size, PIECE.subarray(0, windowBytes)]
+      const id = this.#refills.size
+      const piece = PIECE.subarray(0, windowBytes)
       let at = 0
       const refill = (): void => {
         for (; at + piece.length <= (this.arrived.get(id) ?? 0) + windowBytes; at += piece.length)

@@ -90,7 +90,8 @@ codec('payloads are views of the input: a kept one must not be written to', () =
 })
 
 codec('a clusterId between two others', () => {
-  const [a, b] = ['ab'.repeat(16), `${'00'.repeat(15)}01`]
+  const a = 'ab'.repeat(16)
+  const b = `${'00'.repeat(15)}01`
   for (const id of [a, b, null, a, a, b, null]) {
     assert.is(decodeBatch(encodeBatch(id, [])).clusterId, id)
   }

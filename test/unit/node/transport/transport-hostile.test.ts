@@ -199,7 +199,8 @@ hostile('another topic, an echoed share, a proof of another handshake', async ()
 })
 
 hostile('a man in the middle who passes every message on', async () => {
-  const [peer, dialler] = [await victim(), await victim()]
+  const peer = await victim()
+  const dialler = await victim()
   const middle = new WebSocketServer({ port: 0, host: '127.0.0.1' })
   await new Promise((resolve) => middle.on('listening', resolve))
   toClose.push(() => middle.close())

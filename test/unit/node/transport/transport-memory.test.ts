@@ -148,7 +148,8 @@ memory('dials from both sides end in one link in every order, and none looks lik
   for (let seed = 1; seed <= ORDERS; seed++) {
     const random = new Random(seed)
     const network = new MemoryNetwork((count) => random.below(count))
-    const [a, b] = [peerOf(network, 1).start(), peerOf(network, 2).start()]
+    const a = peerOf(network, 1).start()
+    const b = peerOf(network, 2).start()
     const toB = { nodeKey: null, url: b.url, source: 'test' }
     a.transport.hint(toB)
     a.transport.hint({ ...toB, nodeKey: b.nodeKey })
@@ -170,7 +171,8 @@ memory('dials from both sides end in one link in every order, and none looks lik
 
 memory('a newcomer with the key of a half-open link waits for it no longer than needed', () => {
   const network = new MemoryNetwork()
-  const [a, frozen] = [peerOf(network, 1).start(), peerOf(network, 2).start()]
+  const a = peerOf(network, 1).start()
+  const frozen = peerOf(network, 2).start()
   a.transport.hint({ nodeKey: null, url: frozen.url, source: 'test' })
   network.advance(10)
   network.cut(a.nodeKey, frozen.nodeKey)
@@ -188,7 +190,8 @@ memory('a newcomer with the key of a half-open link waits for it no longer than 
 memory('a new address does not wait for the patience with an old one', () => {
   const network = new MemoryNetwork()
   const limits = { redialMsMin: 60_000, redialMsMax: 60_000 }
-  const [a, b] = [peerOf(network, 1, { limits }).start(), peerOf(network, 2).start()]
+  const a = peerOf(network, 1, { limits }).start()
+  const b = peerOf(network, 2).start()
   a.transport.keep([{ nodeKey: '3'.repeat(64), urls: ['ws://nobody:1'] }])
   network.advance(SECOND)
   a.transport.hint({ nodeKey: null, url: b.url, source: 'test' })

@@ -48,7 +48,8 @@ stalled('a peer that no longer reads or answers is cut off and costs a bounded q
   const queueBytesMax = 1024 * 1024
   const limits = { pingMs: 200, linkTimeoutMs: 1000, queueBytesMax }
   const patient = { pingMs: 60_000 }
-  const [a, b] = [await victim({ limits }), await lab.peer({ limits: patient })]
+  const a = await victim({ limits })
+  const b = await lab.peer({ limits: patient })
   b.start()
   a.transport.hint({ nodeKey: b.nodeKey, url: b.url, source: 'test' })
   await eventually('linked', () => a.linkTo(b) && b.linkTo(a))
@@ -72,7 +73,8 @@ stalled('a peer that no longer reads or answers is cut off and costs a bounded q
 
 stalled('many small frames do not make the queue look empty', async () => {
   const limits = { pingMs: 60_000, queueBytesMax: 256 * 1024 }
-  const [a, b] = [await victim({ limits }), await lab.peer()]
+  const a = await victim({ limits })
+  const b = await lab.peer()
   b.start()
   a.transport.hint({ nodeKey: b.nodeKey, url: b.url, source: 'test' })
   await eventually('linked', () => a.linkTo(b) && b.linkTo(a))
@@ -99,7 +101,8 @@ stalled('many small frames do not make the queue look empty', async () => {
 stalled('a heartbeat overtakes the data of streams', async () => {
   const clusterId = 'c'.repeat(32)
   const limits = { pingMs: 60_000 }
-  const [a, b] = [await victim({ clusterId, limits }), await lab.peer({ clusterId, limits })]
+  const a = await victim({ clusterId, limits })
+  const b = await lab.peer({ clusterId, limits })
   b.start()
   a.transport.hint({ nodeKey: b.nodeKey, url: b.url, source: 'test' })
   await eventually('linked', () => a.linkTo(b) && b.linkTo(a))
@@ -154,7 +157,8 @@ stalled('a conflict whose old link ends in the middle is settled at once', async
 
 stalled('addresses that hang do not keep a member away', async () => {
   const limits = { dialsMax: 1, handshakeMs: 60_000 }
-  const [a, b] = [await victim({ limits }), await victim()]
+  const a = await victim({ limits })
+  const b = await victim()
   const silent = createServer(() => {})
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   const dialled: Socket[] = []

@@ -44,7 +44,9 @@ class Router {
 }
 
 function backup(delay: Delay): Router {
-  const [rate, router, dice] = [new LineRate(), new Router(), new Dice(1)]
+  const rate = new LineRate()
+  const router = new Router()
+  const dice = new Dice(1)
   for (let nowMs = 0; nowMs < RUN_MS; nowMs++, router.passOneMs()) {
     if (nowMs % PROBE_MS === 0)
       rate.probed(delay(nowMs, dice) + router.queueMs, rate.bytesPerSecond, nowMs)
@@ -55,7 +57,8 @@ function backup(delay: Delay): Router {
 
 /** A further link begins every 5 s. A lost packet holds up all behind it for a round trip. */
 function streams(delay: Delay, { links = 1, lossPpm = 0, mbit = 20 } = {}): Router {
-  const [router, dice] = [new Router(), new Dice(1)]
+  const router = new Router()
+  const dice = new Dice(1)
   const uplink = new Uplink()
   const all = Array.from({ length: links }, () => ({
     window: new SendWindow(uplink),

@@ -31,7 +31,8 @@ drafts('overlapping writers never share a temporary file', () => {
   const folder = temporaryDirectory()
   const path = `${folder}/backup`
   writeWhole(path, 'old')
-  const [first, second] = [new AtomicFile(path), new AtomicFile(path)]
+  const first = new AtomicFile(path)
+  const second = new AtomicFile(path)
   first.write(Buffer.from('first'))
   second.write(Buffer.from('sec'))
   assert.is(textOf(path), 'old')
@@ -123,7 +124,8 @@ if (process.geteuid?.() === 0) {
   })
 
   drafts('what another user has left in a shared directory gains nothing', () => {
-    const [shared, own] = [temporaryDirectory(), temporaryDirectory()]
+    const shared = temporaryDirectory()
+    const own = temporaryDirectory()
     fs.chmodSync(shared, 0o1777)
     fs.writeFileSync(`${own}/precious`, 'mine')
     fs.symlinkSync(`${own}/precious`, `${shared}/link`)

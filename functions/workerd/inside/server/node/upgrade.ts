@@ -110,7 +110,8 @@ class Connection extends Duplex {
     if (bytes.length < start) return false
     const size = start === 2 ? short : start === 4 ? bytes.readUInt16BE(2) : bytes.readUIntBE(4, 6)
     if (bytes.length < start + size) return false
-    const [opcode, payload] = [first & 0x0f, bytes.subarray(start, start + size)]
+    const opcode = first & 0x0f
+    const payload = bytes.subarray(start, start + size)
     this.#unread = bytes.subarray(start + size)
     if (socket.readyState !== WebSocket.OPEN || opcode === OPCODE.pong) return true
     // workerd cannot send a ping. The host's TCP keep-alive finds a caller that has vanished.

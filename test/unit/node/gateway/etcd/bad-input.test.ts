@@ -88,7 +88,8 @@ bad('damaged requests get a status, and none is a failure of the node', async ()
     success: steps,
     failure: [{ request_txn: { success: steps } }],
   }
-  const [binary, json] = [lab.client.open('KV/Txn').encode(txn), b(JSON.stringify(txn))]
+  const binary = lab.client.open('KV/Txn').encode(txn)
+  const json = b(JSON.stringify(txn))
   await lab.client.ask('Lease/LeaseGrant', { ID: 1, TTL: 60 })
   const codes = new Set<number>()
   for (const damage of fc.sample(damages, { seed: 1, numRuns: 300 })) {
@@ -141,7 +142,8 @@ bad('large requests of one connection wait for room, and all arrive', async () =
 bad('a client that reads no response gets only a few made', async () => {
   const lab = await openEtcd()
   await lab.client.ask('KV/Put', { ...KEY, value: MEGABYTE })
-  const [greedy, reads] = [lab.connect(), lab.service.reads]
+  const greedy = lab.connect()
+  const reads = lab.service.reads
   const streams = Array.from({ length: 200 }, () => greedy.open('KV/Range').send(KEY))
   for (const { raw } of streams) raw.pause()
   await eventually('the requests', () => lab.service.seen.length >= 200)

@@ -17,9 +17,14 @@ import { damaged, damages } from '../../../../fuzz/decoders/mutations.ts'
 
 const http2 = suite('HTTP/2')
 
-const [DATA, HEADERS, RESET, SETTINGS, PING, GOAWAY, WINDOW, CONTINUATION] = [
-  0, 1, 3, 4, 6, 7, 8, 9,
-]
+const DATA = 0
+const HEADERS = 1
+const RESET = 3
+const SETTINGS = 4
+const PING = 6
+const GOAWAY = 7
+const WINDOW = 8
+const CONTINUATION = 9
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex')
 /** POST, http, `/`. */
 const POST = '83 86 84'

@@ -87,7 +87,8 @@ test('the parts are the bytes that the library gives for the whole message', () 
     }
   }
   for (let seed = 1; seed <= MESSAGES; seed++) {
-    const [long, whole] = [random(new Dice(seed), true), random(new Dice(seed), false)]
+    const long = random(new Dice(seed), true)
+    const whole = random(new Dice(seed), false)
     assert.ok(joined(protobufParts(type, long)).equals(encodeMessage(type, whole)), `seed ${seed}`)
     assert.is(String(joined(jsonParts(type, long, ['', '']))), JSON.stringify(jsonOf(type, whole)))
   }
@@ -112,7 +113,8 @@ test('an unread range keeps its revision, and holds up no get of the same connec
 
 test('a read ends when its client leaves, stops reading, or holds too much memory', async () => {
   const { client, fill, frozen } = await filled({ longReadBytesMax: 4_000_000 })
-  const [large, small] = [unread(client), unread(client, { ...ALL, range_end: b('k2') })]
+  const large = unread(client)
+  const small = unread(client, { ...ALL, range_end: b('k2') })
   await Promise.all([large, small].map(({ raw }) => once(raw, 'response')))
   fill('b')
   await eventually('one aborted read', () => frozen.size === 1)

@@ -17,7 +17,8 @@ const put = (key: string, value = '') => ({ key: b(key), value: b(value) })
 const withoutHeader = ({ header: _, ...rest }: Message): Message => rest
 
 function postOnWire(lab: EtcdLab, path: string, message: object): Wire {
-  const [wire, body] = [new Wire(lab.port), JSON.stringify(message)]
+  const wire = new Wire(lab.port)
+  const body = JSON.stringify(message)
   wire.send(
     `POST /v3/${path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
   )

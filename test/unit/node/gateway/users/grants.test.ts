@@ -14,7 +14,8 @@ import { closeUsers, openUsers, outcomeOf } from './lab.ts'
 const test = suite('grants')
 test.after.each(closeUsers)
 
-const [DONE, DENIED] = ['done', 'unauthorised']
+const DONE = 'done'
+const DENIED = 'unauthorised'
 const outcomes = (...calls: PromiseLike<unknown>[]) => Promise.all(calls.map(outcomeOf))
 
 test('a grant ends exactly at its bounds, and grants that touch add up', async () => {
@@ -71,7 +72,8 @@ test('a prefix covers the locks, elections, jobs and schedules of such names', a
 })
 
 test('the longest name fits into a ticket and a login', async () => {
-  const [lab, name] = [await openUsers(), '€.'.repeat(64)]
+  const lab = await openUsers()
+  const name = '€.'.repeat(64)
   await lab.add(name, { read: ['a'] })
   await lab.admin.grpc.ask('Auth/UserChangePassword', { name, password: 'p' })
   const { send } = await lab.callerWith(
@@ -99,10 +101,8 @@ test('a holder that is revoked learns why it loses its lock', async () => {
 
 test('a lease belongs to its user, even among users of the same keys or the same name', async () => {
   const lab = await openUsers()
-  const [one, two] = [
-    await lab.add('one', { write: ['a'] }),
-    await lab.add('two', { write: ['a'] }),
-  ]
+  const one = await lab.add('one', { write: ['a'] })
+  const two = await lab.add('two', { write: ['a'] })
   const { lease } = await one.db.grantLease(60_000)
   const uses = ({ db }: typeof one) => [db.put('a', '', { lease }), db.keepLease(lease)]
   assert.equal(await outcomes(...uses(one), ...uses(two), two.db.revokeLease(lease)), [
@@ -126,7 +126,8 @@ test('a lease belongs to its user, even among users of the same keys or the same
 
 test("an idempotency key does not repeat another user's answer", async () => {
   const lab = await openUsers()
-  const [one, two] = [await lab.add('one', { write: ['a'] }), await lab.add('two')]
+  const one = await lab.add('one', { write: ['a'] })
+  const two = await lab.add('two')
   const count = async ({ send }: typeof one) =>
     (await send('PATCH /v1/kv/a', 1, { 'idempotency-key': 'k' })).json
   assert.equal(
@@ -145,10 +146,8 @@ for (const [action, args] of [
 ] as const) {
   test(`${action} ${JSON.stringify(args)} ends the watches and waits of that user only`, async () => {
     const lab = await openUsers()
-    const [user, other] = [
-      await lab.add('u', { write: ['a', 'z'] }),
-      await lab.add('other', { write: ['a'] }),
-    ]
+    const user = await lab.add('u', { write: ['a', 'z'] })
+    const other = await lab.add('other', { write: ['a'] })
     const lock = ({ token }: typeof user) =>
       lab.post('lock/lock', { name: b64('a') }, { authorization: token })
     await Promise.all([lock(other), other.send('POST /v1/locks/acquire', { name: 'a' })])
@@ -190,14 +189,16 @@ for (const [action, args] of [
 
 test('a revoked secret ends the waits of role tokens and all logins, but no token of a user', async () => {
   const lab = await openUsers({ epoch: 1 })
-  const [user, writer] = [await lab.add('u', { write: ['a'] }), await lab.callerWith(TOKENS.write)]
+  const user = await lab.add('u', { write: ['a'] })
+  const writer = await lab.callerWith(TOKENS.write)
   const locks = ({ token, send }: typeof user) =>
     Promise.all([
       lab.post('lock/lock', { name: b64('a') }, { authorization: token }),
       send('POST /v1/locks/acquire', { name: 'a' }),
     ])
   await locks(user)
-  const [revision, waits] = [lab.service.revision(), locks(writer)]
+  const revision = lab.service.revision()
+  const waits = locks(writer)
   await eventually('two claims', () => lab.service.revision() === revision + 2)
   await lab.admin.grpc.ask('Auth/UserAdd', { name: 'p', password: 'p' })
   const { token } = await lab.client.ask('Auth/Authenticate', { name: 'p', password: 'p' })

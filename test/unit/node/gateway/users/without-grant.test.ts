@@ -22,7 +22,9 @@ import { closeUsers, openUsers, outcomeOf } from './lab.ts'
 /** The name of a key, a lock and an election, and their value. Lease 1 holds the key. */
 const S = 'secret'
 const LEAK = new RegExp(`${S}|${b64(S)}|12345`)
-const [lease, KEY, NAME] = [1, { key: b64(S) }, { name: b64(S), lease: 1 }]
+const lease = 1
+const KEY = { key: b64(S) }
+const NAME = { name: b64(S), lease: 1 }
 const LEADER = { leader: { ...NAME, key: b64(`${S}/1`), rev: 1 } }
 /** The request is answered, and tells nothing of the keys. */
 const OPEN = 'open'

@@ -11,11 +11,11 @@ const EXEMPT = {
   'help and reference texts are about no cluster':
     /^cli\/(.*\/commands|help\/(cheat-sheets|completion|help-text)|program)\.ts|kinds\.ts|\/openapi\//,
   'only other programs show the text':
-    /^node\/(gateway\/(etcd\/|ws\/refuse-upgrade|access\/user-access)|alerts\/)|^objects\/s3\/|^client\/client|^functions\/(host\/(host|router)|workerd\/(inside|bindings)\/)|service\/unit/,
+    /^node\/(gateway\/(etcd\/|ws\/refuse-upgrade|access\/user-access))|^server\/alerts\/|^objects\/s3\/|^client\/client|^functions\/(host\/(host|router)|workerd\/(inside|bindings)\/)|service\/unit/,
   'a released format relays the text alone, and protocol/advice.ts reads it as that of an older node':
     /^node\/(raft\/change|members\/autopilot|transport\/links\/)|own-copies|host\/problems/,
   'the words are a label or a pattern, and no advice':
-    /(advice|new-key|hide-arguments|guests|progress-line|metrics\/traces)\.ts/,
+    /(advice|secure\/backup-key|hide-arguments|guests|progress-line|metrics\/traces)\.ts/,
 }
 const IN_PROSE = new RegExp(
   `raft-p2p ((${TABLE.map(wordOf).join('|')}|--help)\\b(?!:)|\\$\\{(?![^}]*version)).*`,

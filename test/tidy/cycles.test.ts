@@ -4,10 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { importsOf, projectFiles, read } from './source.ts'
-
-const SOURCE =
-  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\/.*\.ts$/
+import { importsOf, layerOf, projectFiles, read } from './source.ts'
 
 /** `file -> file`: the imports that may close a cycle, each with its reason. */
 const ALLOWED: Readonly<Record<string, string>> = {
@@ -36,7 +33,7 @@ function importsInCycles(graph: Graph): string[] {
 }
 
 const sources = projectFiles()
-  .filter((path) => SOURCE.test(path))
+  .filter((path) => layerOf(path) !== -1 && path.endsWith('.ts'))
   .map((path) => ({ path, targets: importsOf(path, read(path)).map(({ target }) => target) }))
 
 function graphWithout(left: readonly string[]): Graph {

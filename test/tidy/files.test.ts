@@ -1,7 +1,7 @@
 /** Names and habits that a reader should be able to rely on in every file. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { projectFiles, read } from './source.ts'
+import { layerOf, projectFiles, read } from './source.ts'
 
 const KEBAB = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/
 // Spelled in parts, so that this file does not find itself.
@@ -25,11 +25,7 @@ function linesMatching(paths: readonly string[], pattern: RegExp): string[] {
 const tidy = suite('files')
 
 tidy('names are kebab-case, and nothing is called utils', () => {
-  const inCode = files.filter((path) =>
-    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|test|bench|docs)\//.test(
-      path,
-    ),
-  )
+  const inCode = files.filter((path) => layerOf(path) !== -1 || /^(test|bench|docs)\//.test(path))
   // Hosts of repositories show a page of this name beside the files of its folder.
   const named = inCode.filter((path) => path !== 'docs/README.md')
   const parts = named.flatMap((path) => path.split('/').map((part) => ({ path, part })))
@@ -54,11 +50,7 @@ tidy('no path of one machine', () => {
 
 tidy('every source file says what it is', () => {
   const silent = typescript
-    .filter((path) =>
-      /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web)\//.test(
-        path,
-      ),
-    )
+    .filter((path) => layerOf(path) !== -1)
     .filter((path) => !/^(#!.*\n)?\s*(\/\*\*|\/\/)/.test(read(path)))
   assert.equal(silent, [])
 })

@@ -1,19 +1,17 @@
 /**
- * Who may import whom, and what pure code may never touch. The rules are the table in
- * ARCHITECTURE.md.
+ * Who may import whom, and what pure code may never touch. The rules are the picture of the layers
+ * and the table in ARCHITECTURE.md.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { matches, readTable, refusal, rowOf } from './import-table.ts'
-import { codeOnly, importsOf, projectFiles, read } from './source.ts'
+import { codeOnly, importsOf, isSource, LAYERS, layerOf, projectFiles, read } from './source.ts'
 
-const CODE =
-  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/
 const IMPURE =
   /\b(Date|Math\.random|Promise|async|await|console|setTimeout|setInterval|setImmediate|queueMicrotask|process|performance|globalThis|crypto)\b/
 
 const files = projectFiles()
-const code = files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts'))
+const code = files.filter((path) => isSource(path) && !path.endsWith('.d.ts'))
 const rows = readTable(read('ARCHITECTURE.md'))
 
 /**
@@ -36,10 +34,23 @@ function pureFiles(): string[] {
 
 const imports = suite('imports')
 
-imports('there is code, and each file has a row in the table', () => {
-  assert.ok(code.length > 10, `${code.length} files`)
-  const without = code.filter((path) => rowOf(rows, path) === undefined)
-  assert.equal(without, [])
+imports('each top-level folder of the product has a layer', () => {
+  const { include } = JSON.parse(read('tsconfig.build.json')) as { include: string[] }
+  assert.equal(LAYERS.flat().sort(), [...include, 'web'].sort())
+})
+
+imports('a folder imports only the layers below its own', () => {
+  const folderOf = (path: string) => path.split('/')[0]
+  const product = files.filter((path) => /\.tsx?$/.test(path) && layerOf(path) !== -1)
+  assert.ok(product.length > 1000, `${product.length} files`)
+  const upwards = product.flatMap((path) =>
+    importsOf(path, read(path))
+      .filter(({ specifier }) => specifier.startsWith('.'))
+      .filter(({ target }) => folderOf(target) !== folderOf(path))
+      .filter(({ target }) => layerOf(target) <= layerOf(path))
+      .map(({ target }) => `${path} -> ${target}`),
+  )
+  assert.equal(upwards, [])
 })
 
 imports('no file imports what its row does not name', () => {
@@ -88,24 +99,13 @@ imports('storage touches node:fs only through node-disk.ts', () => {
   assert.equal(users, ['directory/node-disk.ts'])
 })
 
-imports('the client library reaches neither the server nor the command line', () => {
-  const reached = new Set(code.filter((path) => path.startsWith('client/')))
-  for (const path of reached) {
-    for (const { target } of importsOf(path, read(path)))
-      if (code.includes(target)) reached.add(target)
-  }
-  assert.ok(reached.has('client/locate/program-target.ts'))
-  assert.equal(
-    [...reached].filter((path) => /^(node|cli)\//.test(path)),
-    [],
-  )
-})
-
-imports('nothing of the product imports test or bench', () => {
-  const wrong = code.filter((path) =>
-    importsOf(path, read(path)).some(({ target }) => /^(test|bench)\//.test(target)),
-  )
-  assert.equal(wrong, [])
+imports('in the client library, only the entry for Node, Bun and Deno locates a cluster', () => {
+  const isLocating = (target: string) =>
+    /^(client\/locate|directory|diagnosis|discovery|options)\//.test(target)
+  const users = code
+    .filter((path) => path.startsWith('client/') && !isLocating(path))
+    .filter((path) => importsOf(path, read(path)).some(({ target }) => isLocating(target)))
+  assert.equal(users, ['client/node.ts'])
 })
 
 imports('every package that the product imports is a dependency', () => {

@@ -4,23 +4,19 @@
 import { dirname, join, normalize } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { codeOnly, projectFiles, read, withoutComments } from './source.ts'
+import { codeOnly, isSource, projectFiles, read, withoutComments } from './source.ts'
 
 const page = read('ARCHITECTURE.md')
 const lines = page.trimEnd().split('\n')
 const tableStart = lines.indexOf('| files | may import | types only |')
 const tableEnd = lines.indexOf('', tableStart)
-/** The import table has a test of its own, tidy-imports.test.ts. */
+/** The import table has a test of its own, imports.test.ts. */
 const prose = [...lines.slice(0, tableStart), ...lines.slice(tableEnd)].join('\n')
 const named = [...new Set([...prose.matchAll(/`([^`\n]+)`/g)].map(([, name = '']) => name))]
 
 const files = projectFiles()
 const sources = files
-  .filter((path) =>
-    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
-      path,
-    ),
-  )
+  .filter((path) => isSource(path))
   .map((path) => ({ code: codeOnly(read(path)), text: withoutComments(read(path)) }))
 
 const architecture = suite('ARCHITECTURE.md')

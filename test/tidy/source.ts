@@ -23,6 +23,21 @@ export function read(path: string): string {
   return readFileSync(join(ROOT, path), 'utf8')
 }
 
+/** The top-level folders in ARCHITECTURE.md's picture of the layers, from the top layer down. */
+export const LAYERS = (/^## Layers\n.*?```\n(.*?)\n```/ms.exec(read('ARCHITECTURE.md'))?.[1] ?? '')
+  .split('\n')
+  .map((line) => [...line.matchAll(/(\w+)\/ /g)].map(([, folder = '']) => folder))
+
+/** Returns the index of the file's layer in `LAYERS`, or -1 for a file such as a test. */
+export function layerOf(path: string): number {
+  return LAYERS.findIndex((folders) => folders.some((folder) => path.startsWith(`${folder}/`)))
+}
+
+/** Whether this is a TypeScript file of the package. The pages of web/ are built apart from it. */
+export function isSource(path: string): boolean {
+  return layerOf(path) !== -1 && !path.startsWith('web/') && path.endsWith('.ts')
+}
+
 export interface Import {
   /** As written. */
   readonly specifier: string

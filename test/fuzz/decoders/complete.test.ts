@@ -5,16 +5,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { projectFiles, read } from '../../tidy/source.ts'
+import { isSource, projectFiles, read } from '../../tidy/source.ts'
 import { DECODERS, EXEMPT } from './decoders.ts'
 
 /** The simulator's own code decodes nothing that comes from outside. */
-const sources = projectFiles().filter(
-  (path) =>
-    /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli)\/.*\.ts$/.test(
-      path,
-    ) && !path.startsWith('node/testing/'),
-)
+const sources = projectFiles().filter((path) => isSource(path) && !path.startsWith('node/testing/'))
 
 const EXPORTED = /^export (?:async )?(?:function\*?|const|class) (\w+)/gm
 const DECODER =

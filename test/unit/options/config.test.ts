@@ -181,7 +181,7 @@ const OPTION_OF: Record<string, string> = {
 
 test('each flag is read by the node', () => {
   const code = projectFiles()
-    .filter((path) => /^(node|cli|server|options)\/.*\.ts$/.test(path))
+    .filter((path) => /^(node|cli|server|options|client\/locate|\w+\/in-node)\/.*\.ts$/.test(path))
     .filter((path) => !/^options\/(config|settings)\.ts$/.test(path))
     .map((path) => read(path).replaceAll(/^\s*(\/?\*|\/\/).*$/gm, ''))
   for (const { flag } of JOIN_FLAGS) {

@@ -1,6 +1,6 @@
 /** The data directory that a restore fills: which it is, its topic, and how its node is started. */
 
-import { statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { advice, afterSudo, locally, onMachine, type Text } from '../../base/pure/advice.ts'
 import { toHex } from '../../base/pure/hex.ts'
@@ -250,8 +250,7 @@ export function startLines(invocation: Invocation, destination: Destination): Te
       advice`On other machines, paste the line that \`${onMachine('a member', 'invite')}\` then prints on this one.`,
       oldData,
     ]
-  if (composeCommand(env) !== null && destination.isSlot)
-    return ['Start the containers:', '  docker compose up --wait']
+  if (composeCommand(env) !== null && destination.isSlot) return composeLines(env, destination)
   // sudo drops the variable, without which the nodes would not trust the target.
   const authorities = env.NODE_EXTRA_CA_CERTS
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
@@ -270,5 +269,21 @@ export function startLines(invocation: Invocation, destination: Destination): Te
     `Copy that ${INVITATION_FILE} to each other machine, and run there, with its usual flags:`,
     advice`  ${fresh} install --topic-file ${INVITATION_FILE}${discovery}`,
     oldData,
+  ]
+}
+
+/**
+ * Containers that came up once on an empty volume have made a topic file of their own. They would
+ * go on running that empty cluster, so the file must be replaced first.
+ */
+function composeLines(env: Invocation['io']['env'], { path, topic }: Destination): Text[] {
+  const { RAFT_P2P_DEFAULT_TOPIC_FILE: shared, RAFT_P2P_COMPOSE_SERVICE: service = '' } = env
+  if (!shared || readFileSync(shared, 'utf8').includes(`${topic}`))
+    return ['Start the containers:', '  docker compose up --wait']
+  const files = [join(path, INVITATION_FILE), shared].map(pastable).join(' ')
+  return [
+    `${shared} names another cluster. Replace it, and start the containers again:`,
+    `  docker compose run --rm --entrypoint cp ${pastable(service)} ${files}`,
+    '  docker compose up --wait --force-recreate',
   ]
 }

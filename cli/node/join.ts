@@ -47,7 +47,7 @@ import { flagsForStart, lastingWords } from './kept-flags.ts'
 import { ownLaunch } from './launch.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
-import { idleIfLeft, markIfOut, markWhenLeft } from './stay-left.ts'
+import { idleIfLeft, idleIfRemoved, markWhenLeft } from './stay-left.ts'
 import { tuneV8 } from './v8-flags.ts'
 
 const PLATFORMS: readonly string[] = ['linux', 'darwin']
@@ -206,8 +206,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   // outlasts the shutdown deadline.
   const node = await Promise.race([starting, ending.ended]).catch(async (error) => {
     if (!options.stayLeft || error?.code !== 'removed') throw error
-    markIfOut(taken, log)
-    if (!(await idleIfLeft(taken, log))) throw error
+    if (!(await idleIfRemoved(taken, log))) throw error
     return { code: EXIT.ok }
   })
   if (!('stop' in node)) {
@@ -243,6 +242,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
   if (options.stayLeft && (await idleIfLeft(node.directory, log))) return EXIT.ok
+  if (options.stayLeft && (await idleIfRemoved(node.directory, log))) return EXIT.ok
   await endIfDiskHangs(code)
   return code
 }

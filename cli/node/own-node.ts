@@ -15,7 +15,6 @@ import {
   type NodeDirectory,
   takeDirectory,
 } from '../../directory/directory.ts'
-import { standingIn } from '../../directory/identity-file.ts'
 import { writeInvitation } from '../../directory/invitation-file.ts'
 import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
@@ -47,7 +46,6 @@ import { flagsOfJoin, hasKeptFlags, keptFlags, lastingWords } from './kept-flags
 import { launchIn } from './launch.ts'
 import { votesAfterLeaving } from './one-voter.ts'
 import { whatStays } from './remains.ts'
-import { removeMarks } from './stay-left.ts'
 
 const ASK_MS_MAX = 3000
 const STATUS_MS_MAX = 1000
@@ -324,9 +322,7 @@ function archiveForRejoin(invocation: Invocation, path: string): ReturnType<type
   const clusterId = identityOf(path)?.clusterId ?? null
   const isLastCopy = hasLastCopy(path)
   const isPreview = isPreviewDirectory(nodeDisk, path)
-  const wasRemoved = standingIn(nodeDisk, path) === 'removed'
   const archived = archive(nodeDisk, path)
-  if (wasRemoved) removeMarks(path)
   if (isPreview) {
     return report(invocation, { data: path, archived, clusterId }, [
       `The data of ${path}, written by the preview, now lies in ${archived}.`,
@@ -368,8 +364,10 @@ function inviteAgain(
   if (file === null) return [advice`To enter a cluster, ${pasteInvitation(path)}`]
   const flag = `--topic-file ${pastable(file)}`
   const launch = launchIn(io.env, path)
-  const { how = '', command = null } = launch ? startAdvice(launch, dataFlag(path), true) : {}
-  // `start` finds the invitation by itself, and applies its kept flags only if it is given none.
+  // Only `start` finds the invitation by itself, and it applies its kept flags only if it is given
+  // none. A container or a hand-written unit would be restarted with the bare topic.
+  const isByStart = launch?.by === 'start' || launch?.by === 'join'
+  const { how = '', command = null } = isByStart ? startAdvice(launch, dataFlag(path), true) : {}
   const byHand = [
     ...(command === null ? [] : [advice`Start it${how} with: ${command}`]),
     ...(command === null || launch?.by === 'join'
@@ -381,7 +379,7 @@ function inviteAgain(
   return [
     ...(service === null ? byHand : [advice`Start it with: ${service} install ${flag}`]),
     'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
-    advice`In the same cluster the old member stays, as down. \`${onMachine('a member', 'status')}\` then gives the commands that pass its vote and zone on.`,
+    advice`In the same cluster the old member stays, as down, unless it was removed. \`${onMachine('a member', 'status')}\` then gives the commands that pass its vote and zone on.`,
     advice`For another cluster or topic, or if the secret was rotated, use what \`${onMachine('a member', 'invite')}\` prints on a member.`,
   ]
 }

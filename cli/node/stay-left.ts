@@ -1,12 +1,12 @@
 /**
  * `join --stay-left`, for a supervisor that restarts a process however it ended, as Docker's
  * `unless-stopped` does. After `leave` the process idles, and so does each later start under the
- * same host name. Otherwise it would come back as a new member. A node that was removed idles in
- * the same way, because each of its starts would fail.
+ * same host name. Otherwise it would come back as a new member. A node that was removed idles
+ * too, because each of its starts would fail.
  */
 import { hostname } from 'node:os'
-import { dirname, resolve } from 'node:path'
-import { plainFields } from '../../base/pure/advice.ts'
+import { resolve } from 'node:path'
+import { plainFields, type Text } from '../../base/pure/advice.ts'
 import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../directory/directory.ts'
 import { standingIn } from '../../directory/identity-file.ts'
 import { revivalText } from '../../directory/launch-file.ts'
@@ -26,25 +26,14 @@ export function markIn(directory: string): string {
 export function markWhenLeft(node: LocalNode, log: Log): void {
   const { beforeStop, directory } = node
   node.beforeStop = () => {
-    markIfOut(directory, log)
+    try {
+      if (hasLeft(nodeDisk, directory)) nodeDisk.replace(markIn(directory), new Uint8Array(0))
+    } catch (error) {
+      const reason = (error as Error).message
+      log('warn', 'file.not-written', { name: 'the mark of --stay-left', reason })
+    }
     return beforeStop()
   }
-}
-
-export function markIfOut(directory: string, log: Log): void {
-  try {
-    if (hasLeft(nodeDisk, directory) || standingIn(nodeDisk, directory) === 'removed')
-      nodeDisk.replace(markIn(directory), new Uint8Array(0))
-  } catch (error) {
-    const reason = (error as Error).message
-    log('warn', 'file.not-written', { name: 'the mark of --stay-left', reason })
-  }
-}
-
-/** Lets a node start in this directory again. A container's mark has another host name. */
-export function removeMarks(directory: string): void {
-  for (const name of nodeDisk.list(directory))
-    if (name.startsWith(RETIRED_PREFIX)) nodeDisk.remove(resolve(directory, name))
 }
 
 /**
@@ -57,17 +46,25 @@ export async function idleIfLeft(data: string | null, log: Log): Promise<boolean
     .map(({ path }) => markIn(path))
     .find((one) => nodeDisk.stat(one) !== null)
   if (mark === undefined) return false
-  const directory = dirname(mark)
-  const [detail, advice] =
-    standingIn(nodeDisk, directory) === 'removed'
-      ? ['this node idles', revivalText(nodeDisk, directory)]
-      : [
-          'this node has left its cluster',
-          `to join again as a new member, remove ${mark} and restart`,
-        ]
-  log('warn', 'node.idle', plainFields({ detail, advice }))
+  const advice = `to join again as a new member, remove ${mark} and restart`
+  await idle(log, { detail: 'this node has left its cluster', advice })
+  return true
+}
+
+/**
+ * If the node of this directory was removed, waits for a signal and returns true. It writes no
+ * marker file. That would also stop the other nodes of this host, and a recreated container would
+ * skip the directory and join as a new member.
+ */
+export async function idleIfRemoved(directory: string, log: Log): Promise<boolean> {
+  if (standingIn(nodeDisk, directory) !== 'removed') return false
+  await idle(log, { detail: 'this node idles', advice: revivalText(nodeDisk, directory) })
+  return true
+}
+
+async function idle(log: Log, fields: Readonly<Record<'detail' | 'advice', Text>>): Promise<void> {
+  log('warn', 'node.idle', plainFields(fields))
   const keepAlive = setInterval(() => {}, 3_600_000)
   await new Promise((signalled) => onEndingSignal(signalled))
   clearInterval(keepAlive)
-  return true
 }

@@ -2,7 +2,9 @@
  * Parses a command line with the commander package, and prints the help. It sets up only the
  * command that the line names, because the flags of all commands would slow the start.
  */
+
 import { Command, CommanderError, Option } from 'commander'
+import { advice, locally, plain } from '../base/pure/advice.ts'
 import { VERSION } from '../options/version.ts'
 import { EXIT, type Invocation, type Io, warn } from './command.ts'
 import { collectValues, invocationOf } from './command-line.ts'
@@ -43,6 +45,8 @@ export async function parseCommandLine(
   const { entry, spec, words } = route
   if (spec === undefined) return withoutAction(program, route, argv)
   const command = addCommand(program, spec)
+  const seeHelp = advice`See: ${locally(`${nameOf(spec)} --help`)}`
+  command.showHelpAfterError(io.aim?.(seeHelp) ?? plain(seeHelp))
   // Commander suggests only visible flags, so none is hidden unless the line asks for the help.
   if (route.asksHelp && !isFullHelp && spec.usualFlags) shortenHelp(command, spec)
   else command.addHelpText('after', () => helpBelow(spec))
@@ -63,7 +67,6 @@ function addCommand(program: Command, spec: CommandSpec): Command {
     .command(spec.usage.replace(name, 'command'))
     .name(name)
     .description(spec.help)
-    .showHelpAfterError(`See: raft-p2p ${name} --help`)
     .action(() => {})
   if (spec.alias !== undefined) command.alias(spec.alias)
   for (const [heading, flags] of flagSections(spec)) {

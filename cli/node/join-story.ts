@@ -51,6 +51,7 @@ export class JoinStory {
   /** The highest count of nodes ready to found the cluster since a peer last disconnected. */
   #mostFounders = 0
   #isClearText = false
+  #hasFailed = false
 
   constructor(parts: StoryParts) {
     this.#parts = parts
@@ -87,6 +88,10 @@ export class JoinStory {
       this.#isClearText = true
       return true
     }
+    // A failed node logs its reason twice, because `node.stopped` repeats that of `node.failed`.
+    if (event === 'node.stopped' && this.#hasFailed)
+      return this.#news('node', `${name} has stopped.`)
+    this.#hasFailed ||= event === 'node.failed'
     if (!isInfo) return false
     switch (event) {
       case 'node.listening':
@@ -103,7 +108,10 @@ export class JoinStory {
         this.#mostFounders = Number(fields.have)
         return this.#news('cluster', waitingText(fields))
       case 'founding.alone':
-        return this.#news(event, [fields.text, ...(this.#parts.startFlags ?? [])].join(' '))
+        return this.#news(
+          event,
+          joined([sentenceOf(event, fields), ...(this.#parts.startFlags ?? [])], ' '),
+        )
       case 'founding.waiting':
       case 'founding.cluster-seen':
         // Print the event's text, which names the awaited cluster. Skip a text that counts the
@@ -141,9 +149,9 @@ export class JoinStory {
     }
   }
 
-  #news(subject: string, sentence: string): true {
-    if (this.#told.get(subject) !== sentence) this.#say(sentence)
-    this.#told.set(subject, sentence)
+  #news(subject: string, sentence: Text): true {
+    if (this.#told.get(subject) !== plain(sentence)) this.#say(sentence)
+    this.#told.set(subject, plain(sentence))
     return true
   }
 
@@ -165,6 +173,7 @@ function sentenceOf(event: string, fields: LogFields): Text {
     (name) => textIn(fields, name),
   )
   if (isText(text)) return joined([reason, text, remedy].filter(isText), '; ')
+  if (event === 'node.failed' && isText(reason)) return advice`${reason} (${fields.code})`
   const values = Object.entries(fields).flatMap(([name, value]) =>
     value === undefined || name === 'term' ? [] : `${name} ${fieldText(value)}`,
   )

@@ -1,7 +1,9 @@
 /** Parts of commands that need no process: completion, contexts, demos, percentiles, the story. */
+
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { advice, locally, plainFields, render, type Text } from '../../../base/pure/advice.ts'
 import { Latencies } from '../../../cli/cluster/latencies.ts'
 import { offersFor } from '../../../cli/help/completion.ts'
 import { JoinStory } from '../../../cli/node/join-story.ts'
@@ -115,6 +117,18 @@ parts('the story repeats nothing, drops no warning, and shows no control charact
     'Warning: snapshot unreadable (index 7)',
     'Error: n2\\x1b[2J is gone',
   ])
+})
+
+parts('the story tells a failure once, and fits its command to the installation', () => {
+  const lines: string[] = []
+  const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
+  const aim = (text: Text) => render(text, ({ words }) => `npx raft-p2p ${words}`)
+  const { log } = new JoinStory({ write, color: false, aim })
+  const reason = advice`Run ${locally('rejoin')}`
+  log('error', 'node.failed', plainFields({ code: 'removed', reason }))
+  log('error', 'node.stopped', { code: 1, reason: 'removed: Run raft-p2p rejoin' })
+  assert.is(lines[0], 'Error: Run npx raft-p2p rejoin (removed)')
+  assert.match(lines.slice(1).join(), /^[^,]*has stopped\.$/)
 })
 
 parts('the story begins with the address, and has no line in the format of the log', () => {

@@ -114,20 +114,15 @@ test('on Deno a node needs what the manual names, embedded or not', async () => 
   assert.match(await onDeno('a node', ...args), /^a node text\/html/)
   const own = ['--data', temporaryDirectory()]
   const deno = [DENO, 'run', '--no-prompt', ...permissionsOf('a node'), CLI]
-  const node = new Running({
-    command: [
-      ...deno,
-      'join',
-      `${TOPIC} joined`,
-      '--expect=1',
-      '--listen',
-      listen,
-      '--log=json',
-      ...own,
-    ],
-  })
-  await node.waitForEvent('leader.changed')
+  const flags = ['--expect=1', '--listen', listen, '--log=json', ...own]
+  const command = [...deno, 'join', `${TOPIC} joined`, ...flags]
+  const killed = new Running({ command })
+  await killed.waitForEvent('leader.changed')
   assert.match(await run(...deno, 'put', 'key', 'value', ...own), 'OK key')
+  await killed.kill()
+  const node = new Running({ command })
+  await node.waitForEvent('leader.changed')
+  assert.is(await run(...deno, 'get', 'key', ...own), 'value')
   assert.is((await node.stop()).code, 0)
 })
 

@@ -5,7 +5,13 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { AtomicFile } from '../base/files/atomic-file.ts'
-import { DURABLE_WRITES, type FileWriter, writerOf } from '../base/files/file-writer.ts'
+import { isDiskFull } from '../base/files/disk-full.ts'
+import {
+  DURABLE_WRITES,
+  type FileWriter,
+  openWriter,
+  openWriterSync,
+} from '../base/files/file-writer.ts'
 import { mayHashOnThread, sha256Of } from '../base/files/hash-thread.ts'
 import { inheritOwner, makeOwnedDirectory, ownerAdvice } from '../base/files/owner.ts'
 import type { DiskFile, DiskReader, FileStat, HostDisk } from './disk.ts'
@@ -106,7 +112,7 @@ export const nodeDisk: HostDisk = {
 
   open(target) {
     const fd = guarded('open', target, () => fs.openSync(target, O_RDWR | DURABLE_WRITES))
-    return openFile({ fd, writer: writerOf(fd, target), target })
+    return openFile({ fd, writer: openWriterSync(fd, target), target })
   },
 
   reader(target) {
@@ -302,25 +308,37 @@ function allocate(
   const temporary = `${target}.tmp`
   openLater(temporary, O_CREAT | O_TRUNC | O_WRONLY | DURABLE_WRITES, (openFailure, fd) => {
     if (openFailure) return done(storageError('create', temporary, openFailure), null)
-    const draft = { fd, writer: writerOf(fd, temporary), target: temporary }
-    const give = (error: StorageError) => {
-      closeFile(draft, () => fs.unlink(temporary, () => done(error, null)))
-    }
-    try {
-      inheritOwner(temporary, fd)
-    } catch (cause) {
-      return give(storageError('chown', temporary, cause as Cause))
-    }
-    fillWithZeros(draft, content, (fillFailure) => {
-      if (fillFailure !== null) return give(fillFailure)
-      fs.fsync(fd, (syncFailure) => {
-        if (syncFailure) return give(storageError('fsync', temporary, syncFailure))
-        fs.rename(temporary, target, (renameFailure) => {
-          if (renameFailure) return give(storageError('rename', target, renameFailure))
-          syncDirectoryLater(path.dirname(target), (failure) => {
-            if (failure) return closeFile(draft, () => done(failure, null))
-            done(null, openFile({ ...draft, target }))
-          })
+    void openWriter(fd, temporary).then((writer) =>
+      finishDraft({ fd, writer, target: temporary }, target, content, done),
+    )
+  })
+}
+
+/** Fills the temporary file, syncs it, and renames it to `target`. */
+function finishDraft(
+  draft: Opened,
+  target: string,
+  content: Content,
+  done: (error: StorageError | null, file: DiskFile | null) => void,
+): void {
+  const { fd, target: temporary } = draft
+  const give = (error: StorageError) => {
+    closeFile(draft, () => fs.unlink(temporary, () => done(error, null)))
+  }
+  try {
+    inheritOwner(temporary, fd)
+  } catch (cause) {
+    return give(storageError('chown', temporary, cause as Cause))
+  }
+  fillWithZeros(draft, content, (fillFailure) => {
+    if (fillFailure !== null) return give(fillFailure)
+    fs.fsync(fd, (syncFailure) => {
+      if (syncFailure) return give(storageError('fsync', temporary, syncFailure))
+      fs.rename(temporary, target, (renameFailure) => {
+        if (renameFailure) return give(storageError('rename', target, renameFailure))
+        syncDirectoryLater(path.dirname(target), (failure) => {
+          if (failure) return closeFile(draft, () => done(failure, null))
+          done(null, openFile({ ...draft, target }))
         })
       })
     })
@@ -457,9 +475,8 @@ function unlessMissing<T>(work: () => T, missing: T): T {
  * afterwards.
  */
 function storageError(call: string, target: string, cause: Cause): StorageError {
-  const isFull = cause.code === 'ENOSPC' || cause.code === 'EDQUOT'
   const details = { path: target, cause }
-  if (isFull && call !== 'fsync' && call !== 'fdatasync') {
+  if (isDiskFull(cause) && call !== 'fsync' && call !== 'fdatasync') {
     return new StorageError(
       'disk-full',
       `No room on the disk for ${target} (${cause.code}).`,

@@ -6,9 +6,10 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { CommandError } from '../../base/command-error.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { Semaphore } from '../../base/semaphore.ts'
-import { isDiskFull, syncFolder } from '../../objects/chunks/chunk-files.ts'
+import { syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { writeTo } from '../../objects/chunks/file-parts.ts'
 import { CONFIG_FILE, CONFIG_FILES } from '../../protocol/backup-files.ts'
 import { type Target, UNKNOWN_SIZE } from '../target.ts'
@@ -56,8 +57,9 @@ export class FolderTarget implements Target {
         if (owner?.uid && process.geteuid?.() === 0)
           for (let one = temporary; one.length >= (made ?? temporary).length; one = dirname(one))
             await lchown(one, owner.uid, owner.gid).catch(() => {})
-        await writeTo(file, temporary, [{ at: 0, pieces: parts }])
-        await fsync(file).catch(unlessUnsupported)
+        await writeTo(file, temporary, [{ at: 0, pieces: parts }], () =>
+          fsync(file).catch(unlessUnsupported),
+        )
         await rename(temporary, target).catch(async (error) => {
           if (error.code !== 'EISDIR') throw error
           // A repaired file system may have a folder in the place of a file.

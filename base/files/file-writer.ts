@@ -6,7 +6,10 @@ type Written = (failure: NodeJS.ErrnoException | null, count: number) => void
 export interface FileWriter {
   /** Like `fs.writev`, it may write only a part. A sync of the descriptor covers that part. */
   write(pieces: readonly Uint8Array[], position: number, done: Written): void
-  /** Call it after the last write. The descriptor stays open. */
+  /**
+   * Call it after the last write and its sync: on Deno it closes a file on the main thread, and a
+   * network file system flushes then. The descriptor stays open.
+   */
   release(): void
 }
 
@@ -17,7 +20,10 @@ interface DenoFile {
 }
 
 const { Deno } = globalThis as {
-  Deno?: { openSync(path: string, options: { write: true }): DenoFile }
+  Deno?: {
+    open(path: string, options: { write: true }): Promise<DenoFile>
+    openSync(path: string, options: { write: true }): DenoFile
+  }
 }
 
 /**
@@ -32,12 +38,22 @@ export const DURABLE_WRITES: number =
  * Call it right after `path` was opened as `fd`. Deno performs every write of node:fs on the main
  * thread, so there the file is opened once more, for Deno's own API.
  */
-export function writerOf(fd: number, path: string): FileWriter {
+export async function openWriter(fd: number, path: string): Promise<FileWriter> {
+  // With no descriptor left, a write on the main thread is better than a failed one.
+  const file = Deno && (await Deno.open(path, { write: true }).catch(() => null))
+  return file ? denoWriter(file) : nodeWriter(fd)
+}
+
+/** Like `openWriter`, for a caller that has opened the file on the main thread anyway. */
+export function openWriterSync(fd: number, path: string): FileWriter {
   try {
-    if (Deno !== undefined) return denoWriter(Deno.openSync(path, { write: true }))
+    return Deno ? denoWriter(Deno.openSync(path, { write: true })) : nodeWriter(fd)
   } catch {
-    // With no descriptor left, a write on the main thread is better than a failed one.
+    return nodeWriter(fd)
   }
+}
+
+function nodeWriter(fd: number): FileWriter {
   return {
     write(pieces, position, done) {
       const [first] = pieces

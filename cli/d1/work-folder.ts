@@ -1,6 +1,8 @@
 /** The folder on this machine in which a command keeps its copy of a database. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import { inTemporaryFolder } from '../../base/files/temporary-folder.ts'
 import { CommandError } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
@@ -12,7 +14,7 @@ export async function withWorkFolder<T>(work: (folder: string) => Promise<T>): P
     return await work(folder)
   } catch (error) {
     const { message } = error as Error
-    if (!/^(ENOSPC|EDQUOT|SQLite: .*disk (is full|I\/O))/.test(message)) throw error
+    if (!isDiskFull(error as Error) && !/^SQLite: .*disk (is full|I\/O)/.test(message)) throw error
     throw new CommandError(
       'io',
       `${dirname(folder)} must have room for three copies of the database, but a write failed: ${message}`,

@@ -62,6 +62,7 @@ export class Sender {
     return this.#acked === this.seq && this.queuedBytes === 0 && this.#end !== 'queued'
   }
 
+  /** The data is not copied, so the writer must not reuse it. The encrypting stream never does. */
   write(data: Uint8Array): void {
     if (data.length > 0) this.#queue.push(data)
     this.queuedBytes += data.length

@@ -16,14 +16,6 @@ const RESERVE_SHARE = 0.05
 const RESERVE_BYTES_MAX = 1024 ** 3
 const TEMPORARY = 'part-'
 
-/**
- * Whether a write has failed for lack of room. It looks at the message, because an error from
- * another member has no code.
- */
-export function isDiskFull({ message }: Error): boolean {
-  return /\b(ENOSPC|EDQUOT|No space left)\b/.test(message)
-}
-
 /** A folder of chunk files. Paths are relative to it, and subfolders are made as needed. */
 export class ChunkFiles {
   readonly #root: string

@@ -3,6 +3,7 @@
  * machine of its own.
  */
 
+export { isDiskFull } from '../../base/files/disk-full.ts'
 export { inChunks } from '../../base/in-chunks.ts'
 export { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
-export { ChunkFiles, isDiskFull } from './chunk-files.ts'
+export { ChunkFiles } from './chunk-files.ts'

@@ -3,7 +3,7 @@
  * no write goes to a deleted file.
  */
 import fs from 'node:fs'
-import { DURABLE_WRITES, type FileWriter, writerOf } from '../../base/files/file-writer.ts'
+import { DURABLE_WRITES, type FileWriter, openWriter } from '../../base/files/file-writer.ts'
 import type { ByteRange, FileEdit, Pieces } from '../host.ts'
 
 const { O_CREAT, O_EXCL, O_RDONLY, O_TRUNC, O_WRONLY } = fs.constants
@@ -27,17 +27,17 @@ export function editFile(path: string, { length, writes }: FileEdit): Promise<vo
   const syncsItself = DURABLE_WRITES !== 0 && writes.length === 1 && length === undefined
   return withFile(path, O_WRONLY | (syncsItself ? DURABLE_WRITES : 0), async (file) => {
     if (length !== undefined) await call((done) => fs.ftruncate(file, length, done))
-    await writeTo(file, path, writes)
-    if (!syncsItself) await call((done) => fs.fdatasync(file, done))
+    await writeTo(file, path, writes, async () => {
+      if (!syncsItself) await call((done) => fs.fdatasync(file, done))
+    })
   })
 }
 
 /** Resolves when the new file is synced, but not its name. */
 export function createFile(path: string, pieces: Pieces): Promise<void> {
-  return withFile(path, O_WRONLY | O_CREAT | O_EXCL, async (file) => {
-    await writeTo(file, path, [{ at: 0, pieces }])
-    await call((done) => fs.fsync(file, done))
-  })
+  return withFile(path, O_WRONLY | O_CREAT | O_EXCL, (file) =>
+    writeTo(file, path, [{ at: 0, pieces }], () => call((done) => fs.fsync(file, done))),
+  )
 }
 
 /** Creates or overwrites the file, and does not sync it. */
@@ -51,15 +51,17 @@ export function sizeOf(pieces: Pieces): number {
   return pieces.reduce((sum, { length }) => sum + length, 0)
 }
 
-/** `path` must still name the open `file`. */
+/** Writes, and then runs `sync`. `path` must still name the open `file`. */
 export async function writeTo(
   file: number,
   path: string,
   writes: FileEdit['writes'],
+  sync?: () => Promise<unknown>,
 ): Promise<void> {
-  const writer = writerOf(file, path)
+  const writer = await openWriter(file, path)
   try {
     for (const { at, pieces } of writes) await writeAll(writer, pieces, at)
+    await sync?.()
   } finally {
     writer.release()
   }

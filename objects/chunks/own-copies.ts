@@ -3,6 +3,7 @@
  * against the chunk's CRC.
  */
 import { crc32 } from 'node:zlib'
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
@@ -10,7 +11,6 @@ import { isChunkName } from '../../protocol/object-names.ts'
 import type { Host, LogRoom, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
 import { Packs } from '../packs/packs.ts'
-import { isDiskFull } from './chunk-files.ts'
 import { sizeOf } from './file-parts.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
 

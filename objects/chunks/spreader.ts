@@ -8,12 +8,13 @@
  * only when every member that could help has been tried, and no write is in flight. Repair makes
  * the copies that are still missing.
  */
+
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'
-import { isDiskFull } from './chunk-files.ts'
 import type { Copies } from './copies.ts'
 import type { ChunkFile } from './own-copies.ts'
 import { type Layout, reachableIds, takesChunks } from './placement.ts'

@@ -9,10 +9,11 @@
  *   4 to 31     a read and two writes
  *   32 or more  a read and twelve writes, because name lookups may take half of the threads
  */
+
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import { mark } from '../../base/pure/marks.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import type { ByteRange, DiskSpace, FileEdit, Host, Pieces, RoomClaim } from '../host.ts'
-import { isDiskFull } from './chunk-files.ts'
 import { sizeOf } from './file-parts.ts'
 
 /**

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isDiskFull } from '../chunks/chunk-files.ts'
+import { isDiskFull } from '../../base/files/disk-full.ts'
 import { fillFile } from '../chunks/file-parts.ts'
 
 /** A new pack with the largest record takes about half of this. */

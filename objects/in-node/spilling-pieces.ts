@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { writerOf } from '../../base/files/file-writer.ts'
+import { openWriter } from '../../base/files/file-writer.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import { writeAll } from '../chunks/file-parts.ts'
@@ -86,7 +86,7 @@ interface NamelessFile extends Pick<FileHandle, 'read' | 'datasync' | 'close'> {
 export async function openNameless(directory: string): Promise<NamelessFile> {
   const path = join(directory, `state-${randomUUID()}.tmp`)
   const file = await open(path, 'wx+', 0o600)
-  const writer = writerOf(file.fd, path)
+  const writer = await openWriter(file.fd, path)
   let size = 0
   let appended = Promise.resolve()
   let closed: Promise<void> | undefined

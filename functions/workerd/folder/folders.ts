@@ -1,6 +1,8 @@
 /** Gives each workerd process of a host its folder, and ends the process if that folder fails. */
+
 import { accessSync, constants, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { isDiskFull } from '../../../base/files/disk-full.ts'
 import { inheritOwner } from '../../../base/files/owner.ts'
 import { spareFolders } from '../../../base/files/spare-folders.ts'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
@@ -71,7 +73,7 @@ export class Folders {
     try {
       if (mkdirSync(parent, { recursive: true, mode: 0o700 }) !== undefined) inheritOwner(parent)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOSPC') return false
+      if (isDiskFull(error as Error)) return false
       throw error
     }
     this.#cleaned ??= removeLeftovers(parent)

@@ -258,7 +258,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'objects/s3/operations/get.ts#isModified': 'compares dates, and ETags, which have a row',
   'objects/s3/checksums.ts#parseAlgorithm': 'looks a name up',
   'node/state/catalog/records.ts#decodeCounter': 'two numbers that the state machine has written',
-  'objects/chunks/chunk-files.ts#isDiskFull': 'compares the message of an error with a pattern',
+  'base/files/disk-full.ts#isDiskFull': 'compares the message of an error with a pattern',
   'objects/chunks/file-parts.ts#readPart': 'returns bytes as they are',
   'objects/packs/format.ts#isOfLaterFormat': 'compares four bytes with a pattern',
   'objects/packs/format.ts#isWhole': 'compares a checksum',

@@ -39,7 +39,7 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
     const cluster = await DiskCluster.of([{ data, runtime, args: ['--snapshot-entries', '20'] }])
     const { pid } = cluster.n(1)
     await cluster.putMany(1)
-    const calls = 'write,writev,pwrite64,pwritev,pwritev2,fsync,fdatasync,ftruncate'
+    const calls = 'write,writev,pwrite64,pwritev,pwritev2,fsync,fdatasync,ftruncate,openat'
     const strace = await trace(pid, calls, ['-o', output])
     await cluster.put('packed', 20_000)
     await cluster.put('large', 300_000)
@@ -51,13 +51,21 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
     await strace.stop()
     const lines = readFileSync(output, 'utf8').split('\n')
     for (const folder of ['wal', 'snapshots', 'objects.d']) {
-      const own = lines.filter((line) => line.includes(`<${data}/${folder}/`))
+      const own = lines.filter(
+        (line) => line.includes(`<${data}/${folder}/`) && !line.includes('openat'),
+      )
       assert.match(own.join('\n'), /write/, `nothing was written to ${folder}`)
       assert.equal(
         own.filter((line) => line.startsWith(`${pid} `)),
         [],
       )
     }
+    const opened = lines.filter((line) => /openat\(.*\/objects\.d\/.*O_WRONLY/.test(line))
+    assert.ok(opened.length > 0)
+    assert.equal(
+      opened.filter((line) => line.startsWith(`${pid} `)),
+      [],
+    )
     await cluster.readAll()
   })
 

@@ -7,6 +7,7 @@ import type { UndoResult } from '../undo.ts'
 import { FLAG, list, object, optional, TEXT, unchecked, WHOLE } from './fields.ts'
 import { ADMIN_READ, ADMIN_WRITE, DRY_RUN, type Rows } from './row.ts'
 
+/** server/errands.ts runs them. */
 export const ERRAND_OPERATIONS = {
   'undo.files': {
     ...ADMIN_WRITE,

@@ -3,10 +3,11 @@
  * that can outlast the machines (rule 67). Each member looks on its own machine, and notes what it
  * finds for all.
  */
+
 import { readFile, stat } from 'node:fs/promises'
-import { isAbsolute, join } from 'node:path'
+import { join } from 'node:path'
 import { decodeJsonObject } from '../base/json.ts'
-import { CONFIG_FILES } from '../protocol/backup-files.ts'
+import { CONFIG_FILES, isFolderLocation } from '../protocol/backup-files.ts'
 import { isSameTarget, type Place, type UsedTarget } from './schedule.ts'
 
 interface Looking {
@@ -27,7 +28,8 @@ export async function withOwnPlaces(
   const { dev } = await stat(directory)
   const places = [] as Place[]
   for (const target of targets) {
-    if (!isAbsolute(target.location) || places.some((one) => isSameTarget(one, target))) continue
+    if (!isFolderLocation(target.location) || places.some((one) => isSameTarget(one, target)))
+      continue
     const before = known.find((one) => isSameTarget(one, target))
     const device = await deviceOf(target)
     const isBesideData = device === dev

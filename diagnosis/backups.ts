@@ -1,6 +1,8 @@
 /** What `status` says about restore points and backups. */
+
 import { advice, onCluster, onMachine, type Text } from '../base/pure/advice.ts'
 import { receivedText } from '../protocol/advice.ts'
+import { isFolderLocation } from '../protocol/backup-files.ts'
 import type {
   BackupStatus,
   FolderRisks,
@@ -77,7 +79,9 @@ const AGAIN = 'backup schedule'
 function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
   const { target, ageMs, failure, pruneFailure, readFailure, damagedFiles } = backup
   const runner = memberOf(status, backup.memberId ?? null)
-  const where = target?.startsWith('/') ? ` on ${runner?.name ?? 'a member with that folder'}` : ''
+  const where = isFolderLocation(target ?? '')
+    ? ` on ${runner?.name ?? 'a member with that folder'}`
+    : ''
   // A folder exists on one machine only, and a command that reads it must run there.
   const there = (words: string): Text =>
     where === '' ? onCluster(words) : onMachine(runner?.name ?? 'a member', words)

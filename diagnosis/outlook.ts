@@ -1,5 +1,7 @@
 /** What the loss of a machine would cost at the cluster's size, and the next step against that. */
+
 import { onCluster, onMember } from '../base/pure/advice.ts'
+import { isFolderLocation } from '../protocol/backup-files.ts'
 import type { BackupStatus, FolderRisks, MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { ADD_VOTER } from './alarms.ts'
 import { scheduleStep } from './backup-places.ts'
@@ -117,7 +119,7 @@ function totalLoss(status: NodeStatus): string {
   const isDoubtful =
     newest.target === (backup?.target ?? '') && (backup?.damagedFiles || backup?.readFailure)
   const doubt = isDoubtful ? ', but it may not be whole' : ''
-  const condition = newest.target.startsWith('/') ? ', provided that its folder survives' : ''
+  const condition = isFolderLocation(newest.target) ? ', provided that its folder survives' : ''
   return `the backup of ${durationText(newest.ageMs)} ago is left${condition}${doubt}`
 }
 

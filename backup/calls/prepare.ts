@@ -1,11 +1,11 @@
 /** Prepares a target for this cluster's backups. */
 
 import { existsSync, realpathSync } from 'node:fs'
-import { basename, dirname, isAbsolute, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 import { currentStatus } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
-import { CONFIG_FILE } from '../../protocol/backup-files.ts'
+import { CONFIG_FILE, isFolderLocation } from '../../protocol/backup-files.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { refuseOwnBucket, sameBuckets } from '../own-bucket.ts'
 import { Repository, type RepositoryAccess, requireUnused } from '../repository.ts'
@@ -104,7 +104,7 @@ export async function findTarget(
 
 /** Resolves the symbolic links in the part of a folder's path that exists. */
 function real(location: string): string {
-  if (!isAbsolute(location)) return location
+  if (!isFolderLocation(location)) return location
   return existsSync(location)
     ? realpathSync(location)
     : join(real(dirname(location)), basename(location))

@@ -1,9 +1,9 @@
 /** One tick of the schedule of backups. A node loads this only if there is a schedule. */
 
-import { isAbsolute } from 'node:path'
 import { Cron } from 'croner'
 import type { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
+import { isFolderLocation } from '../../protocol/backup-files.ts'
 import { exclusively, type Turn } from '../exclusive.ts'
 import { planPrune, prune } from '../prune.ts'
 import { readBack } from '../read-back.ts'
@@ -37,7 +37,7 @@ export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): n
 export async function adoptTarget(schedule: Schedule): Promise<string> {
   nextTickMs(schedule, schedule.sinceMs)
   tiersOf(schedule.keep)
-  if (kindOf(schedule.location).name === 'folder' && !isAbsolute(schedule.location))
+  if (kindOf(schedule.location).name === 'folder' && !isFolderLocation(schedule.location))
     throw new Error(`the folder must be an absolute path, but is ${schedule.location}`)
   return (await opened(schedule, AbortSignal.timeout(ADOPTING_MS_MAX))).id
 }

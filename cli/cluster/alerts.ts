@@ -6,7 +6,8 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { noteValue } from '../../protocol/notes.ts'
-import { isWebhook, sendAlert, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
+import { isWebhook, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
+import { sendAlert } from '../../server/alerts/send-alert.ts'
 import {
   CommandError,
   EXIT,

@@ -99,7 +99,7 @@ export const REJOIN: CommandSpec = {
   usage: 'rejoin [name]',
   help: "stop this machine's node and archive its data; its next start enters as a new member",
   flags: { ...DATA, ...DESTRUCTIVE, ...TOPIC, ...COMMON },
-  load: async () => (await import('./own-node.ts')).rejoin,
+  load: async () => (await import('./rejoin.ts')).rejoin,
 }
 
 export const ENDING_COMMANDS: readonly CommandSpec[] = [
@@ -116,13 +116,13 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
       ...TOPIC,
       ...COMMON,
     },
-    load: async () => (await import('./own-node.ts')).leave,
+    load: async () => (await import('./leave.ts')).leave,
   },
   {
     usage: 'stop [name]',
     help: "stop this machine's node; it stays a member",
     flags: { ...DATA, all: 'stop every node of this user, or of the topic', ...TOPIC, ...COMMON },
-    load: async () => (await import('./own-node.ts')).stop,
+    load: async () => (await import('./stop.ts')).stop,
   },
   {
     usage: 'ready',

@@ -8,7 +8,7 @@ import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
 import { specOf } from '../../diagnosis/kinds.ts'
 import { isMissed } from '../../diagnosis/often-away.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import type { Alert } from '../../protocol/webhook.ts'
+import type { Alert } from './send-alert.ts'
 
 const ENTRIES_MAX = 10_000
 const isEntry = objectOf({

@@ -10,8 +10,9 @@ import type { Log } from '../../options/log.ts'
 import { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { isWebhook, sendAlert, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
+import { isWebhook, WEBHOOK_NOTE, type Webhook } from '../../protocol/webhook.ts'
 import { isSender, Ledger } from './ledger.ts'
+import { sendAlert } from './send-alert.ts'
 
 interface NodeAlertsParts {
   readonly runtime: Runtime

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
-import { type Alert, sendAlert } from '../../../protocol/webhook.ts'
+import { type Alert, sendAlert } from '../../../server/alerts/send-alert.ts'
 import { freePort } from '../../support/free-port.ts'
 import {
   cleanUp,

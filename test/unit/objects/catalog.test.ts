@@ -224,7 +224,7 @@ test('random changes have the outcomes, rows, counters and listings of the model
   const seen = new Set<string>()
   listenToMarks((name) => seen.add(name))
   for (let seed = 1; seed <= SEEDS; seed++) runSeed(seed, seen)
-  const marks = marksInCode(fileURLToPath(new URL('../../../objects/catalog', import.meta.url)))
+  const marks = marksInCode(fileURLToPath(new URL('../../../node/state/catalog', import.meta.url)))
   const wanted = [
     ...marks.filter((name) => name !== GARBAGE_LEFT && name !== UPLOAD_ENDED),
     ...CHANGE_TYPES.filter((type) => !POINT_CHANGES.some((one) => one === type)).map(

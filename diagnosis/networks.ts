@@ -1,3 +1,5 @@
+/** Guesses which members share a local network, so that `status` can suggest a zone for each. */
+
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 
 /**

@@ -1,3 +1,5 @@
+/** Says in a sentence whether the quorum and the data would survive the loss of a zone. */
+
 import type { MemberStatus, NodeStatus, ZoneStatus } from '../protocol/status.ts'
 import { listed, namesOf, sizeText } from './finding.ts'
 import { counted, objectsOf } from './objects.ts'

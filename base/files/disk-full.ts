@@ -10,6 +10,6 @@ const NO_SPACE = /\b(ENOSPC|EDQUOT|No space left|(Unknown system error -|os erro
  * Whether a write has failed for lack of space. It also looks at the message, because an error from
  * another member has no code.
  */
-export function isDiskFull({ code, message }: Error & { code?: unknown }): boolean {
-  return NO_SPACE.test(`${code} ${message}`)
+export function isDiskFull(error: Error): boolean {
+  return NO_SPACE.test(`${(error as { code?: unknown }).code} ${error.message}`)
 }

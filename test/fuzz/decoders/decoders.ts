@@ -77,7 +77,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'protocol/admin/table.ts#isOperationName': 'looks a name up in a table',
   'protocol/host-ports.ts#isHostReport': 'a shape of base/pure/shapes.ts',
   'protocol/webhook.ts#isWebhook': 'a shape of base/pure/shapes.ts',
-  'protocol/webhook.ts': 'URL.canParse does not throw',
+  'protocol/backup-files.ts#isFolderLocation': 'compares a prefix',
   'server/alerts/send-alert.ts': 'a URL that isWebhook has checked',
   'protocol/notes.ts': 'JSON and a shape; any error gives null',
   'backup/targets/kinds.ts': "an operator's URL: unit/backup/inputs.test.ts",

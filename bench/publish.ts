@@ -1,7 +1,4 @@
-/**
- * Writes runs into the pages: all tables into docs/reference/benchmarks.md, and the headline
- * figures into README.md.
- */
+/** Writes the tables of runs into docs/reference/benchmarks.md. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describeCase, isHttp, readCase } from './cases.ts'
@@ -11,8 +8,6 @@ import { byCase, describeSetup, type Run } from './report.ts'
 
 const PAGE = 'docs/reference/benchmarks.md'
 const MARKED = /(?<=<!-- bench -->\n)[\s\S]*(?=<!-- \/bench -->)/
-/** Beside the peaks, the three cases in which etcd does best. */
-const HEADLINES = ['put:1000/100', 'get:256/32', 'put:1/1', 'watch:1000/100', 'put:16/2@65536#2000']
 
 /** What is wrong with a comparison with this etcd, or null. */
 export function warningAbout(etcdVersion: string | undefined): string | null {
@@ -137,32 +132,14 @@ function wholeTables(main: Series, others: readonly Series[]): string {
   ].join('\n\n')
 }
 
-function headlines(main: Series): string {
-  const rowsOf = (contender: ContenderName, cases: readonly string[], suffix = ''): string[][] =>
-    cases.map((name) => [
-      describeCase(name) + suffix,
-      ...[main.figures(name, contender), main.figures(name, 'etcd')].map(perSecond),
-    ])
-  const own = main.casesOf('raft-p2p').filter((name) => HEADLINES.includes(name))
-  const rows = [...rowsOf('raft-p2p', own), ...rowsOf('grpc', main.casesOf('grpc'), ', etcd API')]
-  const { etcd } = main.first.versions
-  const setup = describeSetup({ ...main.first, versions: {} })
-  return [
-    table(['operations', 'raft-p2p', `etcd ${etcd}`], rows),
-    'Each side uses its own client, except in the rows of the etcd API, where both get the same gRPC client. ' +
-      `Measured with ${setup}. [All cases and the method](${PAGE}).`,
-  ].join('\n\n')
-}
-
 /** What runs must share to be published together. */
 function kindOf({ machine, versions, nodes }: Run): string {
   return `${nodes} nodes on ${machine.processors} cores of ${machine.processor}, etcd ${versions.etcd}`
 }
 
 /**
- * Replaces what stands between the markers of both pages under `root`. Throws, and changes neither,
- * if it cannot do both. The figures are those of the first run's version of Node, and each other
- * version adds a column of ratios.
+ * Replaces what stands between the markers of the page under `root`. The figures are those of the
+ * first run's version of Node, and each other version adds a column of ratios.
  */
 export function publish(runs: readonly Run[], root: string): void {
   const refusal = runs.map(({ versions }) => whyNotPublished(versions)).find((why) => why !== null)
@@ -175,12 +152,11 @@ export function publish(runs: readonly Run[], root: string): void {
   if (main === undefined) throw new Error('there is no run to publish')
   const notes = new Set(runs.flatMap((run) => run.notes))
   const tables = [wholeTables(main, others), ...notes].join('\n\n')
-  const parts = { [PAGE]: tables, 'README.md': headlines(main) }
-  const pages = Object.entries(parts).map(([page, part]) => {
-    const path = join(root, page)
-    const text = readFileSync(path, 'utf8')
-    if (!MARKED.test(text)) throw new Error(`${page} lacks <!-- bench --> and <!-- /bench -->`)
-    return { path, text: text.replace(MARKED, () => `${part}\n`) }
-  })
-  for (const { path, text } of pages) writeFileSync(path, text)
+  const path = join(root, PAGE)
+  const text = readFileSync(path, 'utf8')
+  if (!MARKED.test(text)) throw new Error(`${PAGE} lacks <!-- bench --> and <!-- /bench -->`)
+  writeFileSync(
+    path,
+    text.replace(MARKED, () => `${tables}\n`),
+  )
 }

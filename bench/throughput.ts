@@ -39,8 +39,8 @@ const HELP = `npm run bench -- [flags]: puts and gets a second, and what each co
   --out DIR             writes throughput.json there
   --publish DIR,...     measures nothing: writes the medians of the runs that --out saved there into the pages
 
-A run with no flag but --etcd writes its tables into docs/reference/benchmarks.md and its headline figures into
-README.md, if etcd is 3.5 or newer and wrk is installed.
+A run with no flag but --etcd writes its tables into docs/reference/benchmarks.md,
+if etcd is 3.5 or newer and wrk is installed.
 
 "server us" and "client us" are microseconds of processor time an operation, of all nodes together and of the load
 generator. They change less than the rate when other programs disturb.`

@@ -117,5 +117,16 @@ links('docs/README.md lists every page of docs/', () => {
   )
 })
 
+links("each figure of the README's table stands on the page of benchmarks", () => {
+  const table = /^\| case \| raft-p2p .*?\n\n/ms.exec(read('README.md'))?.[0] ?? ''
+  const figures = table.match(/(?<=[|:] )[\d,.]+(?=(\/s| [\w/]+) \|)/g) ?? []
+  assert.ok(figures.length >= 16, `${figures.length} figures`)
+  const published = new Set(read('docs/reference/benchmarks.md').match(/\d+([,.]\d+)*/g))
+  assert.equal(
+    figures.filter((figure) => !published.has(figure)),
+    [],
+  )
+})
+
 architecture.run()
 links.run()

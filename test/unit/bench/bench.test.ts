@@ -131,9 +131,9 @@ arithmetic('a profile counts the time of each function by itself, and no idle ti
 
 const publishing = suite('publishing')
 const root = mkdtempSync(join(tmpdir(), 'rp2p-bench-'))
-const PAGES = ['docs/reference/benchmarks.md', 'README.md'].map((page) => join(root, page))
+const PAGE = join(root, 'docs/reference/benchmarks.md')
 const OLD_PAGE = 'before\n<!-- bench -->\nstale\n<!-- /bench -->\nafter\n'
-const pages = () => PAGES.map((path) => readFileSync(path, 'utf8'))
+const published = () => readFileSync(PAGE, 'utf8')
 const hardware = { processor: 'Z80', processors: 2, memoryGb: 8, flushMs: 0.5 }
 const run: Run = {
   machine: { ...hardware, kernel: 'Linux 6.1', node: 'v24.1.0' },
@@ -147,24 +147,20 @@ const run: Run = {
 
 publishing.before.each(() => {
   mkdirSync(join(root, 'docs/reference'), { recursive: true })
-  for (const path of PAGES) writeFileSync(path, OLD_PAGE)
+  writeFileSync(PAGE, OLD_PAGE)
 })
 publishing.after(() => rmSync(root, { recursive: true }))
 
-publishing('the page gets all cases and the README the headlines, each with the setup', () => {
+publishing('the page gets all cases, with the setup', () => {
   publish([run], root)
-  const [page = '', readme = ''] = pages()
-  for (const text of [page, readme]) {
-    assert.match(text, /^before\n<!-- bench -->\n.*\n<!-- \/bench -->\nafter\n$/s)
-    assert.not.match(text, /^stale$/m)
-    assert.match(text, '(2 cores of Z80, 8 GB, fdatasync 0.5 ms), Linux 6.1, Node 24.1.0')
-    assert.match(text, 'etcd 3.5.16')
-  }
+  const page = published()
+  assert.match(page, /^before\n<!-- bench -->\n.*\n<!-- \/bench -->\nafter\n$/s)
+  assert.not.match(page, /^stale$/m)
+  assert.match(page, '(2 cores of Z80, 8 GB, fdatasync 0.5 ms), Linux 6.1, Node 24.1.0')
+  assert.match(page, 'etcd 3.5.16')
   assert.match(page, '| put, 1,000 clients | 50,000/s | 10,000/s | 5.01 | 0.50 | 1 / 2 | 1.3 / 2 |')
   assert.match(page, '| stale get, 1 client | 7/s |  |  |  | 1 / 2 |  |')
   assert.match(page, 'A leader resigned.')
-  assert.match(readme, '| put, 1,000 clients | 50,000/s | 10,000/s |\n')
-  assert.not.match(readme, 'stale get')
 })
 
 publishing('several runs give medians of their own ratios, and another Node a column', () => {
@@ -177,7 +173,7 @@ publishing('several runs give medians of their own ratios, and another Node a co
     ],
   })
   publish([runOf(10, 100), runOf(1, 4, 'v20.0.0'), runOf(20, 25), runOf(30, 50)], root)
-  const [page = ''] = pages()
+  const page = published()
   assert.match(page, 'medians of 3 runs')
   assert.match(page, '| ratio | ratio on Node 20.0.0 |')
   assert.match(page, '| HTTP get, 64 clients | 20/s | 50/s | 0.60 (0.10 to 0.80) | 0.25 | 1 / 2 |')
@@ -191,13 +187,13 @@ publishing('nothing is published without etcd 3.5 or newer', () => {
   for (const versions of [{ etcd: '3.4.23' }, { etcd: '2.9.0' }, { etcd: '?' }, {}]) {
     assert.throws(() => publish([run, { ...run, versions }], root), /etcd 3\.5 or newer/)
   }
-  assert.equal(pages(), [OLD_PAGE, OLD_PAGE])
+  assert.is(published(), OLD_PAGE)
 })
 
-publishing('a page without markers is an error, and the other stays as it is', () => {
-  writeFileSync(join(root, 'README.md'), 'no markers')
-  assert.throws(() => publish([run], root), /README\.md lacks/)
-  assert.equal(pages(), [OLD_PAGE, 'no markers'])
+publishing('a page without markers is an error, and stays as it is', () => {
+  writeFileSync(PAGE, 'no markers')
+  assert.throws(() => publish([run], root), /benchmarks\.md lacks/)
+  assert.is(published(), 'no markers')
 })
 
 const etcd = suite('the client for etcd')

@@ -1,7 +1,7 @@
 /**
  * The table of the kinds of target. Other files ask a row what they need to know, and pass an
  * address on whole. Every node and every command loads this file, so a row imports its `Target`
- * only in `open`. CONTRIBUTING.md says how to add a kind.
+ * only in `open`. docs/internals/recipes.md says how to add a kind.
  */
 import { resolve } from 'node:path'
 import { UsageError } from '../../base/command-error.ts'

@@ -1,6 +1,6 @@
 /**
  * The table of all admin operations. The typed call, the node's checks, the HTTP route and its
- * OpenAPI entry come from a row. CONTRIBUTING.md says how to add one.
+ * OpenAPI entry come from a row. docs/internals/recipes.md says how to add one.
  */
 
 import { BUCKET_OPERATIONS, LAYOUT_OPERATIONS } from './buckets.ts'

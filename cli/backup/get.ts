@@ -11,6 +11,7 @@ import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import { decodeObject, type StoredObject } from '../../node/state/catalog/catalog.ts'
 import { chunksOfExtent, KEYS } from '../../node/state/catalog/records.ts'
+import { placeOf } from '../../objects/folders/place.ts'
 import { metadataOf } from '../../objects/native/metadata.ts'
 import {
   CommandError,
@@ -22,7 +23,6 @@ import {
   warn,
 } from '../command.ts'
 import { dateDownload } from '../objects/file-metadata.ts'
-import { placeOf } from '../objects/folders/place.ts'
 import { etagOfFile } from '../objects/folders/same-content.ts'
 import { isFolder, type ObjectPath, pathOf, pathText } from '../objects/paths.ts'
 import { isStdout, reportOutput, withOutput } from '../output/output-file.ts'

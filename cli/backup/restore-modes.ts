@@ -1,6 +1,7 @@
 /** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
 
 import { nullIfDamaged } from '../../backup/damage.ts'
+import { withNotes } from '../../backup/new-cluster/inheritance.ts'
 import type { Repository, StoredBackup } from '../../backup/repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings } from '../../backup/schedule.ts'
 import { settingsOn } from '../../backup/settings.ts'
@@ -17,7 +18,6 @@ import { FORMER_LAYOUT_NOTE, noteValue } from '../../protocol/notes.ts'
 import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
 import { type Invocation, markDone, switchFlag } from '../command.ts'
 import type { Destination } from '../data/destination.ts'
-import { withNotes } from '../data/inheritance.ts'
 import { keyFileOf } from './given.ts'
 
 export const OLD_DISKS =

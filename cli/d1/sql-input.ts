@@ -1,10 +1,10 @@
 /** The SQL of `d1 execute`: a text, or a large export, which stays on the disk. */
 import { createReadStream, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { unreadable } from '../../base/files/file-errors.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextStream } from '../../base/text/read.ts'
 import { EXPORT_START } from '../../functions/workerd/inside/sql-dump.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
-import { unreadable } from '../data/input-stream.ts'
 import { withWorkFolder } from './work-folder.ts'
 
 export interface LargeExport {

@@ -1,5 +1,6 @@
 /** Input that can be read only once: stdin for `-`, a named pipe, or the shell's `<(command)`. */
 import { createReadStream, statSync } from 'node:fs'
+import { unreadable } from '../../base/files/file-errors.ts'
 import { CommandError, type Io, UsageError } from '../command.ts'
 
 export interface InputStream {
@@ -49,8 +50,4 @@ async function* chunksOf(
   } catch (error) {
     throw unreadable(name, error)
   }
-}
-
-export function unreadable(name: string, error: unknown): CommandError {
-  return new CommandError('io', `cannot read ${name}: ${(error as Error).message}`)
 }

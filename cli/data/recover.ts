@@ -5,6 +5,13 @@
  * deleted.
  */
 
+import {
+  fallbackLines,
+  hasObjects,
+  heldCollection,
+} from '../../backup/new-cluster/held-collection.ts'
+import { randomId, withFormerLayout } from '../../backup/new-cluster/inheritance.ts'
+import { type Salvaged, salvage } from '../../backup/new-cluster/salvage.ts'
 import { advice, locally, messageIn, onMachine, type Text } from '../../base/pure/advice.ts'
 import {
   LOG_FOLDER,
@@ -38,12 +45,9 @@ import {
 import { machineFor } from '../node/own-machine.ts'
 import { confirm, reportsDryRun } from '../output/confirm.ts'
 import { serviceCommand } from '../service/systemd.ts'
-import { fallbackLines, hasObjects, heldCollection } from './held-collection.ts'
-import { randomId, withFormerLayout } from './inheritance.ts'
 import { AFTER_ROTATION, inStoppedNode } from './local-data.ts'
 import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
-import { type Salvaged, salvage } from './salvage.ts'
 
 /** How many digits of the old clusterId the user types to confirm. */
 const DIGITS = 8
@@ -87,7 +91,9 @@ export const recover: Run = (invocation) =>
         '--salvage cannot read data of the preview, the version before 0.1.0: leave it out to import the data',
       )
     checkMemory(invocation, 'its snapshot and log', storedSize(path).bytes)
-    const { identity, old, loss } = await (isSalvage ? salvage : readWhole)(invocation, path)
+    const { identity, old, loss } = isSalvage
+      ? await salvage(path, (record) => machineFor(invocation, record, 'same-version'))
+      : await readWhole(invocation, path)
     const clusterId = identity.clusterId ?? old.record.clusterId
     const isFormer = identity.removed && identity.successor === undefined
     const what = [

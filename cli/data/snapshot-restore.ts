@@ -5,6 +5,13 @@
  */
 
 import { hostname } from 'node:os'
+import { hasObjects, heldCollection } from '../../backup/new-cluster/held-collection.ts'
+import {
+  randomId,
+  withFormerLayout,
+  withInvitation,
+  withNotes,
+} from '../../backup/new-cluster/inheritance.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import { withNodeSettings } from '../../client/locate/named-cluster.ts'
 import { archive, holdsNode, takeDirectory } from '../../directory/directory.ts'
@@ -45,8 +52,6 @@ import {
   settle,
   startLines,
 } from './destination.ts'
-import { hasObjects, heldCollection } from './held-collection.ts'
-import { randomId, withFormerLayout, withInvitation, withNotes } from './inheritance.ts'
 import { type InputStream, inputStream } from './input-stream.ts'
 import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'

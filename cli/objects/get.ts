@@ -1,6 +1,7 @@
 /** `files get`: fetches an object or a folder. A file gets its name only when it is whole. */
 
 import { lstatSync, type Stats, statSync } from 'node:fs'
+import { unwritable } from '../../base/files/file-errors.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
@@ -18,7 +19,6 @@ import { suggestingStale } from '../connect/stale-hint.ts'
 import { reportsDryRun } from '../output/confirm.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
-import { unwritable } from '../output/unwritable.ts'
 import { dateDownload } from './file-metadata.ts'
 import { folderCopyOf } from './folders/copy-all.ts'
 import { exclusionOf, refuseFolderFlags } from './folders/exclusions.ts'

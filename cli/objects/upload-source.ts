@@ -2,12 +2,13 @@
 
 import { fstatSync, type Stats } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
+import { unreadable } from '../../base/files/file-errors.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { metadataOf } from '../../client/files/local-metadata.ts'
 import { sourceOf, type UploadSource } from '../../client/files/sources.ts'
 import { FILE_PIECE_BYTES, type FileMetadata } from '../../protocol/objects.ts'
 import { CommandError, type Io } from '../command.ts'
-import { inputStream, unreadable } from '../data/input-stream.ts'
+import { inputStream } from '../data/input-stream.ts'
 
 const READ_BYTES_MIN = 4000
 

@@ -4,10 +4,10 @@
  */
 
 import { AtomicFile, type AtomicFileOptions } from '../../base/files/atomic-file.ts'
+import { unwritable } from '../../base/files/file-errors.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import { type ExitCode, type Invocation, report } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
-import { unwritable } from './unwritable.ts'
 
 /** Writes bytes, with backpressure. */
 export type Write = (bytes: Uint8Array) => Promise<void>

@@ -7,11 +7,11 @@ import { fstatSync, openSync, readSync, unlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { unreadable, unwritable } from '../../base/files/file-errors.ts'
 import { writeAll } from '../../base/files/write-all.ts'
 import type { Io } from '../command.ts'
-import { type InputStream, inputStream, unreadable } from '../data/input-stream.ts'
+import { type InputStream, inputStream } from '../data/input-stream.ts'
 import type { Advance } from '../output/progress.ts'
-import { unwritable } from '../output/unwritable.ts'
 
 const CHUNK_BYTES = 256 * 1024
 

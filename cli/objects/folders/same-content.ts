@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto'
 import { open } from 'node:fs/promises'
 import type { Client } from '../../../client/client.ts'
+import type { LocalFile } from '../../../objects/folders/known-hashes.ts'
 import { FILE_PIECE_BYTES, type FileInfo } from '../../../protocol/objects.ts'
 import { ask } from '../requests.ts'
 import type { FolderCopy } from './copy-all.ts'
-import type { LocalFile } from './known-hashes.ts'
 
 export async function hasSameContent(
   { hashes, prefix: { bucket } }: FolderCopy,

@@ -8,16 +8,12 @@ import fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AtomicFile } from '../../../base/files/atomic-file.ts'
-import { CacheFile } from '../../../cli/objects/folders/cache-file.ts'
-import { counterpartsOf } from '../../../cli/objects/folders/counterparts.ts'
 import { exclusionOf } from '../../../cli/objects/folders/exclusions.ts'
-import { KnownHashes, localFileOf } from '../../../cli/objects/folders/known-hashes.ts'
-import {
-  matchNames,
-  spellingsAmong,
-  spellingsOnDisk,
-} from '../../../cli/objects/folders/spellings.ts'
 import { metadataOf } from '../../../client/files/local-metadata.ts'
+import { CacheFile } from '../../../objects/folders/cache-file.ts'
+import { counterpartsOf } from '../../../objects/folders/counterparts.ts'
+import { KnownHashes, localFileOf } from '../../../objects/folders/known-hashes.ts'
+import { matchNames, spellingsAmong, spellingsOnDisk } from '../../../objects/folders/spellings.ts'
 import { isObjectKey } from '../../../protocol/object-names.ts'
 import '../../support/seed.ts'
 

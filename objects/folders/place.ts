@@ -1,7 +1,7 @@
 /** Maps a key to a path that stays within a local folder. */
 import { lstatSync, mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CommandError } from '../../command.ts'
+import { CommandError } from '../../base/command-error.ts'
 
 /**
  * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.

@@ -1,7 +1,7 @@
 /** Finds what a local folder holds. It follows no symbolic link inside it. */
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync } from 'node:fs'
-import { unreadable } from '../../data/input-stream.ts'
+import { unreadable } from '../../base/files/file-errors.ts'
 import { type LocalFile, localFileOf } from './known-hashes.ts'
 
 /** An entry with neither `file` nor `problem` is an empty folder. */

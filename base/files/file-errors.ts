@@ -1,6 +1,6 @@
-/** Why a file or stdout cannot be written, for the user. */
+/** The errors that tell a user why a file cannot be read or written. */
 import { dirname } from 'node:path'
-import { CommandError } from '../../base/command-error.ts'
+import { CommandError } from '../command-error.ts'
 
 const HINTS: Readonly<Record<string, string>> = {
   EFTYPE: 'To write to a pipe or a device, give - as the file, and redirect stdout',
@@ -23,4 +23,8 @@ export function unwritable(file: string, error: unknown): CommandError {
   }
   const what = `${file} cannot be written: ${why[code] ?? message}`
   return new CommandError('unwritable', what, HINTS[code] ?? null)
+}
+
+export function unreadable(name: string, error: unknown): CommandError {
+  return new CommandError('io', `cannot read ${name}: ${(error as Error).message}`)
 }

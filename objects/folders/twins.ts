@@ -1,6 +1,6 @@
 /** Keeps two keys from sharing one local file. */
 import { lstatSync } from 'node:fs'
-import { CommandError } from '../../command.ts'
+import { CommandError } from '../../base/command-error.ts'
 
 /**
  * Some file systems take names that differ only in case, in Unicode form or in final dots for one

@@ -1,10 +1,10 @@
 /** The local folder of `files get`. It knows which of its folders are not flushed yet. */
 import { type BigIntStats, existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { syncOutputFolder } from '../../../base/files/atomic-file.ts'
-import { Semaphore } from '../../../base/semaphore.ts'
-import { CommandError } from '../../command.ts'
-import { unwritable } from '../../output/unwritable.ts'
+import { CommandError } from '../../base/command-error.ts'
+import { syncOutputFolder } from '../../base/files/atomic-file.ts'
+import { unwritable } from '../../base/files/file-errors.ts'
+import { Semaphore } from '../../base/semaphore.ts'
 import { placeOf } from './place.ts'
 
 /** Concurrent flushes share one commit of the file system's journal. */

@@ -9,10 +9,9 @@ import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
-import { writeWhole } from '../../../base/files/atomic-file.ts'
-import { cachesFolder } from '../../../base/files/home.ts'
-import { makeOwnedDirectory } from '../../../base/files/owner.ts'
-import type { Io } from '../../command.ts'
+import { writeWhole } from '../../base/files/atomic-file.ts'
+import { cachesFolder } from '../../base/files/home.ts'
+import { makeOwnedDirectory } from '../../base/files/owner.ts'
 
 /** A release that changes the meaning of a line changes this, and so uses other files. */
 const FORMAT = 1
@@ -23,7 +22,7 @@ export class CacheFile {
   readonly #path: string | null
 
   /** A folder has one file for each `remote` path that it is copied to or from. */
-  constructor(env: Io['env'], folder: string, remote: string) {
+  constructor(env: Readonly<NodeJS.ProcessEnv>, folder: string, remote: string) {
     const root = realPathOf(resolve(folder))
     const place = placesIn(env).find((one) => prepare(one, root))
     this.#path = place === undefined ? null : join(place, sha256(`${FORMAT}\0${root}\0${remote}`))
@@ -59,7 +58,7 @@ export class CacheFile {
 }
 
 /** The second place serves a copy of the home folder itself, and a user without a home. */
-function placesIn(env: Io['env']): string[] {
+function placesIn(env: Readonly<NodeJS.ProcessEnv>): string[] {
   const caches = cachesFolder(env)
   return [
     ...(fs.existsSync(dirname(caches)) ? [join(caches, 'raft-p2p', 'hashes')] : []),

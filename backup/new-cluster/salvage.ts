@@ -9,15 +9,15 @@ import { LOG_FOLDER, SNAPSHOT_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { newestRecord } from '../../node/raft/configuration.ts'
+import type { ConfigurationRecord } from '../../node/raft/types.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { salvageState } from '../../node/snapshots/salvage.ts'
+import type { StateMachine } from '../../node/state/machine.ts'
 import { type IdentityRecord, newIdentity, readIdentity } from '../../node/storage/identity.ts'
 import { openSnapshots } from '../../node/storage/snapshots/snapshot-folder.ts'
 import { readIntactRuns } from '../../node/storage/wal/intact-runs.ts'
 import { LIMITS } from '../../options/config.ts'
 import { newKeyPair } from '../../options/key-pair.ts'
-import type { Invocation } from '../command.ts'
-import { machineFor } from '../node/own-machine.ts'
 
 export interface Salvaged {
   readonly old: OldState
@@ -27,12 +27,16 @@ export interface Salvaged {
   readonly loss: readonly Text[]
 }
 
-export async function salvage(invocation: Invocation, path: string): Promise<Salvaged> {
+/** `machineOf` returns the state machine that the newest readable configuration names. */
+export async function salvage(
+  path: string,
+  machineOf: (record: ConfigurationRecord | null) => Promise<StateMachine>,
+): Promise<Salvaged> {
   const stored = intactIdentity(path)
   const log = readIntactRuns(nodeDisk, `${path}/${LOG_FOLDER}`, stored?.storageId ?? null)
   const snapshots = openSnapshots({ disk: nodeDisk, directory: `${path}/${SNAPSHOT_FOLDER}` })
   const record = newestRecord(log.runs.flat(), snapshots.newest)
-  const machine = await machineFor(invocation, record, 'same-version')
+  const machine = await machineOf(record)
   const old = await salvageState(log, snapshots, { machine, ...LIMITS })
   const highestIndex = Math.max(log.highestIndex, snapshots.newest?.index ?? 0)
   const lost = highestIndex - old.last.index

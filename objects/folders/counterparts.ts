@@ -2,9 +2,9 @@
  * Lists the objects that local names may correspond to, and skips the pages between them. So a
  * small folder costs little in a large bucket, and no folder costs more than a whole listing.
  */
-import { packUtf8, unpackUtf8 } from '../../../base/pure/utf8.ts'
-import { isObjectKey } from '../../../protocol/object-names.ts'
-import type { FileInfo, FilePage } from '../../../protocol/objects.ts'
+import { packUtf8, unpackUtf8 } from '../../base/pure/utf8.ts'
+import { isObjectKey } from '../../protocol/object-names.ts'
+import type { FileInfo, FilePage } from '../../protocol/objects.ts'
 import { NON_ASCII } from './spellings.ts'
 
 /** In packed UTF-8, which sorts as a listing does, this is above every byte of a key. */

@@ -37,7 +37,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   XDG_CACHE_HOME:
     '`files put` and `files get` keep [the hashes of folders](folders.md#the-cache-of-hashes) below it, and commands what they have learned about the DHT. Default: `~/.cache`; on macOS `~/Library/Caches`.',
   HOME: 'See `RAFT_P2P_DATA_ROOT`.',
-  PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](app-runtime.md#certificate-authorities), and no others.',
+  PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](apps.md#certificate-authorities), and no others.',
   SSL_CERT_DIR: null,
   NODE_OPTIONS: 'Deployed functions inherit `--use-openssl-ca` and `--use-system-ca` from it.',
   NO_PROXY:

@@ -1,7 +1,7 @@
 /**
  * How many operations a second three real nodes of the built product do, and what each costs,
  * beside etcd and the baseline in the same run. `npm run bench -- --help` lists the flags,
- * docs/reference/benchmarks.md says how to read the figures. The DHT is private: nothing leaves
+ * bench/README.md says how to read the figures. The DHT is private: nothing leaves
  * this machine.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'

@@ -27,7 +27,7 @@ const tidy = suite('files')
 tidy('names are kebab-case, and nothing is called utils', () => {
   const inCode = files.filter((path) => layerOf(path) !== -1 || /^(test|bench|docs)\//.test(path))
   // Hosts of repositories show a page of this name beside the files of its folder.
-  const named = inCode.filter((path) => path !== 'docs/README.md')
+  const named = inCode.filter((path) => !/^(docs|bench)\/README\.md$/.test(path))
   const parts = named.flatMap((path) => path.split('/').map((part) => ({ path, part })))
   assert.equal(
     parts.filter(({ part }) => !KEBAB.test(part)).map(({ path }) => path),

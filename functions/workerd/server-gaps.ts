@@ -1,7 +1,7 @@
 /**
  * What a deployed server lacks, or does otherwise than its own runtime. `deploy` warns from this
  * table, the adapter (inside/server/) throws from it, and the comparison in
- * test/process/functions/servers/ checks it and writes it into docs/reference/servers.md.
+ * test/process/functions/servers/ checks it and writes it into docs/reference/apps.md.
  */
 
 export interface Gap {

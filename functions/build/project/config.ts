@@ -175,7 +175,7 @@ export function configIn(table: Table, root: string, deployedAs: string | null):
   if (refused.length > 0) {
     throw new UsageError(
       `${file}: raft-p2p does not support ${refused.join(', ')}`,
-      'docs/reference/wrangler.md lists the supported keys',
+      'docs/reference/apps.md lists the supported keys',
     )
   }
   if (main?.toLowerCase().endsWith('.py'))

@@ -26,7 +26,7 @@ import { type Case, FORMS, HONO, WIRE } from './cases.ts'
 import { startOrigin } from './origin.ts'
 import { assetsFolder, miniflareAnswers, STORE } from './store-cases.ts'
 
-/** Where these runtimes differ; docs/reference/built-in-engine.md says how. */
+/** Where these runtimes differ; docs/reference/apps.md says how. */
 const EXCEPTIONS = {
   node: [],
   deno: ['a request is passed on', 'a copy is passed on', 'proxy'],

@@ -2,7 +2,7 @@
 // long
 /**
  * The cases of cases/ run on their own runtime and deployed. Exactly those of which `deploy` warns
- * may differ. `REWRITE=1` writes the result into docs/reference/servers.md.
+ * may differ. `REWRITE=1` writes the result into docs/reference/apps.md.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import { type Case, casesOf, IMPORTS, projectOfCases } from './cases.ts'
 import { answers, control, deployed, folderWith, RUNTIMES } from './control.ts'
 import { startPeer } from './peer.ts'
 
-const PAGE = join(ROOT, 'docs/reference/servers.md')
+const PAGE = join(ROOT, 'docs/reference/apps.md')
 const HEAD = '| API | compared, and the same | missing or different |\n|---|---|---|\n'
 const COMMANDS = { Node: RUNTIMES.node, Deno: RUNTIMES.deno, Bun: RUNTIMES.bun }
 const NAMES = ['Node', 'Deno', 'Bun'] as const

@@ -1,6 +1,7 @@
 /**
- * Refuses the files for which there is no room in the replicated state, before they reach the log.
- * So files never stop keys, locks or apps. Deletes and the state of apps are never refused.
+ * Refuses a file before it reaches the log if the replicated state has no space for its metadata.
+ * So files can never block writes of keys, locks or apps. Deletes and the state of apps are never
+ * refused.
  */
 
 import { encodeJson } from '../base/json.ts'
@@ -28,14 +29,14 @@ export function catalogBytesMax(host: Host, catalog: Catalog): number {
   return Math.max(0, Math.floor(CATALOG_SHARE * (catalog.table.bytes + host.stateRoom().freeBytes)))
 }
 
-/** Returns the members whose log has no room for a larger state. */
+/** Returns the *cramped* members: those whose log disk has no free space for a larger state. */
 export function crampedOf(host: Host, { members, self }: Layout): number[] {
   return members
     .filter((one) => (one.memberId === self ? host.stateRoom().isCramped : one.isCramped))
     .map(({ memberId }) => memberId)
 }
 
-/** Whether the voters that are not cramped are too few for a majority. */
+/** Whether so many voters are cramped (see `crampedOf`) that the others are no majority. */
 export function isQuorumCramped({ members }: Layout, cramped: readonly number[]): boolean {
   const voters = members.filter(({ isVoter }) => isVoter)
   return (
@@ -44,9 +45,7 @@ export function isQuorumCramped({ members }: Layout, cramped: readonly number[])
   )
 }
 
-/**
- * Returns the size of the points' own blobs, and of the segments and deleted blobs that they keep.
- */
+/** Returns the size of all restore points, with the segments and deleted blobs that they keep. */
 export function bytesOfPoints(catalog: Catalog): number {
   const keptBytes = catalog.counter(KEYS.keptUsage).bytes
   return catalog.points().reduce((sum, { stored }) => sum + (stored?.size ?? 0), keptBytes)
@@ -63,12 +62,13 @@ export function requireBlobSize(size: number): void {
 }
 
 /**
- * Throws for a file that would not fit even without restore points. Its upload would fill the
- * disks, and points would be evicted for nothing.
+ * Throws for a file that would not fit even if all restore points were removed. Its upload would
+ * fill the disks and evict restore points, and then fail anyway.
  */
 export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, size: number): void {
   if (size <= CHUNK_BYTES || isAppState(catalog, to)) return
-  // Garbage is about to make room, so what a member holds now counts only without any.
+  // Garbage collection is about to free an unknown amount. So while there is garbage, the bytes
+  // that a member stores now are not counted.
   const hasGarbage = catalog.garbage('', 1).length > 0
   const layout = layoutOf(catalog, host)
   const pointBytes = bytesOfPoints(catalog)
@@ -76,7 +76,8 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
     const { capacity, diskBytes } = layout.member(memberId)
     const ofDisk = (1 + SIZE_TOLERANCE) * (diskBytes || Number.POSITIVE_INFINITY)
     const liveBytes = hasGarbage ? 0 : Math.max(0, catalog.bytesOn(memberId) - pointBytes)
-    // A disk that compresses may hold more than its size, so only a capacity has a known rest.
+    // A disk that compresses may hold more than its size. So the stored bytes are subtracted only
+    // from a configured capacity, and not from the size of a disk.
     return typeof capacity === 'number' ? Math.max(0, capacity - liveBytes) : ofDisk
   }
   const rooms = layout.members.filter(takesChunks).map(({ memberId }) => roomOn(memberId))
@@ -91,7 +92,10 @@ export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, si
   )
 }
 
-/** Throws unless an upload may go on after `size` bytes. Returns what its next chunk depends on. */
+/**
+ * Throws unless an upload may continue after `size` bytes. Returns what is needed to place its next
+ * chunk.
+ */
 export function admitData(
   host: Host,
   catalog: Catalog,
@@ -107,8 +111,9 @@ export function admitData(
 }
 
 /**
- * Throws, or returns the change with the bounds that are checked again when it is applied. Returns
- * null for a small object that must go into a chunk, because a member is cramped or the state full.
+ * Throws if the change is refused. Otherwise returns it with the limits that the state machine
+ * checks again when it applies the change. Returns null for a small object that must go into a
+ * chunk instead of the log, because the state or a member's log disk is full.
  */
 export function admitChange(host: Host, catalog: Catalog, change: Change): Change | null {
   const bounds: { catalogBytesMax?: number; zones?: number; fallback?: object | undefined } = {
@@ -129,9 +134,9 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
 }
 
 /**
- * Asks for a fallback if the change may replace two copies by one. A sole voter has each new
- * version, so it is spared the old one. Two holders among more voters may each be alone in turn, so
- * both keep it.
+ * Asks the catalog to keep the old version as a fallback if the new one may have only one copy. The
+ * only voter of a cluster has every new version, so it need not keep the old one. If there are
+ * several voters and two members store files, either may miss a write, so both keep it.
  */
 function fallbackFor(
   host: Host,
@@ -148,13 +153,19 @@ function fallbackFor(
   return { fallback: { spared: layout.soleHolders.filter((one) => one === layout.soleVoter) } }
 }
 
-/** In a full state an app lives on the reserve, of which a chunk takes only a row. */
+/**
+ * Whether an app's small object should go into a chunk because the state is full. Apps then write
+ * into a small reserve, and a chunk takes less of that than inline data does.
+ */
 function wastesReserve(host: Host, catalog: Catalog, change: Change<'putInline'>): boolean {
   const { size } = change.content
   return size > CHUNK_ROW_BYTES && host.stateRoom().freeBytes < size && isAppState(catalog, change)
 }
 
-/** A smaller row may replace a larger one, so that an undo can take back what has filled it. */
+/**
+ * Whether the change replaces a row of a full catalog by a smaller one. That is allowed, so that an
+ * undo can revert the writes that filled the catalog.
+ */
 function relievesFullCatalog(host: Host, catalog: Catalog, change: Change): boolean {
   if (change.type !== 'putInline' && change.type !== 'revive') return false
   if (catalog.table.bytes < catalogBytesMax(host, catalog) || isAppState(catalog, change))
@@ -190,7 +201,10 @@ function growsCatalog(catalog: Catalog, change: Change): boolean {
   }
 }
 
-/** Returns the cramped members, unless they or `max-state` forbid a larger catalog. */
+/**
+ * Throws if `max-state` or the voters' log disks forbid a larger catalog. Otherwise returns the
+ * members that are cramped (see `crampedOf`).
+ */
 function requireRoom(host: Host, catalog: Catalog, layout: Layout): number[] {
   if (catalog.table.bytes >= catalogBytesMax(host, catalog)) throw errorOfOutcome('catalog-full')
   const cramped = crampedOf(host, layout)

@@ -1,4 +1,4 @@
-/** Sets the buckets of apps apart in listings, and guards them under strict access. */
+/** Marks the buckets of apps in listings, and protects them from writes under strict access. */
 import { advice, onMachine } from '../base/pure/advice.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'
 import type { Change } from '../node/state/catalog/changes.ts'
@@ -17,8 +17,8 @@ export function bucketsOf(catalog: Catalog, prefix = ''): BucketInfo[] {
 }
 
 /**
- * With strict access, a write token or a wide grant changes nothing that an app is stored in. An
- * app's own user passes, because its grant names the bucket.
+ * Under strict access, neither a write token nor a grant on many buckets may change an app's stored
+ * code or data. The app's own user may, because its grant names the bucket.
  */
 export async function guardAppStorage(host: Host, caller: Caller, change: Change): Promise<void> {
   if (!host.settings().isStrict || !('bucket' in change) || caller.isAdmin?.()) return

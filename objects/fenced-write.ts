@@ -30,8 +30,8 @@ import type { Caller, Host, Moment } from './host.ts'
 import { longestSince } from './moment.ts'
 
 /**
- * Of many writers of one object, each round lets one through. So that none starves, the attempt
- * after this many passes any fence, unless one of them was slow.
+ * When many callers write one object, only one succeeds in each round. So that none starves, the
+ * attempt after this many ignores the fence, unless an earlier attempt was slow.
  */
 const FENCED_ATTEMPTS_MAX = 4
 /** An attempt that takes longer is slow. */
@@ -39,13 +39,18 @@ const PROMPT_MS = 2000
 /** The clocks of two members run at speeds that differ by at most this factor. */
 const DRIFT = 1.002
 /**
- * A report cannot tell the order of two writes that began within its round trip. They count as
- * simultaneous, unless that leaves more than this in doubt.
+ * A member's report cannot tell the order of two writes that began within the report's round trip.
+ * Such writes count as simultaneous, unless the uncertainty exceeds `max`.
  */
 const DOUBT_MS = { min: 5, max: 250 }
-/** The members' reports wait behind all other traffic on a full line. */
+/**
+ * How long to wait for the members' reports. On a saturated link they queue behind other traffic.
+ */
 const REPORTS_MS_MAX = 20_000
-/** A later write that is itself being repeated has replaced the object after this time. */
+/**
+ * A later write may itself be in the middle of a retry. After this pause it has replaced the
+ * object, and the members are asked again.
+ */
 const ASK_AGAIN_MS = 250
 
 export interface FenceParts {
@@ -74,7 +79,8 @@ export async function writeFenced(
   for (let attempt = 1; ; attempt++) {
     const startMs = host.nowMs()
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
-    // The caller still waits after that version was read, so its later writes have higher ones.
+    // If the caller is still waiting after `version` was read, all its later writes get higher
+    // versions, so the fence protects them.
     if (hasGivenUp?.()) return ['overtaken']
     if (host.settings().featureLevel < FENCES_LEVEL) return send(change)
     const outcomes = await write(attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version)
@@ -94,7 +100,7 @@ async function catchesUpBy(host: Host, endMs: number): Promise<boolean> {
 
 interface SlowWrite {
   readonly change: FencedChange
-  /** The caller is known to have waited only at this moment, when its request arrived. */
+  /** When the request arrived. This is the last moment at which the caller surely waited. */
   readonly since: Moment
   readonly hasGivenUp: () => boolean
   readonly write: (seen: number) => Promise<Outcome[]>
@@ -124,7 +130,10 @@ async function finishSlowWrite(parts: FenceParts, slow: SlowWrite): Promise<Outc
   return [(await failedCondition(parts.host, change)) ?? 'overtaken']
 }
 
-/** A later write has replaced the object, or the fence may rise to `seen`, or neither is known. */
+/**
+ * `replaced` means that a later write has replaced the object. `seen` means that the write may be
+ * repeated with that version as its fence. Null means that neither is known yet.
+ */
 type Verdict = 'replaced' | { readonly seen: number } | null
 
 async function verdictOf(
@@ -142,7 +151,8 @@ async function verdictOf(
   return new Promise((resolve) => {
     const reports = writers.map(async ({ memberId }) => {
       const report = await copies.writesOn(memberId, rowsOf(change))
-      // A report is made between the question and its answer. Each test takes the safe end of that.
+      // The member made its report at some time between the request and the answer. Each comparison
+      // assumes the end of that interval that is safe for it.
       const { quietMs = 0, replacedAgoMs = Number.POSITIVE_INFINITY } = report ?? {}
       if (replacedAgoMs * DRIFT < waitedMs.min && replacesWhole(change)) resolve('replaced')
       const isLater = quietMs * DRIFT + DOUBT_MS.min < waitedMs.max
@@ -153,7 +163,8 @@ async function verdictOf(
 }
 
 /**
- * A write whose condition fails changes nothing, so it can be answered whoever has overtaken it.
+ * Returns the outcome if the write's condition fails. Such a write changes nothing, so it can be
+ * answered no matter who has overtaken it.
  */
 async function failedCondition(host: Host, change: FencedChange): Promise<Outcome | null> {
   if (!('condition' in change)) return null

@@ -27,7 +27,10 @@ interface Upkeep {
   readonly isListing?: boolean
 }
 
-/** From this share of its limit on, the catalog's rows are taken as typical of further files. */
+/**
+ * Once the catalog has reached this share of its limit, its ratio of metadata to data is used to
+ * estimate how much more data fits.
+ */
 const TYPICAL_SHARE = 0.1
 
 export function healthOf(
@@ -169,7 +172,7 @@ function roomOf(
     : { ...ofChunks, limit: 'chunks', metadataBytes }
 }
 
-/** Only the room on reachable members counts. */
+/** Returns the free space for chunks. Only that of reachable members counts. */
 function chunkRoomOf(
   layout: Layout,
   disks: readonly DiskStatus[],
@@ -194,7 +197,8 @@ function zoneOf(name: string, layout: Layout, catalog: Catalog, sight: Sight): Z
   const matched = sight.members.flatMap(({ memberId, matchIndex }) =>
     remains(memberId) ? (matchIndex ?? []) : [],
   )
-  // A majority has each committed entry, and it overlaps the majority that remains.
+  // If the remaining voters are a majority, one of them has each committed entry, because any two
+  // majorities overlap.
   const waitingEntries = quorumSurvives
     ? 0
     : matched.length === 0

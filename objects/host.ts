@@ -23,7 +23,7 @@ export interface Member {
   readonly isOftenAway?: boolean
   /** The round-trip time of the link to it. */
   readonly rttMs?: number
-  /** Whether even its least round trip is too long for a LAN. */
+  /** Whether even the shortest round trip that was measured to it is too long for a LAN. */
   readonly isDistant?: boolean
 }
 
@@ -42,9 +42,12 @@ export interface DiskSpace {
   readonly sizeBytes: number
   /** How much the chunks of files may still take. */
   readonly roomBytes: number
-  /** How much must be freed before there is any room, as after another program filled the disk. */
+  /**
+   * How much must be freed before `roomBytes` is positive, as after another program filled the
+   * disk.
+   */
   readonly lackBytes?: number
-  /** Whether the folder has just been taken into use, as after it was deleted. */
+  /** Whether the folder has only just been set up, for example after somebody deleted it. */
   readonly isNew?: boolean
 }
 
@@ -54,7 +57,10 @@ export interface ByteRange {
   readonly end: number
 }
 
-/** What a write may fill: `roomBytes`, also the spare room for the state of apps, or the disk. */
+/**
+ * Which space a write may use. `files` may use `roomBytes`, `apps` also the reserve for the state
+ * of apps, and `all` the whole disk.
+ */
 export type RoomClaim = 'files' | 'apps' | 'all'
 
 /** Bytes in the pieces in which they arrived, because joining them would be a copy. */
@@ -64,7 +70,7 @@ export interface FileEdit {
   /** The file is first cut to this length. */
   readonly length?: number
   readonly writes: readonly { readonly at: number; readonly pieces: Pieces }[]
-  /** It is given if the writes make the file longer. */
+  /** Which space the writes may use. It is given if they make the file longer. */
   readonly claim?: RoomClaim
 }
 
@@ -77,11 +83,11 @@ export interface ChunkDisk {
   /** Resolves when the whole file would survive a power cut. */
   write(path: string, pieces: Pieces, claim?: RoomClaim): Promise<void>
   /**
-   * Changes an existing file, and syncs the change. A crash or an error leaves any of its sectors
-   * written. An edit without writes syncs the whole file and its name.
+   * Changes an existing file, and syncs the change. After a crash or an error, any subset of the
+   * sectors may have been written. An edit without writes syncs the whole file and its name.
    */
   edit(path: string, edit: FileEdit): Promise<void>
-  /** A range has fewer bytes at the end of the file. */
+  /** Returns fewer bytes than `range` asks for if the file ends earlier. */
   read(path: string, range?: ByteRange): Promise<Uint8Array>
   remove(path: string): Promise<void>
   /** Returns the names in a folder, or none if it does not exist. */
@@ -101,7 +107,7 @@ export interface ScrubPosition {
   readonly after: string | null
 }
 
-/** What a node remembers over a restart. It is not on the disk of the chunks. */
+/** What a node remembers across a restart. It is not stored on the disk of the chunks. */
 export interface Notes {
   scrubbed: ScrubPosition | undefined
   /** For how long this member has kept the unknown files that it has found (sweeper.ts). */
@@ -113,7 +119,10 @@ export interface Notes {
 }
 
 export interface LogRoom {
-  /** What the disk of the log lacks for a larger state. The member is cramped if it is positive. */
+  /**
+   * How much more free space the log's disk needs before the state may grow. If it is positive, the
+   * member is *cramped*.
+   */
   readonly lackBytes: number
   /** Whether the chunks are on that disk too. */
   readonly isShared: boolean
@@ -122,7 +131,7 @@ export interface LogRoom {
 export interface StateRoom {
   /** What is left of `max-state`. */
   readonly freeBytes: number
-  /** Whether the disk of this node's log has no room for a larger state. */
+  /** Whether the disk of this node's log has no free space for a larger state. */
   readonly isCramped: boolean
   /** Whether this node's log has stopped on a full disk, so that its catalog falls behind. */
   readonly isLogFull: boolean
@@ -156,7 +165,7 @@ export interface StateStream {
   readonly index: number
   /** The size of the keys and the catalog, or 0 with a custom state machine. */
   readonly estimatedBytes: number
-  /** Each span is valid until the next. */
+  /** The bytes of a span are valid only until the next span is read. */
   readonly spans: AsyncIterable<Span>
   /** Releases the clone of the state. It is idempotent. */
   readonly close: () => void
@@ -165,7 +174,7 @@ export interface StateStream {
 export interface Host {
   readonly disk: ChunkDisk
   readonly notes: Notes
-  /** How many transfers with a whole chunk fit a small machine's memory. */
+  /** On a machine with little memory, how many transfers may hold a whole chunk at a time. */
   readonly transfersMax?: number | undefined
   view(): ClusterView
   stateRoom(): StateRoom
@@ -178,7 +187,10 @@ export interface Host {
   catchUp(): Promise<void>
   /** Like `catchUp`, but also waits until those changes are synced in this node's log. */
   catchUpDurably(): Promise<void>
-  /** Needs no leader. Resolves when this node has applied what it knew before its last start. */
+  /**
+   * Resolves when this node has applied what it knew before its last start, and says how old that
+   * state may be. It needs no leader.
+   */
   lastKnown(): Promise<Staleness>
   /** Runs `look` on this node's catalog, between two changes. */
   read<T>(look: (catalog: Catalog) => T): Promise<T>
@@ -188,13 +200,15 @@ export interface Host {
   write(operation: Uint8Array): Promise<Uint8Array>
   /** Sends the concatenated pieces to `Copies.answer` of another member. */
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
-  /** Like `ask`, for a question without an answer. The caller limits the bytes in flight. */
+  /** Like `ask`, for a request whose answer is empty. The caller limits the bytes in flight. */
   tell(member: number, question: readonly Uint8Array[]): Promise<unknown>
   /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
   withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
-  /** Clones this node's keys and catalog for a point. Unlike `withSnapshot`, it saves no file. */
+  /** Clones this node's keys and catalog for a restore point. It saves no snapshot file. */
   openTables(): Promise<StateStream>
-  /** Returns a text that changes with the keys of users, or '' if there are none. */
+  /**
+   * Returns a text that changes whenever the users' key-value data does, or '' if there is none.
+   */
   keysFingerprint(): Promise<string>
   /** Returns ID_DIGITS random hex digits. */
   randomId(): string
@@ -221,8 +235,8 @@ export interface Caller {
   /** Whether it is an administrator in this node's applied state. */
   readonly isAdmin?: () => boolean
   /**
-   * Puts an operation into a named user's envelope. Any other caller's rights are checked before
-   * the write.
+   * Wraps an operation with the name of the user, so that the state machine checks the user's
+   * grants. A caller without it has its rights checked only before the write.
    */
   readonly enclose?: (operation: Uint8Array) => Uint8Array
   /** Whether the caller has given its request up, and may have gone on with others. */

@@ -15,7 +15,7 @@ export interface WriteReport {
   readonly version: number
   /** It has begun no write of these rows for at least this long. */
   readonly quietMs: number
-  /** It has replaced the first row whole, by an attempt that began at most this long ago. */
+  /** It has replaced the whole first row, in an attempt that began at most this long ago. */
   readonly replacedAgoMs?: number
 }
 
@@ -71,8 +71,8 @@ export class RecentWrites {
 
   async report(keys: readonly string[]): Promise<WriteReport> {
     const host = this.#host
-    // The write that has overtaken the asker's may be applied, and its answer still on the way
-    // here.
+    // This node's write may have overtaken the asker's while its own outcome is still on the way
+    // here, so wait for that.
     await this.#rows.get(keys[0] ?? '')?.settled
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
     const rows = keys.map((key) => this.#rows.get(key))

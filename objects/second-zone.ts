@@ -1,6 +1,6 @@
 /**
- * The waits of a bucket that requires a second zone. A majority of the voters may stand in one
- * zone, so the log entry of a write must reach another zone, just as its chunks do.
+ * Makes the writes to a bucket with `--zones 2` wait for a second zone. A majority of the voters
+ * may be in one zone, so the log entry of a write must reach another zone, just as its chunks do.
  */
 
 import { advice, onCluster } from '../base/pure/advice.ts'

@@ -29,7 +29,10 @@ export class StaleReads {
     this.#mayFallBack = mayFallBack
   }
 
-  /** It takes the place of `Host.catchUp`. A request waits for a leader only once. */
+  /**
+   * Use it in place of `Host.catchUp`. Once a request has fallen back to stale reads, it does not
+   * wait for a leader again.
+   */
   async catchUp(): Promise<void> {
     const host = this.#host
     if (this.staleness !== null) return

@@ -138,7 +138,7 @@ export class ObjectStore {
     const visible = await this.host.read((catalog) =>
       bucketsOf(catalog).filter(({ name }) => touches(read, name)),
     )
-    // The counts and prefixes would tell of objects outside a grant on a prefix.
+    // A caller with a grant on only a prefix must not learn the counts and prefixes of the rest.
     return visible.map((one) => {
       const { publicPrefixes: _, ...rest } = one
       return covers(read, one.name, '') ? one : { ...rest, objects: null, bytes: null }
@@ -148,8 +148,8 @@ export class ObjectStore {
   async createBucket(caller: Caller, bucket: string, settings: BucketSettings): Promise<void> {
     if (!isBucketName(bucket))
       throw invalid('the name of a bucket', BUCKET_NAME_RULE, bucket, 'InvalidBucketName')
-    // Tools such as rclone create the bucket before they upload, and go on only if it exists. So a
-    // user with a grant on a prefix is told that.
+    // Tools such as rclone create the bucket before they upload, and continue only if the answer is
+    // that it exists. So a user with a grant on only a prefix gets that answer, and not a denial.
     if ((await this.buckets(caller)).some(({ name }) => name === bucket))
       throw errorOfOutcome('BucketAlreadyOwnedByYou')
     await this.change(caller, {
@@ -284,13 +284,14 @@ export class ObjectStore {
   #admit(change: Change): Promise<Change | null> {
     const admit = (): Promise<Change | null> =>
       this.host.read((catalog) => admitChange(this.host, catalog, change))
-    // This node may not have applied the delete or the setting that makes room.
+    // This node may not yet have applied a delete or a setting that frees space.
     return admit().catch(() => this.host.catchUp().then(admit))
   }
 
   /**
-   * This only spares a hopeless upload, and the state machine decides. So a small upload needs a
-   * current catalog only to be refused.
+   * Refuses an upload that is bound to fail, before its data is sent. The state machine has the
+   * last word, so this is only an optimisation. A small upload is therefore checked against this
+   * node's catalog, and waits for a current one only before it is refused.
    */
   async #refuseEarly(caller: Caller, request: PutRequest, size: number | null): Promise<void> {
     const { bucket, key, condition } = request

@@ -1,6 +1,6 @@
 /**
- * Asks any member, this node included, about its copies of chunks and its writes, and answers the
- * others.
+ * Sends requests about chunk copies and recent writes to any member, this node included, and
+ * answers such requests from other members.
  */
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -30,13 +30,17 @@ import { ranked } from './ranking.ts'
 import { SLOW_DISK } from './watched-disk.ts'
 
 /**
- * The files in flight to a member take at most a quarter of its link's queue, and the state of apps
- * another. Below PACKS_LEVEL they are streams, of which some stay free for reads.
+ * The most concurrent chunk writes to one member, by kind. Files then fill at most a quarter of the
+ * link's send queue, and the state of apps another quarter. Below PACKS_LEVEL each write takes one
+ * of the link's streams, and some streams must stay free for reads.
  */
 const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
-/** Round trips that differ by less than this count as equal, so that a LAN shares the reads. */
+/**
+ * Round-trip times that differ by less than this count as equal, so that reads are spread over all
+ * members of a LAN.
+ */
 const RTT_STEP_MS = 10
-/** The blobs that this node has last sent out are remembered up to this number. */
+/** How many blobs this node remembers having sent to other members. */
 const SENT_BLOBS_MAX = 4096
 /** The key of a row has a bucket's name and an object's key, which are far shorter. */
 const ROW_CHARS_MAX = 4096
@@ -57,7 +61,10 @@ const isRead = objectOf({
   start: isOffset,
   end: isOffset,
   isImpatient: optional(flag),
-  /** Whether the read is for a further copy on a distant member. */
+  /**
+   * Whether repair is asking a distant member for a chunk that has other holders too. That member
+   * refuses if it has uploaded the chunk before, to spare its uplink.
+   */
   isSpreading: optional(flag),
 })
 const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
@@ -73,7 +80,7 @@ export class Copies {
   readonly own: OwnCopies
   readonly pins = new Pins()
   readonly recent: RecentWrites
-  /** When the leader last asked about garbage, which it frees right afterwards. */
+  /** When the leader last asked which garbage blobs are pinned. It frees the others right after. */
   collectedMs = 0
   readonly #host: Host
   readonly #writes = new Map<string, Semaphore>()
@@ -92,8 +99,9 @@ export class Copies {
   }
 
   /**
-   * Returns those of the existing files that may be deleted, by the member's catalog. A blob is
-   * pending before its first file exists, so a current catalog knows every file that is in use.
+   * Returns those of the named chunk files that may be deleted, according to the member's catalog.
+   * The catalog lists a blob as pending before its first file is written, so a current catalog
+   * knows every file that is in use.
    */
   unknownTo(member: number, names: readonly string[]): Promise<readonly string[]> {
     return this.#query(member, { type: 'unknown', names, asker: this.#host.view().self })
@@ -104,12 +112,14 @@ export class Copies {
     return this.#query<boolean>(member, { type: 'confirm' }).catch(() => false)
   }
 
-  /** Returns null if the member does not answer, as one of 0.4.0. */
+  /** Returns the member's free space, or null if it does not answer. Version 0.4.0 never does. */
   roomOn(member: number): Promise<MemberRoom | null> {
     return this.#query<MemberRoom>(member, { type: 'room' }).catch(() => null)
   }
 
-  /** Returns null if the member does not answer, as one of 0.6.0. */
+  /**
+   * Returns the member's recent writes of the rows, or null if it does not answer, as 0.6.0 does.
+   */
   writesOn(member: number, rows: readonly string[]): Promise<WriteReport | null> {
     return this.#query<WriteReport>(member, { type: 'writes', rows }).catch(() => null)
   }
@@ -129,7 +139,7 @@ export class Copies {
     return this.#query(member, { type: 'accept' })
   }
 
-  /** Writes bytes from which this node has just computed the CRC. */
+  /** Writes a new chunk to the member. The caller has just computed the CRC from these bytes. */
   async writeNew(member: number, file: ChunkFile, bytes: Uint8Array): Promise<void> {
     if (member === this.#host.view().self) return this.own.write(file, bytes)
     const sent = isFile.pick(file)
@@ -141,7 +151,7 @@ export class Copies {
       .finally(() => this.#sending.delete(sent))
   }
 
-  /** Whether the member can read a whole copy now. */
+  /** Whether the member can read an intact copy now. */
   verify(member: number, file: ChunkFile): Promise<boolean> {
     return this.#read(member, file, { start: 0, end: 0 }).then(
       () => true,
@@ -150,8 +160,8 @@ export class Copies {
   }
 
   /**
-   * Reads the nearest copy. It waits for a slow disk only if no other member can serve the read.
-   * Repair also asks a distant uploader last.
+   * Reads the nearest copy, and waits for a slow disk only if no other member can serve the read.
+   * For repair, a distant member that has already uploaded the chunk once is also asked last.
    */
   async fetch(
     layout: Layout,
@@ -170,8 +180,8 @@ export class Copies {
         const bytes = await this.#read(member, file, range, { isImpatient, isSpreading })
         if (bytes.length === range.end - range.start) return bytes
       } catch (error) {
-        // Between members a refusal is only a text, so these two serve as codes and must not
-        // change.
+        // Errors travel between members as plain text, so these two texts serve as error codes and
+        // must not change.
         if (
           isImpatient &&
           [SLOW_DISK, SENT_ALREADY].some((one) => (error as Error).message.includes(one))
@@ -195,7 +205,7 @@ export class Copies {
     )
   }
 
-  /** Answers another member's question, whose first piece has the whole head. */
+  /** Answers another member's request. Its first piece contains the whole head of the message. */
   answer([first = new Uint8Array(0), ...others]: Pieces): Promise<Uint8Array> {
     const { head, body } = decodeMessage(first)
     return this.#serve(head, [body, ...others])

@@ -1,6 +1,6 @@
 /**
- * Decides whether a new point or snapshot may share a stored chunk. Its holders read it first,
- * because the catalog may learn of damage only from the next scrub.
+ * Decides whether a new restore point or database snapshot may reuse a stored chunk. The chunk's
+ * holders must read it first, because the catalog may not learn of damage until the next scrub.
  */
 import type { Host } from '../host.ts'
 import type { Copies } from './copies.ts'

@@ -1,6 +1,6 @@
 /**
- * Begins the blobs of this node's uploads. A busy node begins *spare* ones in advance, so that many
- * uploads share one log operation, and do not wait for it.
+ * Registers the blobs of this node's uploads in the catalog as pending. A busy node registers
+ * *spare* ones in advance, so that many uploads share one log operation and need not wait for it.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { SPARE_BLOBS_LEVEL } from '../../node/state/catalog/changes.ts'
@@ -8,9 +8,15 @@ import { requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 
 const SPARES_MAX = 255
-/** The leader ends the blobs of a member that is away, so spares last less long than that takes. */
+/**
+ * How long a spare may be used. The leader abandons the pending blobs of a member that has been
+ * away for some time, so a spare must expire before that can happen.
+ */
 const SPARE_MS = 4000
-/** Placement goes by the first eight digits of an id, so four of those stay random. */
+/**
+ * Successive ids share this many first digits (see `#newId`). Placement hashes the first eight
+ * digits of an id, so four of those stay random.
+ */
 const PREFIX = { digits: 4, ids: 1024 }
 
 export interface PendingBlob {
@@ -38,14 +44,14 @@ export class PendingBlobs {
   }
 
   /**
-   * Whether this node writes the blob, or still may. Its other pending blobs are left over. Once
-   * this turns false for a spare, it stays false.
+   * Whether this node is writing the blob, or may still use it as a spare. Any other pending blob
+   * of this node is a leftover. Once this is false for a spare, it stays false.
    */
   has(id: string): boolean {
     return this.#writing.has(id) || this.#spares.includes(id)
   }
 
-  /** Call `end` afterwards. */
+  /** Begins a blob, with the given id or a new one. Call `end` when the upload is over. */
   begin(given?: string): PendingBlob {
     const blob = given === undefined ? this.#take() : { id: given, begun: this.#propose(given, []) }
     invariant(!this.#writing.has(blob.id), 'two uploads must not write the same blob')
@@ -61,7 +67,10 @@ export class PendingBlobs {
     return this.#batch !== null && this.#host.nowMs() < this.#batch.endMs ? this.#batch.spares : []
   }
 
-  /** A batch has twice as many spares as the one before has served, unless that was long ago. */
+  /**
+   * Takes a spare, or else begins a new batch. That has twice as many spares as were used of the
+   * previous batch, or none if the node has been idle.
+   */
   #take(): PendingBlob {
     const host = this.#host
     const last = this.#batch

@@ -8,8 +8,9 @@ export class Pins {
   readonly #lookups = new Set<(readonly string[])[]>()
 
   /**
-   * Runs a lookup that catches up, finds blobs and pins them. `isGarbage` tells it whether the
-   * leader has meanwhile been told that nobody reads a blob; it must then begin again.
+   * Runs `lookup`, which catches up with the leader, finds blobs and pins them. Meanwhile this node
+   * may tell the leader that it does not read one of those blobs, and the leader may free it.
+   * `isGarbage` is true for such a blob, and the lookup must then start again.
    */
   async during<T>(lookup: (isGarbage: (blob: string) => boolean) => Promise<T>): Promise<T> {
     const asked: (readonly string[])[] = []
@@ -45,8 +46,9 @@ export class Pins {
   }
 
   /**
-   * Returns those of the garbage blobs that are pinned. The others never will be: a later lookup
-   * catches up and cannot find them. So a member whose log has stopped can answer too.
+   * Returns those of the garbage blobs that are pinned. The others can never be pinned later,
+   * because a later lookup first catches up, and then no longer finds them. So even a member whose
+   * log has stopped can answer safely.
    */
   among(garbage: readonly string[]): string[] {
     for (const asked of this.#lookups) asked.push(garbage)

@@ -28,7 +28,7 @@ export type PlacedMember = Member & MemberRecord
 export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>): Layout {
   const { self, members } = host.view()
   const store = catalog.store ?? NO_STORE
-  // Members that run 0.3.0 replace copies as soon as their holder is away.
+  // In a cluster with members of 0.3.0, copies are replaced as soon as their holder is away.
   const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
   const recordOf = (id: number): MemberRecord =>
     isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
@@ -46,7 +46,7 @@ export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>
 
 /**
  * The members with their zones, capacities and conditions, at one moment. A member without a zone
- * may stand beside any other, so it never counts as a further zone.
+ * might be in the same location as any other, so it never counts as a further zone.
  */
 export class Layout {
   readonly self: ClusterView['self']
@@ -54,7 +54,7 @@ export class Layout {
   readonly store: StoreRecord
   /** The members that are meant to hold chunks, whether or not they can at the moment. */
   readonly keepers: readonly number[]
-  /** The number of the keepers' zones. */
+  /** The number of zones that the storing members are in. */
   readonly zoneCount: number
   readonly #byId: ReadonlyMap<number, PlacedMember>
   readonly #hasFallbacks: boolean
@@ -107,8 +107,8 @@ export class Layout {
   }
 
   /**
-   * Returns how much data fits into the given room of each keeper, with all its copies and in two
-   * zones if there are two, and the members that set this limit.
+   * Returns how much data fits if each storing member has the free space `roomOf`, and which
+   * members set that limit. The data needs all its copies, and two zones if the cluster has two.
    */
   fitting(roomOf: (id: number) => number): { bytes: number; memberIds: number[] } {
     const { keepers } = this
@@ -125,7 +125,7 @@ export class Layout {
     return least
   }
 
-  /** How much data fits within the keepers' capacities and disks, or null while one is unknown. */
+  /** How much data fits into the members' capacities and disks, or null while one is unknown. */
   get usableBytes(): number | null {
     if (this.keepers.some((one) => this.capacityOf(one) === null)) return null
     const diskOf = (id: number): number => this.member(id).diskBytes || Number.POSITIVE_INFINITY
@@ -157,7 +157,7 @@ export class Layout {
     return this.isSound(id) && !this.member(id).isOftenAway
   }
 
-  /** Whether there is no second copy, even on a member that is only off for a while. */
+  /** Whether fewer than two copies exist. A copy on a member that is only briefly off counts. */
   hasOneCopy(holders: readonly number[]): boolean {
     const lasts = ({ memberId, fault, isGone, isOftenAway }: PlacedMember): boolean =>
       holders.includes(memberId) && !fault && !isGone && !isOftenAway
@@ -165,11 +165,14 @@ export class Layout {
   }
 
   /**
-   * The members whose copy is enough if no second one can be made. With one voter the keys need no
-   * other member, so the files must not either. The copy must be the voter's, if that keeps any:
-   * otherwise the file would be unreadable whenever the stand-by is off. With three or more voters
-   * and only two members that store files, either copy is enough, because the keys survive without
-   * the other member too.
+   * The members whose single copy is enough for an upload if no second copy can be made.
+   *
+   * With one voter, keys can be written without any other member, so files must be too. The copy
+   * must be on the voter if that stores files at all, or the file would be unreadable whenever the
+   * stand-by is off.
+   *
+   * With three or more voters of which only two store files, a copy on either is enough, because
+   * keys can be written while the other one is down too.
    */
   get soleHolders(): readonly number[] {
     const { soleVoter, keepers } = this
@@ -190,8 +193,8 @@ export class Layout {
   }
 
   /**
-   * With seven or more voters, the chunk of an app has more copies than others. A capacity of 0 can
-   * lower the number, but draining never does.
+   * With seven or more voters, the chunk of an app has more copies than other chunks. Members with
+   * a capacity of 0 can lower the number, but members that are being drained never do.
    */
   copiesWanted(isOfApp = false): number {
     const possible = this.members.filter(takesChunks).length
@@ -216,7 +219,8 @@ export class Layout {
       (one) =>
         this.store.full.includes(one) || !this.isSound(one) || !takesChunks(this.member(one)),
     )
-    // Missing links do not lower the number, because the keys need as many members anyway.
+    // Unreachable members do not lower the number, because a write of a key needs that many members
+    // too.
     const able = Math.max(safe, reachable.length) - unable.length
     return Math.max(majority, Math.min(safe, able, this.copiesWanted(true)))
   }
@@ -232,9 +236,9 @@ export class Layout {
   }
 
   /**
-   * A member that is full or away keeps its copies, and gets no new ones. So there may be fewer
-   * targets than wanted copies. One that is away is replaced at once for a chunk with one copy
-   * left.
+   * Returns the members that should hold the chunk. A member that is full or away keeps its copies
+   * and gets no new ones, so there may be fewer targets than wanted copies. A holder that is away
+   * is replaced at once only if the chunk has just one other copy.
    */
   targetsOf({ name, holders, isOfApp }: Chunk): number[] {
     const { away, full, leaving } = this.store
@@ -250,27 +254,30 @@ export class Layout {
     return usable.length <= wanted ? usable : this.ranked(name, usable).slice(0, wanted)
   }
 
-  /** Whether the targets have all wanted copies and zones without this node. */
+  /** Whether this node's copy is needless, because the targets have all wanted copies and zones. */
   isSurplus({ holders, isOfApp }: Chunk, targets: readonly number[]): boolean {
     const { self, store } = this
     if (store.isHeld || targets.includes(self) || targets.length < this.copiesWanted(isOfApp))
       return false
-    // A member that has just come back is a target again as soon as its marks are cleared.
+    // This node has just come back, and will be a target again once the catalog says so.
     const { fault, isGone, isOftenAway, capacity, isDraining } = this.member(self)
     if (fault || isGone || store.away.includes(self)) return false
-    // The mark alone never lowers the number of copies that exist.
+    // Marking a member as often away must not, by itself, lower the number of copies.
     if (isOftenAway && targets.length < COPIES && capacity !== 0 && !isDraining) return false
     const zones = Math.min(2, this.zoneCount, this.zonesOf([self, ...targets]).size)
     if (zones === 2 && this.zonesOf(targets).size < 2) return false
     return targets.every((one) => holders.includes(one))
   }
 
-  /** One more than the number of voters that may fail. */
+  /**
+   * The copies that survive as many failures as the keys do: one more than the voters that may
+   * fail.
+   */
   get #copiesLikeKeys(): number {
     return Math.ceil(this.members.filter(({ isVoter }) => isVoter).length / 2)
   }
 
-  /** A member of unknown size counts as the smallest of the others. */
+  /** Returns the members' odds for `ranked`. A member of unknown size counts as the smallest. */
   #weigh(): Map<number, number> {
     const known = this.keepers.flatMap((one) => this.capacityOf(one) ?? [])
     const assumed = known.length === 0 ? 1 : Math.min(...known)

@@ -1,6 +1,6 @@
 /**
- * Limits the transfers of a node, each of which holds a chunk in memory. Anonymous callers, users,
- * and the state of apps each have a pool, so that none can keep another out.
+ * Limits the concurrent transfers of a node, because each holds a chunk in memory. Anonymous
+ * callers, users and the state of apps each have their own pool, so that none can starve another.
  */
 
 import type { ObjectPath } from '../../node/state/catalog/objects.ts'
@@ -9,7 +9,7 @@ import { ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 
 const POOL_MAX = 256
-/** Each user and app may run this many, even if others have filled its pool. */
+/** Each user and app may run this many transfers, even if others have filled its pool. */
 const OWN_MIN = 32
 
 export interface Share {
@@ -19,7 +19,10 @@ export interface Share {
 
 export const NODE_SHARE: Share = { pool: 'apps', owner: '' }
 
-/** An app's visitors can pause its R2 objects, so those count as a user's. */
+/**
+ * Returns the pool and owner of a transfer. A slow visitor of an app can stall the transfer of an
+ * R2 object, so R2 objects are in the pool of users, and not in that of the state of apps.
+ */
 export function shareOf(caller: Caller, { bucket, key }: ObjectPath): Share {
   const isState = appPartAt(bucket, key) === 'state'
   return {

@@ -1,6 +1,6 @@
 /**
- * Makes uploads wait on a machine that has no memory for a chunk of each. A waiting upload stays
- * in its client, by TCP's flow control.
+ * Queues uploads on a machine that has too little memory to hold a chunk for each. TCP's flow
+ * control keeps the data of a waiting upload in its client.
  */
 import { ObjectError } from '../errors.ts'
 import type { Host } from '../host.ts'

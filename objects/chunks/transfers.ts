@@ -1,6 +1,6 @@
 /**
- * Streams blobs to and from their chunks in bounded memory. A transfer always has one chunk, and
- * works ahead while the node has room.
+ * Streams blobs to and from their chunks in bounded memory. A transfer can always work on one
+ * chunk, and on a few further ones while the node runs few transfers.
  */
 
 import { crc32 } from 'node:zlib'
@@ -23,15 +23,18 @@ import { TransferQueue } from './transfer-queue.ts'
 
 export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
-/** How many chunks one transfer may work ahead, and all of one pool together. */
+/**
+ * How many further chunks one transfer may have in flight, and all transfers of a pool together.
+ */
 const AHEAD_MAX = 3
 const ALL_AHEAD_MAX = 8
 /**
- * An upload waits for its last copies, because one that comes later costs a read and a log entry.
- * Under load all copies are slow, so the wait grows with the time that the required ones took.
+ * How long an upload waits for the copies beyond the required ones. A copy that arrives after the
+ * commit costs a read and a log entry. Under load all copies are slow, so the wait grows with the
+ * time that the required ones took.
  */
 const LATE_COPY_MS = { min: 20, max: 100 }
-/** A download holds only this much of its chunk while a small machine runs many. */
+/** While a small machine runs many downloads, each reads its chunk in parts of this size. */
 const SLICE_BYTES = 256 * 1024
 /** A read is repeated after these pauses, because a copy may have moved or a link may be back. */
 const RETRY_MS = [100, 1000, 3000]
@@ -42,7 +45,7 @@ export class Transfers {
   readonly #copies: Copies
   readonly #spreader: Spreader
   readonly shares = new Shares()
-  /** An upload needs its whole chunk, so on a small machine each pool has a queue. */
+  /** An upload holds its whole chunk in memory, so on a small machine each pool has a queue. */
   readonly #queues = new Map<string, TransferQueue>()
 
   constructor(host: Host, copies: Copies) {
@@ -94,7 +97,7 @@ export class Transfers {
           }
           const startMs = host.nowMs()
           const spread = await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })
-          // The time of a distant line is no sign of load.
+          // With a distant member, a long time is due to the link and is no sign of load.
           if (!layout.members.some((one) => one.isDistant)) spreadMs = host.nowMs() - startMs
           return { crc: file.crc, ...spread }
         },
@@ -191,7 +194,8 @@ export class Transfers {
       let index = 0
       for await (const input of inputs) {
         const result = work(input, index++)
-        // A failure is reported when its turn comes, or not at all if the transfer ends before.
+        // A failure is thrown when its result is awaited below, or never if the transfer ends
+        // first.
         result.catch(() => {})
         running.push(result)
         while (

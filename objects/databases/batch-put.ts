@@ -1,6 +1,6 @@
 /**
- * Stores a batch of workerd's log so that it never replaces a merged one (rule 65). A merged batch
- * takes the key of its last part, and workerd may have sent that part twice.
+ * Stores a batch of workerd's database log so that it never replaces a merged batch (rule 65). A
+ * merged batch takes the key of the last batch in it, and workerd may send that one a second time.
  */
 import { listObjects } from '../../node/state/catalog/listing.ts'
 import type { Content } from '../../node/state/catalog/records.ts'
@@ -8,7 +8,7 @@ import { errorOfOutcome, ObjectError } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore, Payload, PutRequest } from '../store.ts'
 
-/** The condition works at every feature level, and whatever has delayed the request. */
+/** It uses a conditional write, which works at every feature level and after any delay. */
 export async function putBatch(
   store: ObjectStore,
   caller: Caller,
@@ -16,7 +16,8 @@ export async function putBatch(
   payload: Payload,
 ): Promise<Content> {
   const { bucket, key } = request
-  // The last batch of a log is never a merged one, and may be left from before an undo.
+  // The last batch of a log may be replaced: it is never a merged one, and it may be a leftover
+  // from before an undo.
   const last = await store.host.read((catalog) => {
     const stored = catalog.summary(bucket, key)
     const page = { bucket, prefix: key.slice(0, key.lastIndexOf('/') + 1), delimiter: '' }

@@ -49,7 +49,7 @@ export function messageOf(
     words += Math.ceil(length / WORD)
     return WORD * start
   })
-  // The first word is the table, with the length of the one segment.
+  // The first word is the segment table, which has the length of the only segment.
   halves[1] = words - 1
   const message = Buffer.alloc(WORD * words)
   for (const [at, half] of halves.entries()) message.writeUInt32LE(half, 4 * at)
@@ -101,7 +101,10 @@ export class Struct {
   }
 }
 
-/** workerd builds each value in place, so a far pointer leads to an ordinary one. */
+/**
+ * Follows a pointer. workerd builds each value in place, so a far pointer always leads to an
+ * ordinary one, and double-far pointers do not occur.
+ */
 function follow(from: Place, kind: number): [Place, size: number] {
   const first = from.segment.readUInt32LE(from.at)
   const second = from.segment.readUInt32LE(from.at + 4)

@@ -30,7 +30,7 @@ import { ContentReader } from './format.ts'
 
 /** A page is short, because the host's other requests for files wait for it. */
 const PAGE_FILES = 100
-/** The batch that empties a database has next to nothing else. */
+/** The batch that empties a database is small, so a larger last batch need not be read. */
 const LAST_BYTES_MAX = 64 * 1024
 const RECORDS_PREFIX = 'v1/nodes/'
 
@@ -55,7 +55,7 @@ export class EmptyDatabases {
       const folder = databaseFolderOf(bucket, key)
       return folder !== null && key === folder + OWNER_FILE ? folder : []
     })
-    // What cannot be read or deleted stays.
+    // A database that cannot be read or deleted is left as it is.
     const outcomes = await Promise.all(
       folders.map((one) => this.#deleteIfEmpty(one).catch(() => {})),
     )
@@ -68,7 +68,7 @@ export class EmptyDatabases {
     const bucket = this.#bucket
     const page = { bucket, prefix: folder, delimiter: '', after: '', limit: BATCH_MAX }
     const listed = await store.host.read((catalog) => listObjects(catalog, page))
-    // Whatever is read from here on has the listed version, or else the delete is refused.
+    // If any file changes after this listing, the conditional delete below is refused.
     const { node, from } = await this.#jsonAt(folder + OWNER_FILE)
     if (typeof node !== 'string' || typeof from !== 'number' || listed.next !== null) return
     const isOwned = node !== '' && (await this.#mayRun(node))
@@ -77,7 +77,8 @@ export class EmptyDatabases {
       return file === null ? [] : { ...file, size }
     })
     if (files.length + 1 !== listed.entries.length) return
-    // A session without files began without data. That is believed only if the one before agrees.
+    // A session without files began with an empty database. To be safe, the newest session that has
+    // files must end empty too.
     const session = Math.max(...files.flatMap((one) => (one.session <= from ? one.session : [])))
     if (files.length > 0 && !(await this.#isEmpty(files.filter((one) => one.session === session))))
       return
@@ -87,7 +88,10 @@ export class EmptyDatabases {
     return undefined
   }
 
-  /** An instance stores its record before it claims anything, and never renews an expired one. */
+  /**
+   * Whether the workerd instance may still run. An instance stores its record before it claims any
+   * object, and never renews a record that has expired.
+   */
   async #mayRun(instance: string): Promise<boolean> {
     const prefix = RECORDS_PREFIX + instance
     const page = { bucket: this.#bucket, prefix, delimiter: '', after: '', limit: 1 }
@@ -100,14 +104,17 @@ export class EmptyDatabases {
     return decodeJsonObject(await gather(read()).finally(close)) ?? {}
   }
 
-  /** The batches are listed in their order, and then the snapshots, the newest first. */
+  /**
+   * Whether a session's files leave no database. `files` has the batches in their order, and then
+   * the snapshots, the newest first.
+   */
   async #isEmpty(files: readonly (DatabaseFile & { readonly size: number })[]): Promise<boolean> {
     const snapshot = files.find(({ isSnapshot }) => isSnapshot)
     let end = snapshot?.end ?? 0
     const batches = files.filter((one) => !one.isSnapshot && one.end > end)
     const last = batches.at(-1) ?? snapshot
     if (last === undefined || last.size > LAST_BYTES_MAX) return false
-    // Most databases have data, which their last batch shows.
+    // Most databases have data. Their last batch shows that, so no other file need be read.
     if (!last.isSnapshot && (await this.#read(last, framesOf)).at(-1)?.type !== 'delete')
       return false
     const listed = snapshot ? await this.#read(snapshot, (content) => content.lanes()) : []
@@ -135,7 +142,7 @@ export class EmptyDatabases {
   }
 }
 
-/** Leaves out their pages. */
+/** Returns the frames of a batch without their pages. */
 async function framesOf(content: ContentReader) {
   const frames = []
   for await (const { type, lane, first, last } of content.frames())

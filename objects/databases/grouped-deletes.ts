@@ -24,7 +24,10 @@ interface Group {
 
 export class GroupedDeletes {
   readonly #store: ObjectStore
-  /** A group has one user, because a change is checked against the grants of one. */
+  /**
+   * The open group of each user. Users share no group, because a change is checked against the
+   * grants of one user.
+   */
   readonly #open = new Map<Caller['rights'], Group>()
 
   constructor(store: ObjectStore) {

@@ -1,10 +1,10 @@
 /**
- * Merges the small batches of workerd's database logs. workerd stores one for each write, and keeps
- * them until they outweigh the database. Each is in every member's memory, and costs a takeover a
- * request.
+ * Merges the small batches of workerd's database logs. workerd stores one batch for each write, and
+ * keeps them until they are larger than the database. Each batch takes memory on every member, and
+ * costs one request when another instance takes the database over.
  *
- * A merged batch has the newest version of each page. It takes the key of the last batch, and
- * deletes the others in the same change, so every state of the bucket holds the whole log.
+ * A merged batch has the newest version of each page. It takes the key of the last batch, and the
+ * same change deletes the others, so the bucket holds the complete log at every moment.
  */
 import { hash } from 'node:crypto'
 import { promisify } from 'node:util'
@@ -25,7 +25,10 @@ import {
 
 /** A log is merged after this many batches. */
 export const BATCHES_MAX = 128
-/** A larger batch stays as it is: it is on disk, and a database has room for only so many. */
+/**
+ * A larger batch is not merged. It is on disk and not in memory, and a log can have only a few such
+ * batches before workerd replaces it by a snapshot.
+ */
 const SMALL_BYTES_MAX = 64 * 1024
 /**
  * The pages of a merged batch, and the content of each batch in it, take about this much at most.
@@ -66,7 +69,7 @@ class Run {
       const pages = this.#lanes.get(lane)?.pages ?? new Map<number, Buffer>()
       for (const [number, content] of written) {
         if (!pages.has(number)) this.#sizeBytes += content.length
-        // The copy frees the rest of the batch.
+        // A view would keep the whole batch in memory, so the page is copied.
         pages.set(number, Buffer.from(content))
       }
       this.#lanes.set(lane, { pageCount, pages })
@@ -87,7 +90,7 @@ class Run {
 
 export class LogMerger {
   readonly #store: ObjectStore
-  /** The logs that were written last come last. */
+  /** The logs in the order of their latest write, so that the oldest is forgotten first. */
   readonly #logs = new Map<string, Log>()
   #merging: Promise<void> = Promise.resolve()
 
@@ -95,7 +98,7 @@ export class LogMerger {
     this.#store = store
   }
 
-  /** Notes an object that workerd has stored. It resolves after any merge, and never rejects. */
+  /** Call it after workerd has stored an object. It resolves after any merge, and never rejects. */
   async stored(caller: Caller, path: ObjectPath): Promise<void> {
     const { host } = this.#store
     const file = databaseFileOf(path.key)
@@ -114,7 +117,8 @@ export class LogMerger {
     this.#merging = this.#merging
       .then(() => (log.isOver ? undefined : this.#merge(caller, path, log)))
       .catch((error) => {
-        // A snapshot has made the batches needless, or the next merge takes them.
+        // An ObjectError is harmless: a snapshot has replaced the batches, or the next merge will
+        // include them.
         if (!(error instanceof ObjectError))
           host.warn('the log of a database cannot be merged', `${id}: ${error}`)
       })

@@ -1,15 +1,15 @@
 /**
- * Stores workerd's snapshots of large databases in pieces, so that only the changed ones cross a
- * thin line. workerd uploads the whole database, as gzip, after each deploy and takeover.
+ * Stores workerd's snapshots of large databases in pieces, so that only the changed pieces cross a
+ * slow link. workerd uploads the whole database, as gzip, after each deploy and takeover.
  *
  * The content is cut at fixed offsets, and each piece is compressed alone, into a blob of its own.
  * The object is one ordinary gzip stream of the same content, which every release can serve:
  *
- *   header, with each piece's hash and size in its extra field | piece | piece | ... | trailer
+ * header, with each piece's hash and size in its extra field | piece | piece | ... | trailer
  *
  * A piece that equals the one in the previous snapshot shares its blob. New pieces are the parts of
- * one multipart upload for each database, so an attempt that workerd gives up is resumed by the
- * next.
+ * one multipart upload for each database, so if workerd gives an attempt up, its next attempt
+ * resumes that upload.
  */
 import { hash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'
@@ -99,7 +99,7 @@ export class SnapshotUpload {
       const piece = this.#pieceOf(bytes, written.length + 1, previous[written.length])
       written.push(piece)
       open.add(piece)
-      // A piece that has failed stays, and so ends the next wait.
+      // A failed piece stays in `open`, so that the next `Promise.race` throws its error.
       piece.then(() => open.delete(piece)).catch(() => {})
       if (open.size >= WRITES_MAX) await Promise.race(open)
     }
@@ -117,7 +117,7 @@ export class SnapshotUpload {
       modifiedMs: store.timestamp(),
     }
     await store.change(caller, { type: 'revive', ...this.#request, content, extents })
-    // An upload that stays ends with the next snapshot, or expires.
+    // If this abort fails, the next snapshot ends the upload, or it expires.
     await store.change(caller, { type: 'abortUpload', ...path }).catch(() => {})
     return content
   }
@@ -175,7 +175,7 @@ export class SnapshotUpload {
         const at = ENTRIES_AT + ENTRY_BYTES * index
         return { ...extent, digest: header.toString('hex', at, at + DIGEST_BYTES) }
       })
-      // A copy of the object may have been cut at other places.
+      // If the object is a copy, its extents may not be the pieces that its header lists.
       return headerOf(pieces).equals(header) ? pieces : []
     } finally {
       close()
@@ -214,7 +214,7 @@ function headerOf(pieces: readonly Piece[]): Buffer {
   return header
 }
 
-/** It is an empty final block, and the content's CRC and length. */
+/** The gzip trailer: an empty final block, and then the CRC and length of the content. */
 function trailerOf(crc: number, length: number): Buffer {
   const trailer = Buffer.alloc(10)
   trailer[0] = 0x03

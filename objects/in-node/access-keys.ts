@@ -32,7 +32,7 @@ export function callerOf(user: User): Caller {
 export class AccessKeys {
   readonly #service: Service
   readonly #topicKey: Uint8Array
-  /** An account is replaced by each change, which ends its entry. */
+  /** A change of a user replaces its Account object, so this cache never returns an old key. */
   readonly #known = new WeakMap<Account, AccessKey>()
   /** These never become stale, because their callers look the user up by name at each use. */
   readonly #onLoopback = new Map<string, AccessKey>()

@@ -20,7 +20,7 @@ import { betweenEntries } from './state-stream.ts'
 export class ClientLevel {
   readonly #parts: DownloadParts
   readonly #requireAdmin: () => void
-  /** The level of the `backup run` that has shown itself on this connection, if any. */
+  /** The level that the client reads, if its requests show it to be a `backup run`. */
   #recognised: number | null = null
 
   constructor(parts: DownloadParts, requireAdmin: () => void) {
@@ -28,7 +28,10 @@ export class ClientLevel {
     this.#requireAdmin = requireAdmin
   }
 
-  /** Between its hold and its snapshot, 0.5.0 asks for the status, and 0.4.0 does not. */
+  /**
+   * Call it with each request. A backup of 0.5.0 asks for the status between `holdPoint` and its
+   * snapshot, and one of 0.4.0 does not.
+   */
   saw({ type, step }: Record<string, unknown>): void {
     if (type === 'holdPoint' && step === 'begin') this.#recognised = POINTS_LEVEL
     else if (type === 'openState' || (type === 'status' && this.#recognised !== null))
@@ -45,8 +48,9 @@ export class ClientLevel {
       level < present ? snapshotAtLevel(this.#parts, level, signal) : null
     const known = stated ?? this.#recognised
     if (known !== null) return atLevel(known, make)
-    // A run that has reconnected, or that copies a custom machine, looks like a `snapshot save`,
-    // which must never be refused. So it gets the lowest level that holds the state.
+    // An old `backup run` that has reconnected, or that copies a custom machine, cannot be told
+    // from a `snapshot save`, which must never be refused. So while a backup may be running, the
+    // client gets the lowest level that can hold the state.
     if (!(await betweenEntries(runtime, () => this.#mayBeRun))) return null
     for (let level = POINTS_LEVEL; ; level++) {
       try {
@@ -78,7 +82,9 @@ export function lowestLevel({ replica, accessSetting }: Runtime, readsLevel: num
   return needsMore ? readsLevel : Math.min(readsLevel, SEGMENTS_LEVEL)
 }
 
-/** Checks a client's level, and turns a LevelError of `work` into the refusal that it prints. */
+/**
+ * Checks a client's level and runs `work`. A LevelError becomes a message for the client's user.
+ */
 export async function atLevel<T>(level: unknown, work: (level: number) => Promise<T>): Promise<T> {
   if (!integer(1)(level)) throw invalid('"readsLevel"', 'an integer of at least 1', level)
   return work(level).catch((error) => {

@@ -1,6 +1,6 @@
 /**
  * Makes a snapshot file of an earlier feature level. A download begins with the size and checksum,
- * so the file is first written to the disk, without a name.
+ * so the snapshot is first written to an unlinked temporary file.
  */
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,7 +25,10 @@ import { betweenEntries, streamState } from './state-stream.ts'
 export interface DownloadParts {
   readonly runtime: Runtime
   readonly directory: string
-  /** A hand-written machine may rely on having one clone at a time, which snapshots use. */
+  /**
+   * Whether the state may be cloned. A hand-written state machine may assume that there is only one
+   * clone at a time, and the node's own snapshots use that one.
+   */
   readonly mayClone: boolean
 }
 

@@ -1,16 +1,19 @@
 /**
- * Says how old this node's state may be. The replica counts that only within one process, so the
- * last time at which it was up to date is also noted on disk, by the wall clock.
+ * Says how old this node's state may be. The replica tracks that only within one process, so the
+ * wall-clock time at which it was last up to date is also saved on disk.
  */
 
 import type { Runtime } from '../../node/runtime/runtime.ts'
 import type { Notes } from '../host.ts'
 
-/** A node that lags by more than this has lost touch, and notes the time at once. */
+/** A node that lags by more than this has lost contact, and saves the time at once. */
 const LOST_MS = 3000
-/** A restart may forget the commits of this long before the note (`commitSaveTicks`). */
+/** A restart may forget the commits of this long before the saved time (`commitSaveTicks`). */
 const FORGOTTEN_MS = 2000
-/** An idle node writes no note, so that its disk can sleep. A power cut then overstates the age. */
+/**
+ * How often the time is saved while the state changes. An idle node does not save it, so that its
+ * disk can sleep. After a power cut, the age is then overstated.
+ */
 const NOTE_EVERY_MS = 10 * 60_000
 
 export class Freshness {
@@ -30,7 +33,10 @@ export class Freshness {
     this.#wallClockMs = wallClockMs
   }
 
-  /** It is unknown if the wall clock is behind the note, as on a machine without a battery. */
+  /**
+   * The age is null if the wall clock is behind the saved time, as on a machine without a clock
+   * battery.
+   */
   get ageMs(): number | null {
     const lagMs = this.#runtime.lagMs()
     if (lagMs !== null) return Math.round(lagMs)
@@ -55,7 +61,7 @@ export class Freshness {
     try {
       this.#notes.freshMs = Math.floor(this.#wallClockMs() - lagMs)
     } catch {
-      // On a full disk the earlier note stays, which only overstates the age.
+      // On a full disk the earlier time stays, which only overstates the age.
     }
   }
 

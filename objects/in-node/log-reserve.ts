@@ -13,7 +13,7 @@ const MIB = 1024 * 1024
 const EMPTY_BYTES = LIMITS.snapshotLogBytes + 64 * MIB
 /** The longest log, and the sixteen segments that are kept for reuse. */
 const LOG_BYTES_MAX = LIMITS.snapshotLargeLogBytesMax + 256 * MIB
-/** Room for the state to grow to `max-state` is reserved up to this share of the disk. */
+/** Space for the state to grow to `max-state` is reserved, up to this share of the disk. */
 const GROWTH_SHARE = 0.1
 const CRAMPED_MARGIN_BYTES_MAX = 64 * MIB
 /** The volumes of Btrfs and ZFS have their own device numbers, but share their free space. */
@@ -28,7 +28,10 @@ export function diskBytesFor(stateBytes: number, historyBytes: number): number {
   return EMPTY_BYTES + 3 * (stateBytes + historyBytes) + Math.min(4 * stateBytes, LOG_BYTES_MAX)
 }
 
-/** Files leave this much of a disk to the chunks of apps, and as much to their working files. */
+/**
+ * Files leave this much of a disk free for the chunks of apps, and as much again for the apps'
+ * working files.
+ */
 export function spareBytesOf({ blocks, bsize }: StatsFs): number {
   return Math.floor(Math.min(512 * MIB, 0.02 * blocks * bsize))
 }
@@ -47,7 +50,7 @@ export class LogReserve {
     this.#stateSize = stateSize
   }
 
-  /** It follows the state between two samples. */
+  /** It uses the current size of the state with the last measurement of the disk. */
   get room(): LogRoom {
     const disk = this.#sample?.disk
     const isShared = this.#isShared
@@ -59,10 +62,7 @@ export class LogReserve {
     }
   }
 
-  /**
-   * Returns how much must stay free of a disk that has just been measured: 0 unless it is the
-   * log's.
-   */
+  /** Returns how much of a chunk disk must stay free, which is 0 unless the log is on it too. */
   async bytesOn(disk: StatsFs, device: number): Promise<number> {
     if (this.#sample === null) await this.refresh()
     const sample = this.#sample
@@ -91,7 +91,8 @@ export class LogReserve {
   /** Returns what log and snapshots may need beyond what they take now. */
   #unusedBytes({ blocks, bsize }: StatsFs, bytesMin: number): number {
     const { bytes, historyBytes } = this.#stateSize()
-    // A tiny disk still takes some files while the state is empty.
+    // On a tiny disk, part of the reserve is waived, so that it can store some files while the
+    // state is empty.
     const waivedBytes = Math.max(0, diskBytesFor(0, historyBytes) - (blocks * bsize) / 2)
     const neededBytes = Math.max(bytesMin, diskBytesFor(bytes, historyBytes) - waivedBytes)
     return Math.max(0, neededBytes - (this.#sample?.usedBytes ?? 0))

@@ -44,7 +44,7 @@ import { CHUNKS_PROTOCOL, inNativeForm, NodeHost, type NodeHostParts } from './n
 import type { S3Port, S3PortSettings } from './s3-port.ts'
 
 const ENDPOINT_PROTOCOL = 'raft-p2p/s3-endpoint'
-/** The disk of the log is measured every few seconds, and every second while it is cramped. */
+/** The seconds between measurements of the log's disk, unless that is nearly full. */
 const RESERVE_TICKS = 3
 const PROGRESS_TICKS = 3
 const REMOVALS = ['leave', 'members.remove', 'members.replace']
@@ -175,7 +175,7 @@ export class NodeObjects implements Feature {
     this.#port?.renewCertificate(tls)
   }
 
-  /** Starts the background work once there is some. */
+  /** Call it every second. It starts the background work once the object store is in use. */
   tick(): void {
     const { zone, capacity, objectsDir } = this.#parts.options
     void this.#schedule.run()
@@ -230,7 +230,8 @@ export class NodeObjects implements Feature {
             }
           : callerOf(user),
       mayWrite: () => user?.mayWrite ?? role() !== 'read',
-      // A user that is known by its address or certificate has no credentials to exchange.
+      // A user that is identified only by its address or certificate has shown no secret, so it may
+      // not read its S3 keys.
       ownName: () => (user?.rank && user.generation > BY_NAME_OR_WRITER ? user.name : null),
       memberIdOf: (text) => this.#memberIdOf(text),
       credentialsOf: (name) => this.#credentialsOf(name),
@@ -246,8 +247,8 @@ export class NodeObjects implements Feature {
   }
 
   /**
-   * Runs an admin operation. One that removes a member runs only if no last copy goes with it, or
-   * with `loseData`.
+   * Runs an admin operation. One that removes a member is refused if that member has the last copy
+   * of a chunk, unless it has `loseData`.
    */
   guard(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown> {
     const { id, dryRun, loseData } = isObject(args) ? args : ({} as Record<string, unknown>)
@@ -256,7 +257,8 @@ export class NodeObjects implements Feature {
       await this.#host.catchUp()
       const members = this.#parts.runtime.replica?.committed?.configuration.members ?? []
       const meant = pick(members, `${name === 'leave' ? this.#host.view().self : id}`)
-      // The leader explains why an id names no member, and why the only member cannot go.
+      // Run it anyway, so that the leader refuses it with its usual message: the id names no
+      // member, or the only member cannot be removed.
       if (typeof meant === 'string' || members.length === 1) return run()
       return removeSafely(this.#store, { member: meant.memberId, isDryRun: dryRun === true }, run)
     }

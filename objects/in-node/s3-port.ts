@@ -1,6 +1,6 @@
 /**
- * A port with the S3 API. It is never the node's own port, so a stored page cannot act in the
- * dashboard's origin.
+ * A port with the S3 API. It is never the node's own port, so a stored HTML page cannot run scripts
+ * in the dashboard's origin.
  */
 import type { Server, Socket } from 'node:net'
 import type { Server as TlsServer } from 'node:tls'
@@ -17,7 +17,7 @@ import { type FrontEndParts, HEAD_BYTES_MAX, refuseUnparsed, serveS3 } from '../
 
 const SETTINGS = {
   headersTimeout: 10_000,
-  // A body is limited by its progress instead (objects/s3/exchange.ts).
+  // This is in effect no limit. A body times out when it stalls instead (objects/s3/exchange.ts).
   requestTimeout: 7 * 24 * 3_600_000,
   keepAliveTimeout: 75_000,
   connectionsCheckingInterval: 5000,
@@ -70,8 +70,8 @@ export class S3Port {
         connections.admit(socket, caller === ANONYMOUS ? 'ordinary' : 'operator')
       },
       answered: (exchange, ...outcome) => {
-        // As `asked`, idle connections are closed before a new one that has not sent its request
-        // yet.
+        // Marking the idle connection as `asked` makes it the first to be closed, before a new
+        // connection that has not sent its request yet.
         connections.rest(exchange.request.socket)
         connections.asked(exchange.request.socket)
         parts.answered(exchange, ...outcome)

@@ -1,5 +1,5 @@
 /**
- * Makes the bytes of a snapshot file, and tells its framing from its content
+ * Produces the bytes of a snapshot file, separated into framing and content
  * (docs/internals/segments.md).
  */
 
@@ -16,7 +16,10 @@ import type { SnapshotMeta } from '../../node/storage/snapshots/snapshots.ts'
 import { ByteReader } from '../../protocol/bytes.ts'
 import type { Span } from '../segments/cutter.ts'
 
-/** The length of a smaller record stays in the content, or framing would outgrow the changes. */
+/**
+ * Only a record of at least this size has its length in the framing. With small records too, the
+ * framing of each snapshot would be larger than its changed content.
+ */
 const LARGE_RECORD_BYTES = 4096
 const LENGTH_BYTES = 4
 /** A piece begins with its part of the state, and its kind (pieces.ts). */
@@ -50,7 +53,7 @@ export async function* snapshotSpans(
 
 /** Yields the ranges at the start of a piece's records that are framing. */
 function* recordHeads(piece: Uint8Array, mayHaveItems: boolean): Generator<[number, number]> {
-  // The metadata has no kind: its second byte opens its JSON.
+  // The piece with the metadata has no kind and no records: its second byte begins its JSON.
   if (piece[1] !== WHOLE && piece[1] !== FIRST) return
   for (const reader = new ByteReader(piece, TYPE_BYTES); reader.remaining > 0; ) {
     const start = reader.at

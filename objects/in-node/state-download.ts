@@ -30,7 +30,10 @@ interface Open {
   readonly close: () => void
 }
 
-/** Adds these requests to those for files, which a custom state machine lacks. */
+/**
+ * Adds the requests for the state to those for files. With a custom state machine there are no
+ * files, and `openFiles` is undefined.
+ */
 export function withStateDownloads(
   parts: DownloadParts,
   openFiles: OpenFiles | undefined,

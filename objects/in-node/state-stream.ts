@@ -12,7 +12,10 @@ import type { StateStream } from '../host.ts'
 import { onlyTables, snapshotSpans } from './snapshot-spans.ts'
 import { SpillingPieces } from './spilling-pieces.ts'
 
-/** The clone is given up after this many bytes of writes, which bounds what it keeps alive. */
+/**
+ * After this many bytes of writes, the rest of the stream is spilled to disk and the clone is
+ * released. That bounds the memory of old data that the clone keeps alive.
+ */
 const CLONE_LOG_BYTES_MAX = 16 * 1024 * 1024
 const POLL_MS = 100
 /** Other work runs after this many pieces, which take a few milliseconds. */
@@ -26,8 +29,8 @@ interface StreamParts {
 }
 
 /**
- * Call it between two entries. A point gets only the keys and the catalog. Throws LevelError if
- * `levelMax` cannot hold the state.
+ * Call it between two log entries. A restore point gets only the keys and the catalog. Throws
+ * LevelError if `levelMax` cannot hold the state.
  */
 export function streamState(
   { runtime, directory, sleep }: StreamParts,
@@ -65,7 +68,8 @@ export function streamState(
   return {
     clusterId,
     ...captured.id,
-    // The estimate for a custom machine grows with each command, and would change the cutting.
+    // The estimated size of a custom machine grows with each command. Using it would keep changing
+    // the segment size, so that snapshots would share no segments.
     estimatedBytes: isKeyValue ? replica.quota.size.bytes : 0,
     spans:
       use === 'point'
@@ -76,10 +80,13 @@ export function streamState(
 }
 
 /**
- * No node ever loads a point, and its tables are encoded as at the first level with points. Its
- * header states that level, so that the `undo` of 0.4.0 reads it. The disks for chunks may be less
- * protected than the data directory, so of the secrets and notes it has only the epochs, by which
- * `undo app` knows the tokens of that time.
+ * Gives a restore point the header of the first feature level that has restore points, so that the
+ * `undo` of 0.4.0 reads it. That is safe, because no node ever loads a restore point, and its
+ * tables are still encoded as at that level.
+ *
+ * The disks for chunks may be less protected than the data directory, so the header has none of the
+ * configuration's secrets. It keeps only the epochs, by which `undo app` knows the tokens of that
+ * time.
  */
 function atPointsLevel(captured: Captured): Captured {
   const { index, record } = captured.configuration
@@ -94,7 +101,10 @@ function atPointsLevel(captured: Captured): Captured {
   }
 }
 
-/** A generator that has not begun skips its `finally`, and so would never release the clone. */
+/**
+ * Starts the generator. One that has not started skips its `finally` when it is closed, and so
+ * would never release the clone.
+ */
 function begun(pieces: Iterable<Uint8Array>): Iterator<Uint8Array> {
   const iterator = pieces[Symbol.iterator]()
   const first = [iterator.next()]

@@ -10,7 +10,7 @@ import type { ObjectStore } from '../store.ts'
 const HEADERS = { mtime: 'x-amz-meta-mtime', mode: 'x-amz-meta-mode' } as const
 const NAMES = ['mtime', 'mode'] as const
 
-/** An S3 client may have stored any text under these names. What has another form is left out. */
+/** An S3 client may have stored any text in these headers, so a malformed value is left out. */
 export function metadataOf({ headers }: Attributes): FileMetadata {
   const metadata: { mtime?: string; mode?: string } = {}
   for (const [header, value] of headers)

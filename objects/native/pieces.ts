@@ -26,7 +26,7 @@ export class PiecewiseUpload {
       bytes: this.#pieces.on('error', () => {}),
       digest: () => ({ size: this.#length, etag: this.#etag }),
     })
-    // The next request reports a failure.
+    // If the upload fails, the client's next request reports that.
     this.#stored.catch(() => {})
   }
 

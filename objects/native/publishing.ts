@@ -13,7 +13,7 @@ import type { ObjectStore } from '../store.ts'
 
 type Wanted = ObjectPath & { readonly isPublic: boolean }
 
-/** A private bucket has no public prefix either. */
+/** Making a bucket private also removes its public prefixes. */
 export async function publishBucket(
   store: ObjectStore,
   caller: Caller,

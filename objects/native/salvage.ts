@@ -1,6 +1,7 @@
 /**
  * Finds the newest complete version of a file or database that has lost a chunk, and stores it
- * again. That is its fallback (catalog/fallbacks.ts), or a database's log up to the damage.
+ * again. That version is the fallback (catalog/fallbacks.ts), or a database's log up to the damage.
+ * The file or database is called the *unit*.
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
@@ -60,7 +61,10 @@ interface Situation {
   readonly kept: ReadonlyMap<string, Stored>
 }
 
-/** A takeover that keeps failing changes the owner's record each time. */
+/**
+ * How often the owner's record is rewritten. An instance that keeps failing to take the database
+ * over changes that record with each try.
+ */
 const OWNER_ATTEMPTS_MAX = 20
 
 export class Salvage {
@@ -78,7 +82,9 @@ export class Salvage {
     this.#isDatabase = unitOf(bucket, `${this.#unit}/`) === this.#unit
   }
 
-  /** Returns `complete` if the newest version is, and null if no version is. */
+  /**
+   * Returns the newest complete version: `complete` if that is the current one, or null if none is.
+   */
   async offer(): Promise<EarlierVersion | 'complete' | null> {
     const plan = await this.#plan(await this.#look())
     if (plan === 'complete') return plan
@@ -93,8 +99,9 @@ export class Salvage {
     const { position, missing, keys } = plan
     for (const [key, stored] of missing) await this.#put(situation, key, stored)
     if (position === undefined) return
-    // A takeover fails while it meets a damaged file, and must never find a gap instead. So the
-    // files go from the end of the log, and those of other sessions once no record names them.
+    // While a damaged file exists, no instance can take the database over. It must never find a log
+    // with a gap instead. So the log is deleted from its end backwards, and the files of other
+    // sessions only after the owner's record no longer names them.
     const others = situation.all.filter(({ key }) => !keys.has(key))
     const later = others.filter((one) => one.session === position.session)
     await this.#delete(

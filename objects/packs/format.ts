@@ -28,7 +28,7 @@ export interface PackedChunk extends Pick<Chunk, 'name' | 'size' | 'crc'> {
   readonly pieces: Pieces
 }
 
-/** Its data is unchecked, and may be cut short. */
+/** A record as it was read. Its data has not been checked, and may be cut short. */
 export interface FoundRecord extends Entry {
   readonly crc: number
   readonly bytes: Uint8Array
@@ -61,7 +61,7 @@ export function encodeRecord(pack: string, block: number, chunk: PackedChunk): U
   return [sealed(pack, MAGIC.record, header), ...chunk.pieces, padding]
 }
 
-/** `from` begins at `block`. */
+/** Decodes the record at `block`. `from` holds the bytes of the pack from that block on. */
 export function decodeRecord(pack: string, block: number, from: Uint8Array): FoundRecord | null {
   const header = unsealed(pack, MAGIC.record, from, HEADER_BYTES)
   const entry = header && readEntry(header, CHECKED_AT)
@@ -99,8 +99,9 @@ export function decodeEntries(bytes: Buffer): Entry[] {
 }
 
 /**
- * Whether the index or the first record has the magic of a later format, which ends in an even
- * digit. No checksum covers the magic, and one flipped bit turns its 1 into 3, 5 or 9.
+ * Whether the index or the first record has the magic of a later format. Later formats end in an
+ * even digit, because no checksum covers the magic, and one flipped bit can turn the present 1 into
+ * 3, 5 or 9.
  */
 export function isOfLaterFormat(pack: Uint8Array): boolean {
   return [0, INDEX_BLOCKS * BLOCK_BYTES].some((at) =>
@@ -108,7 +109,7 @@ export function isOfLaterFormat(pack: Uint8Array): boolean {
   )
 }
 
-/** Finds the records of a whole pack, and the other blocks that are not zeros. */
+/** Finds the records in the bytes of a pack, and its *debris*: other blocks that are not zeros. */
 export function scanPack(
   pack: string,
   bytes: Uint8Array,

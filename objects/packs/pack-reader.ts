@@ -76,7 +76,10 @@ export class PackReader {
     return ids.size > 0
   }
 
-  /** Doubts a pack that has grown since its scan, as one that an operator was still copying. */
+  /**
+   * Marks a pack as doubted if it has grown since its scan, as when an operator was still copying
+   * it.
+   */
   async confirmScan(pack: Pack): Promise<void> {
     const start = pack.scannedBytes
     if (start === null || pack.isDoubted) return
@@ -86,7 +89,8 @@ export class PackReader {
     pack.scannedBytes = null
     if (rest.length === 0) return
     pack.isDoubted = true
-    // The debris may be the start of a record. The next full pass finds deleted records again.
+    // What looked like debris may be the start of a record, so nothing is erased now. The next full
+    // pass of repair finds the deleted records again.
     pack.unerased.length = 0
   }
 
@@ -94,7 +98,9 @@ export class PackReader {
   async read(name: string, isImpatient = false): Promise<Uint8Array | null> {
     for (let place = this.table.find(name); place !== null; place = this.table.find(name)) {
       const record = await this.#recordAt(place, isImpatient).catch((error: Error) => error)
-      // The blocks are erased only after the table has changed, and are never used again.
+      // If the record has moved or was deleted during the read, look it up again. Otherwise the
+      // read is valid, because blocks are erased only after the table has changed, and are never
+      // reused.
       if (!this.table.isCurrent(place)) continue
       if (record instanceof Error) throw record
       if (record !== null) return record.bytes
@@ -133,14 +139,14 @@ export class PackReader {
     if (isOfLaterFormat(bytes)) pack.isDoubted = true
     const { records, debris } = scanPack(pack.id, bytes)
     pack.blocks = Math.max(pack.blocks, Math.ceil(bytes.length / BLOCK_BYTES))
-    // In a doubted pack, debris may be the data of a header that can be read another time.
+    // In a doubted pack, debris may belong to a record whose header was unreadable only this time.
     if (!pack.isDoubted) pack.unerased.push(...debris)
     return records
   }
 
   /**
-   * Reads around bad sectors, and returns zeros for them. On a failed disk the pack must have
-   * proved readable, because a dead one would be asked for each block.
+   * Reads around bad sectors, and returns zeros for them. On a failed disk it does so only if the
+   * start of the pack was readable, because a dead disk would otherwise be asked for every block.
    */
   async #salvage(pack: Pack, { start, end }: Blocks, isReadable: boolean): Promise<Uint8Array> {
     try {
@@ -175,7 +181,10 @@ export class PackReader {
   }
 }
 
-/** One bad file must not hide the others. An error of the process says nothing about the file. */
+/**
+ * Returns null for an error of one file, which must not hide the other packs. Throws if the process
+ * has run out of a resource, because that says nothing about the file.
+ */
 function nullIfLocal(error: Error): null {
   if (EXHAUSTED.test(error.message)) throw error
   return null

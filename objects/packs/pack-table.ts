@@ -13,18 +13,22 @@ import {
   INDEX_BLOCKS,
 } from './format.ts'
 
-/** A row has three words of the blob's id, and then these. The row of a deleted record is zeros. */
+/**
+ * A row has three words with the blob's id, and then the words at these offsets. The row of a
+ * deleted record is zeros.
+ */
 const NUMBER_AND_BLOCK = 3
 const SIZE = 4
 const NEXT = 5
 const ROW_WORDS = 6
 /**
- * A *link* names a row: its pack's slot, and below that this many bits. The link 0 ends a chain.
+ * A *link* names a row. Its low ROW_BITS bits are the row's number, and the others are the slot of
+ * its pack. The link 0 ends a chain.
  */
 const ROW_BITS = 10
 /**
- * Each shard has 2 to this power chains. A start looks up every name, and each step along a chain
- * misses the CPU's cache, so a million names must still give short chains.
+ * Each shard has 2 ** CHAIN_BITS chains. At startup every name is looked up, and each step along a
+ * chain misses the CPU's cache, so the chains must stay short with a million names.
  */
 const CHAIN_BITS = 10
 const SHARD_CHAINS = 2 ** CHAIN_BITS
@@ -44,7 +48,7 @@ export class Pack {
   isIndexed = false
   /** Whether the file may have records that the table lacks, or that are not synced. */
   isDoubted = false
-  /** The length that a scan has found, until the pack is first changed. */
+  /** The file's length at its scan. It is null once that has been confirmed, or without a scan. */
   scannedBytes: number | null = null
   rowCount = 0
   rows: Uint32Array
@@ -116,7 +120,7 @@ export class PackTable {
 
   /**
    * Adds the entries of an index up to the first whose name is known, and returns the rest. The
-   * first read after a start waits for this, so it makes no text of the names.
+   * first read after a start waits for this, so for speed it never converts the names to strings.
    */
   addUntilKnown(pack: Pack, entries: Buffer): Buffer {
     for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
@@ -156,7 +160,7 @@ export class PackTable {
     pack.liveBlocks += blockCountOf(size)
   }
 
-  /** Returns where the record was. */
+  /** Removes the record from the table, and returns where it was. */
   forget(name: string): Place | null {
     const [words, linkAt] = this.#linkTo(wordsOf(name))
     const link = words[linkAt] as number
@@ -226,7 +230,7 @@ function hexAt(name: string, start: number, end: number): number {
   return word >>> 0
 }
 
-/** The whole name counts, because the ids of a restore point's segments begin alike. */
+/** All of the name is hashed, because the ids of a restore point's segments begin alike. */
 function chainOf(a: number, b: number, c: number, number: number): number {
   const mixed = Math.imul(a ^ b ^ (c + number), 0x9e37_79b1)
   return (a >>> 24) * SHARD_CHAINS + (mixed >>> (32 - CHAIN_BITS))

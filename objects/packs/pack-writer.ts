@@ -32,7 +32,10 @@ interface Batch {
   readonly synced: Promise<void>
 }
 
-/** A batch ends at these sizes, because the log's syncs queue behind its bytes. */
+/**
+ * The limits of a batch. They are low, because a sync of the Raft log on the same disk has to wait
+ * for the batch's bytes.
+ */
 const BATCH = { recordsMax: 128, blocksMax: 1024 }
 
 export class PackWriter {
@@ -44,7 +47,7 @@ export class PackWriter {
   readonly #gathering = new Map<RoomClaim, Batch>()
   readonly #calls = new Set<Promise<void>>()
   #open: Pack | null = null
-  /** The number of records that the open pack has got. */
+  /** The number of records that have been appended to the open pack. */
   #appended = 0
   #isStopped = false
 
@@ -71,7 +74,7 @@ export class PackWriter {
     return batch.synced
   }
 
-  /** Later records go to another pack. */
+  /** Stops appending to the pack. Later records go to another one. */
   close(pack: Pack): Promise<void> {
     return this.#appends.run(async () => {
       if (this.isOpen(pack)) this.#open = null
@@ -96,7 +99,8 @@ export class PackWriter {
       const writes = zerosFor(unerased.filter(({ start }) => start < end))
       await this.#edit(pack, { length: end * BLOCK_BYTES, writes })
       pack.blocks = end
-      // After a crash, nothing would erase a record that the index no longer lists.
+      // The index is written after the erasure. In the other order, a crash in between would leave
+      // a record that no index lists, and that nothing would ever erase.
       await this.#edit(pack, { writes: [{ at: 0, pieces: [encodeIndex(pack.id, places)] }] })
       pack.isIndexed = pack.unerased.length === unerased.length
     }
@@ -149,7 +153,8 @@ export class PackWriter {
       if (fits) await this.#edit(pack, { writes: [{ at, pieces }], claim })
       else await this.#call(() => this.#disk.write(this.reader.pathOf(pack), pieces, claim))
     } catch (error) {
-      // After a failed sync, the kernel may show records that will never reach the disk.
+      // After a failed sync, the page cache may show records that will never reach the disk, so
+      // they are cut off.
       if (fits) await this.#edit(pack, { length: at, writes: [] }).catch(() => {})
       this.#open = null
       throw error

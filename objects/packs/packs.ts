@@ -32,7 +32,7 @@ export class Packs {
     this.#store = store
   }
 
-  /** It is null while it loads. */
+  /** The table of the packs, or null while it loads. */
   get table(): PackTable | null {
     return this.#load?.writer?.reader.table ?? null
   }
@@ -73,7 +73,10 @@ export class Packs {
     return (await load.ended).reader.read(name, isImpatient)
   }
 
-  /** A disk that is mounted late and read-only stays failed, so no full pass finds its packs. */
+  /**
+   * Looks for new packs on a failed disk. A disk that is mounted late and read-only still counts as
+   * failed, so repair's full pass would never find its packs.
+   */
   #searched(): Promise<void> {
     const load = this.#load
     const nowMs = this.#host.nowMs()
@@ -86,7 +89,10 @@ export class Packs {
     return this.#search.ended
   }
 
-  /** A failed disk is still read, by the table from before. */
+  /**
+   * The current load of the table. A failed disk is still read, with the table from before it
+   * failed.
+   */
   get #current(): Load {
     const load = this.#load
     const { fault, generation } = this.#disk

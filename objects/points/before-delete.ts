@@ -21,19 +21,21 @@ interface Budget {
 }
 
 /**
- * A point reads the whole state, and only the newest 50 of a kind are kept. So after a burst,
- * scripts get one every half hour, and each of those lasts for at least 12 hours.
+ * How often deletes may cause a restore point. Taking one reads the whole state, and only the
+ * newest 50 of a kind are kept. So after a burst, scripts get one every half hour, and each of
+ * those lasts for at least 12 hours.
  */
 const BUDGETS: Readonly<Record<DeleteKind, Budget>> = {
   confirmed: { burst: 30, everyMs: 5000 },
   script: { burst: 25, everyMs: 1_800_000 },
 }
 /**
- * A script that deletes in one bucket, or under one first part of a key, leaves some for others.
+ * The deletes in one bucket, or under one first segment of a key, get only a part of the budget, so
+ * that one script cannot use it all.
  */
 const SCOPE_BUDGET: Budget = { ...BUDGETS.script, burst: 10 }
 
-/** Parallel requests take turns, or each would find the whole budget. */
+/** Parallel requests run one at a time. Otherwise each would see the budget as unused. */
 const TURNS = new WeakMap<ObjectStore, Semaphore>()
 
 export function pointBeforeDelete(
@@ -54,7 +56,7 @@ export function pointBeforeDelete(
 function obstacleOf(host: Host, catalog: Catalog, reason: string): DeletePoint['obstacle'] {
   const { restorePoints, featureLevel } = host.settings()
   if (featureLevel < POINTS_LEVEL || parseRetention(restorePoints ?? '') === null) return 'off'
-  // The delete is the way out of a shortage, and a point would keep what it frees.
+  // When space is short, the delete must free some, and a restore point would keep the data.
   if (host.stateRoom().freeBytes <= 0 || shortagesOf(host, catalog, new Map(), 0).length > 0)
     return 'full'
   const kind = kindOfPoint(reason) as DeleteKind
@@ -69,7 +71,10 @@ function obstacleOf(host: Host, catalog: Catalog, reason: string): DeletePoint['
   return isAllowed ? null : 'frequent'
 }
 
-/** The keys of one script often differ only in a number, as `job-1/` and `job-2/` do. */
+/**
+ * Cuts the reason at its first slash or digit, because the keys of one script often differ only in
+ * a number, as `job-1/` and `job-2/` do.
+ */
 function scopeOf(reason: string): string {
   return reason.replace(/[/\d].*/s, '')
 }

@@ -7,7 +7,10 @@ import { BATCH_MAX } from '../../protocol/object-names.ts'
 import { kindOfPoint } from '../../protocol/points.ts'
 import type { Host } from '../host.ts'
 
-/** The least that the row of a chunk, and that of a kept blob or a point, take of the state. */
+/**
+ * The least bytes of state that a row takes: that of a chunk, and that of a kept blob or a restore
+ * point.
+ */
 const ROW_BYTES = { chunk: 82, blob: 68 }
 
 export interface Amount {
@@ -18,7 +21,7 @@ export interface Amount {
   readonly on: Map<number, number>
 }
 
-/** The blobs that are freed when all these points are gone. */
+/** The blobs that exactly these restore points keep. They are freed when all of those are gone. */
 export interface Holding extends Amount {
   readonly points: ReadonlySet<Point>
 }
@@ -62,9 +65,9 @@ export function sumOf(holdings: readonly Holding[]): Amount {
 }
 
 /**
- * Returns points whose removal frees enough, and of which none could stay. It returns none if all
- * together free too little. The later ones of `points` are spared first, and those of scripts'
- * deletes last, except for the latest.
+ * Returns a minimal set of restore points whose removal frees enough, or none if even all together
+ * free too little. It prefers to keep the later ones of `points`. Those that were taken before a
+ * script's delete are given up first, unless one is the latest of all.
  *
  * Example: P1 and P4 keep nothing, and P2 and P3 both keep a deleted film. P2 and P3 are returned.
  */

@@ -18,7 +18,8 @@ export async function importObject(
   if (old.extents.length <= 1)
     return store.put(caller, request, { ...content, bytes, digest: () => content })
   const { bucket, key, attributes, condition } = request
-  // A repetition takes over the parts that a dead node has left, which count towards the quota.
+  // The upload's id depends only on the path. So a retry reuses the upload of a node that died,
+  // whose parts would otherwise count towards the quota.
   const path = { bucket, key, upload: hash('sha256', `${bucket}/${key}`).slice(0, ID_DIGITS) }
   const summary = { createdMs: store.timestamp(), activeMs: store.timestamp() }
   await store.change(caller, { type: 'createUpload', ...path, summary, attributes })

@@ -1,5 +1,6 @@
 /**
- * On the leader, removes the points that have expired or must make room, and releases their blobs.
+ * On the leader, removes the restore points that have expired or must free space, and releases
+ * their blobs.
  */
 
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
@@ -21,11 +22,15 @@ import { storedPoints } from './taking.ts'
 
 const UNUSED_MS = 10 * RENEW_MS
 /**
- * A shortage must last this long after the last release, because the members first delete the
- * files and measure their disks. It is longer while garbage waits.
+ * After blobs were released, a shortage must last this long before another restore point is
+ * evicted, because the members first delete the files and measure their disks. `max` applies while
+ * there is garbage left to collect.
  */
 const SHORTAGE_MS = { min: 5000, max: 60_000 }
-/** After it has measured the points in vain, the keeper rests this many times as long. */
+/**
+ * If measuring the restore points finds none to evict, the next try waits this many times as long
+ * as the measuring took.
+ */
 const REST_FACTOR = 20
 
 export class PointKeeper {
@@ -34,7 +39,7 @@ export class PointKeeper {
   readonly #ages: PointAges
   /** For each point, when this node last saw its renewals change. */
   #seen = new Map<string, { readonly renewals: number; readonly atMs: number }>()
-  /** The era and the points at the last look at the kept blobs. */
+  /** The era and the restore points at the time when `#releaseBlobs` last ran. */
   #released = ''
   #calmMs = 0
   #evictedMs = Number.NEGATIVE_INFINITY
@@ -53,7 +58,8 @@ export class PointKeeper {
     this.#ages.observe(points)
     if (!host.view().isLeader || era === 0) {
       this.#calmMs = host.nowMs()
-      // Nobody can renew a point while there is no leader.
+      // Nobody can renew a restore point while there is no leader, so a new leader starts the
+      // timers anew.
       this.#seen.clear()
       return
     }
@@ -76,7 +82,7 @@ export class PointKeeper {
         return [blob, before?.renewals === renewals ? before : { renewals, atMs: nowMs }]
       }),
     )
-    // The first renewal is that of the node which took the point.
+    // The first renewal comes from the node that took the restore point, and is no sign of use.
     return points.filter(
       ({ blob, stored, renewals }) =>
         (stored && renewals <= 1) || nowMs >= (this.#seen.get(blob)?.atMs ?? 0) + UNUSED_MS,
@@ -138,7 +144,7 @@ export class PointKeeper {
         .filter((one) => layout.isSound(one))
         .map(async (one) => [one, await this.#copies.roomOn(one)] as const),
     )
-    // A chunk that was refused before the last eviction took effect asks for no further one.
+    // Chunks that were refused before the last eviction took effect must not cause another one.
     const refusalMs = Math.min(REFUSING_MS, host.nowMs() - this.#evictedMs - SHORTAGE_MS.min)
     return host.read((catalog) => shortagesOf(host, catalog, new Map(rooms), refusalMs))
   }
@@ -148,7 +154,7 @@ export class PointKeeper {
     const names: (number | string)[] = []
     for (const { blob: point, renewals, stored } of points) {
       const evictedMs = host.wallClockMs()
-      // The plan does not hold any more if one of its points has come into use.
+      // If one of the restore points has come into use, the plan is outdated, so stop.
       if ((await propose(host, { type: 'removePoint', point, renewals, evictedMs })) !== 'done')
         break
       names.push(stored?.id ?? holdName(point))

@@ -1,6 +1,6 @@
 /**
- * Reads chunks for `undo` and `backup`. To a client, each point is one blob with a snapshot file:
- * the chunks of a point that has segments are assembled here.
+ * Reads chunks for `undo` and `backup`. To a client, each restore point is one blob with a snapshot
+ * file. If it is stored as segments, the chunks of that blob are assembled here.
  */
 import { hash as hashOf } from 'node:crypto'
 import { inParallel } from '../../base/in-parallel.ts'
@@ -61,7 +61,8 @@ export class ChunkReader {
     if (stored?.snapshotBytes === undefined) throw pointGone()
     return rowsIn(await this.#segments(blob, stored.size), range, async ({ id, size, hash }) => {
       const content = await fetchChunk(this.#store, chunkName(id, 0))
-      // The checksums of the snapshot's pieces are chained from its start, so they cannot be used.
+      // The snapshot's own checksums are chained from its start, so a single segment is checked
+      // against its hash in the index instead.
       if (content.length === size && hashOf('sha256', content) === hash) return content
       throw new ObjectError('BadDigest', `segment ${id} does not match the index of its point`)
     })
@@ -69,7 +70,8 @@ export class ChunkReader {
 
   #stored(blob: string): Promise<Point['stored']> {
     return this.#store.host.read((catalog) => {
-      // The blob of a removed point stays for a while, and its index must not pass for a snapshot.
+      // The blob of a removed restore point stays for a while. It holds the index of the segments,
+      // which a client must not get in place of a snapshot.
       if (catalog.has(KEYS.garbage(blob))) throw pointGone()
       return catalog.point(blob)?.stored
     })

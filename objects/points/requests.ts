@@ -62,7 +62,8 @@ export class PointSession {
       case 'planPoints':
         return planPoints(host, request)
       case 'acknowledgeEviction': {
-        // At feature level 4, only the removal of a point can set that time.
+        // This resets the time of the last eviction. At feature level 4 only `removePoint` can set
+        // that time, so an empty restore point is begun and removed.
         const point = host.randomId()
         await changePoint(host, { type: 'beginPoint', point })
         return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })
@@ -143,7 +144,10 @@ export class PointSession {
     )
   }
 
-  /** The members that get a copy list themselves as its holders (repair-step.ts). */
+  /**
+   * Collects the pieces of a lost chunk, and writes it to its targets. The members that get a copy
+   * then list themselves as its holders (repair-step.ts).
+   */
   async #refillWith(
     { chunk, start }: PointRequests['refillChunk'][0],
     piece: Uint8Array,

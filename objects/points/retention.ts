@@ -1,4 +1,4 @@
-/** Decides which restore points the settings keep. No point expires by the wall clock. */
+/** Decides which restore points the settings keep. None expires by the wall clock. */
 import { parseRetention, retained } from '../../base/retention.ts'
 import type { Point } from '../../node/state/catalog/records.ts'
 import type { PointRequests } from '../../protocol/admin/table.ts'
@@ -9,7 +9,10 @@ import { DAY_MS } from '../upkeep/expiry.ts'
 import { holdingsOf } from './holdings.ts'
 import { beyondShare, shareBytesOf } from './shortages.ts'
 
-/** Points that were asked for stay for at least this long, unless there are too many. */
+/**
+ * A restore point that was taken on request stays for at least `ms`, unless its kind has more than
+ * `countMax`.
+ */
 const REQUESTED = { ms: 7 * DAY_MS, countMax: 50 }
 const SAVE_MS = 3_600_000
 
@@ -32,7 +35,8 @@ export class PointAges {
     const { notes } = this.#host
     const nowMs = this.#host.nowMs()
     const present = points.map(({ blob }) => [blob, this.#sinceMs.get(blob) ?? nowMs] as const)
-    // A node that replays its log does not see all points yet, so only a save forgets any.
+    // A node that is replaying its log does not see all restore points yet. So the ages of absent
+    // ones are dropped only at the hourly save.
     const isDue = nowMs >= this.#savedMs + SAVE_MS
     this.#sinceMs = new Map(isDue ? present : [...this.#sinceMs, ...present])
     if (!isDue || present.length === 0) return
@@ -53,7 +57,8 @@ export function wantedOf(
   const ofKind = (kind: string): Point[] =>
     points.filter(({ stored }) => stored && kindOfPoint(stored.reason) === kind)
   const scheduled = ofKind('scheduled')
-  // Each kind has a limit of its own, so that deletes do not push out the point of a migration.
+  // Each kind has its own limit, so that the restore points of many deletes do not push out the one
+  // that was taken before a migration.
   const requested = ['requested', 'confirmed', 'script'].flatMap((kind) =>
     ofKind(kind).slice(-REQUESTED.countMax),
   )

@@ -1,6 +1,6 @@
 /**
- * Stores the segments of a new restore point. It shares a segment of the newest point only after
- * as many members have read it as a write would need, so no point inherits a loss.
+ * Stores the segments of a new restore point. A segment of the previous one is reused only after as
+ * many members have read it as a write would need, so a lost segment is never inherited.
  */
 import { inParallel } from '../../base/in-parallel.ts'
 import { chunkName } from '../../node/state/catalog/records.ts'
@@ -46,7 +46,9 @@ export class SegmentWriter {
     return { cutting, segments }
   }
 
-  /** Returns null if there is none, or if it is lost. */
+  /**
+   * Returns the index of the newest restore point, or null if there is none or it is unreadable.
+   */
   async #newestIndex(): Promise<SegmentIndex | null> {
     const points = await this.#store.host.read((catalog) => catalog.points())
     const newest = points.findLast(({ stored }) => stored?.snapshotBytes)
@@ -59,7 +61,10 @@ export class SegmentWriter {
     )
   }
 
-  /** It runs once at the end, because each entry costs every member a flush. */
+  /**
+   * Records the reused segments. It runs once at the end, because each log entry costs every member
+   * an fsync.
+   */
   async #share(ids: string[]): Promise<void> {
     const { host } = this.#store
     const point = this.#point
@@ -76,9 +81,10 @@ export class SegmentWriter {
   }
 
   /**
-   * The rows of segments are part of the next snapshot. A common prefix keeps them together:
-   * scattered over a large catalog, each new one would alter another segment, without end.
-   * Placement goes by the first eight digits, so two of those stay random.
+   * Stores a new segment. Its catalog rows are themselves part of the next snapshot. With random
+   * ids they would be scattered over the catalog, and each would change another segment, without
+   * end. A common prefix keeps them together. Placement hashes the first eight digits of an id, so
+   * two of those stay random.
    */
   async #add(content: Uint8Array): Promise<string> {
     const { host, transfers } = this.#store

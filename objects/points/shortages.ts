@@ -1,4 +1,7 @@
-/** Finds the shortages that block writes, and what would end each. It also judges the share. */
+/**
+ * Finds the shortages of space that block writes, and how much each needs freed. It also finds the
+ * restore points that exceed `restore-points-share`.
+ */
 
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { CHUNK_BYTES, type Point } from '../../node/state/catalog/records.ts'
@@ -10,15 +13,15 @@ import type { Host } from '../host.ts'
 import { type Amount, fewestOf, type Holding, sumOf } from './holdings.ts'
 
 /**
- * Less room than this is no relief. A writer that fills a disk or the state would otherwise trade
- * each point for a few more kilobytes.
+ * An eviction must free at least this much. Otherwise a writer that fills a disk or the state would
+ * lose one restore point after another, each for a few kilobytes.
  */
 const RELIEF = { diskBytes: CHUNK_BYTES, stateShare: 0.01 }
-/** With less room than this in the state, writes of ordinary keys fail. */
+/** With less free space than this in the state, writes of ordinary keys fail. */
 const KEY_BYTES = 4096
-/** The disk of the log keeps room for this many snapshots of the state. */
+/** The disk of the log reserves space for this many snapshots of the state. */
 const SNAPSHOTS = 3
-/** A member of 0.4.0 does not tell its room, so its marks are taken at their word. */
+/** A member of 0.4.0 does not report its free space. If it is marked as full, it counts as full. */
 const UNKNOWN: MemberRoom = { bytes: 0, refusedMsAgo: null, log: { lackBytes: 0, isShared: true } }
 
 export interface Shortage {
@@ -27,8 +30,9 @@ export interface Shortage {
 }
 
 /**
- * `rooms` has the answers of the members that are marked as full or cramped. A refused chunk counts
- * for `refusalMs`.
+ * Returns the current shortages. `rooms` has the free space of the members that are marked as short
+ * of it, for chunks or for the log. A member that has refused a chunk within the last `refusalMs`
+ * counts as full.
  */
 export function shortagesOf(
   host: Host,
@@ -42,7 +46,8 @@ export function shortagesOf(
       .filter(({ memberId }) => {
         if (!takesChunks(layout.member(memberId)) || !layout.isSound(memberId)) return false
         if (!layout.store.full.includes(memberId)) return true
-        // The mark lasts until there is ample room, but a required copy is written in spite of it.
+        // A member stays marked as full until it has ample space, but it still takes a required
+        // copy if that fits.
         const { bytes, refusedMsAgo } = rooms.get(memberId) ?? UNKNOWN
         if (bytes >= CHUNK_BYTES && (refusedMsAgo ?? refusalMs) >= refusalMs) return true
         return (freed.on.get(memberId) ?? 0) + Math.min(0, bytes) >= RELIEF.diskBytes
@@ -87,7 +92,10 @@ function stateBytesNeeded(host: Host, catalog: Catalog): number {
   return lackBytes < 0 ? 0 : lackBytes + RELIEF.stateShare * host.settings().stateBytesMax
 }
 
-/** A small member does not set the capacity if files are written without it. */
+/**
+ * Returns `percent` of the cluster's capacity. A small member does not limit that capacity if
+ * uploads can succeed without it.
+ */
 export function shareBytesOf(layout: Layout, percent: number): number {
   const sizeOf = (id: number): number => layout.capacityOf(id) ?? Number.POSITIVE_INFINITY
   const sizes = layout.keepers.map(sizeOf)
@@ -100,9 +108,11 @@ export function shareBytesOf(layout: Layout, percent: number): number {
 }
 
 /**
- * A delete of more than the share is the one that most needs an undo. So among the points that
- * exceed the share alone, the newest and the largest stay until a shortage. What a point that stays
- * keeps does not count, since no removal would free it.
+ * Returns the restore points to remove so that the rest fit into `shareBytes`.
+ *
+ * A delete of more than the share is the one that most needs an undo. So of the restore points that
+ * each exceed the share alone, the newest and the largest stay until space runs short. Data that a
+ * remaining restore point keeps is not counted, because no removal would free it.
  */
 export function beyondShare(
   unused: readonly Point[],

@@ -12,7 +12,10 @@ import { changePoint, pointGone } from './changing.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
 const RETRY_MS_MAX = 300_000
-/** How often a point is begun, if the one whose segments it shares is removed meanwhile. */
+/**
+ * The most attempts to take a restore point. One fails if the previous restore point, whose
+ * segments it reuses, is removed meanwhile.
+ */
 const ATTEMPTS_MAX = 3
 
 export function storedPoints(catalog: Catalog): (PointInfo & NonNullable<Point['stored']>)[] {
@@ -23,7 +26,10 @@ export function storedPoints(catalog: Catalog): (PointInfo & NonNullable<Point['
     )
 }
 
-/** `keys` is a fingerprint from before the call. A change after it only causes one more point. */
+/**
+ * `keys` is the result of `Host.keysFingerprint` from before the call. If the keys change in
+ * between, the schedule merely takes one restore point too many.
+ */
 export async function takePoint(store: ObjectStore, reason: string, keys = ''): Promise<PointInfo> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -133,7 +139,8 @@ export class PointSchedule {
         ? keys !== '' || catalog.has(KEYS.buckets)
         : known !== fingerprintOf(catalog, keys),
     )
-    // The reserve of a full state is kept for the point that an undo takes first.
+    // A full state has a small reserve, which is kept for the restore point that an undo takes
+    // first.
     if (isNew && host.stateRoom().freeBytes <= 0) throw errorOfOutcome('catalog-full')
     if (isNew) await takePoint(this.#store, '', keys)
   }

@@ -24,7 +24,7 @@ const HASHERS: Readonly<Record<string, () => Hasher | Promise<Hasher>>> = {
   CRC32: () => {
     let crc = 0
     return {
-      // zlib restarts a CRC when it is given an empty array without memory.
+      // zlib resets the CRC when it is given an empty array that has no backing memory.
       update: (bytes) => {
         if (bytes.length > 0) crc = crc32(bytes, crc)
       },
@@ -121,7 +121,7 @@ export function uploadChecksum(
   return { algorithm, isComposite }
 }
 
-/** The checksum of a part comes with the type of the `whole` object's. */
+/** For the checksum of a part, `whole` is that of the object, which decides the type header. */
 export function checksumHeaders(checksum: Checksum | undefined, whole = checksum): AnswerHeaders {
   if (checksum === undefined) return {}
   return {

@@ -93,8 +93,9 @@ export class S3Exchange {
   }
 
   /**
-   * The head waits for the first bytes, so an object that cannot be read still gets an error. After
-   * the head, a second answer cuts the connection.
+   * Sends the answer. Its head is written only when the first bytes of the body are there, so an
+   * object that cannot be read still gets an error status. If a head has been sent already, a
+   * second call closes the connection.
    */
   async send({ status = 200, headers = {}, body = [] }: Answer): Promise<void> {
     const response = this.#response
@@ -127,8 +128,8 @@ export class S3Exchange {
   }
 
   #writeHead(status: number, headers: AnswerHeaders): void {
-    // A client that got no `100 Continue` may or may not send its body, so the next request could
-    // not be found.
+    // A client that got no `100 Continue` may or may not send its body. It is then unknown where
+    // its next request begins, so the connection is closed.
     const connection = this.#awaitsContinue ? 'close' : undefined
     const { 'content-length': length, ...others } = headers
     // Node encodes a Content-Disposition again if it follows the Content-Length.

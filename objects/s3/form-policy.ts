@@ -4,7 +4,10 @@ import { isObject } from '../../base/pure/shapes.ts'
 import { invalid, ObjectError } from '../errors.ts'
 import { PUT_BYTES_MAX } from './payload.ts'
 
-/** These need no condition: they are the signature, or can only make the upload fail. */
+/**
+ * The policy needs no condition for these fields: they are the signature, or can only make the
+ * upload fail.
+ */
 const FREE_FIELDS =
   /^(policy|signature|awsaccesskeyid|x-amz-(signature|algorithm|credential|date|checksum-.*)|x-ignore-.*)$/
 const CONDITIONS_MAX = 200

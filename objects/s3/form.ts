@@ -7,7 +7,10 @@ import { Busboy, type BusboyInstance } from '@fastify/busboy'
 import type { Bytes } from '../chunks/transfers.ts'
 import { invalid, ObjectError } from '../errors.ts'
 
-/** This bounds all but the file, and so what a caller can cost before its signature is known. */
+/**
+ * The limit on everything in a form but its file. It bounds the work that a caller can cause before
+ * its signature is checked.
+ */
 const OTHER_BYTES_MAX = 64 * 1024
 const PARTS_MAX = 200
 const TYPE_CHARS_MAX = 200
@@ -49,8 +52,9 @@ function parserFor(contentType = ''): BusboyInstance {
 }
 
 /**
- * Fills `form`, yields an empty piece when the file begins, and then its bytes. The parser gets one
- * slice a turn, and none of its events is awaited, so no input can make this hang.
+ * Fills `form`, yields an empty piece when the file begins, and then yields the file's bytes. The
+ * parser gets one slice of the body in each event-loop turn. None of its events is awaited, so no
+ * input can make this hang.
  */
 async function* parse(
   parser: BusboyInstance,
@@ -83,7 +87,8 @@ async function* parse(
     })
     file.on('data', (piece: Buffer) => {
       otherBytes -= piece.length
-      // The parser reuses the buffer in which it holds back what may be a boundary.
+      // A short piece is copied, because the parser reuses the buffer in which it holds back bytes
+      // that may begin a boundary.
       ready.push(piece.length <= TYPE_CHARS_MAX ? Buffer.from(piece) : piece)
     })
   })

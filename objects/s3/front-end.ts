@@ -144,7 +144,8 @@ async function run(
   const head = parseHead(exchange.request, addressing)
   const isRead = head.method === 'GET' || head.method === 'HEAD'
   let reader = ANONYMOUS
-  // The databases of apps come through the port that has `workerdLogs` (rule 71).
+  // The databases of apps must never be read stale (rule 71). Their requests come through the port
+  // that has `workerdLogs`.
   if ((isRead || head.method === 'OPTIONS') && parts.workerdLogs === undefined) {
     const mayFallBack = listsBuckets(head) ? allowedFor(() => reader) : allowedBy(head.bucket)
     exchange.reads = new StaleReads(parts.store.host, 'fallback', mayFallBack)
@@ -170,7 +171,7 @@ async function run(
       await refuseAmbiguous(store, known, name, head.bucket)
     return known
   }
-  // A form is admitted only when its signature has arrived.
+  // The signature of a form is in its body, so its connection is admitted later, by `signerOf`.
   if (caller !== ANONYMOUS || isRead) await admitted(caller)
   const operation = operationOf(head)
   if (caller === ANONYMOUS && !isRead && operation !== postObject)

@@ -24,8 +24,8 @@ export function bucketInHost(name: string, domains: readonly string[]): string |
 }
 
 /**
- * Refuses a request outside the domains that could mean two buckets: its host name begins with one
- * that the caller may use, and its path with another.
+ * Refuses a request that could mean two buckets. Its host name is in none of the `--s3-domain`s,
+ * but begins with a bucket that the caller may read, while its path begins with another.
  */
 export async function refuseAmbiguous(
   store: ObjectStore,

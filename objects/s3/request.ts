@@ -96,8 +96,8 @@ export function parseHead(
 }
 
 /**
- * Returns the URL of a key in the request's bucket. Only the caller gets it, so any proxy is
- * believed.
+ * Returns the URL of a key in the request's bucket. Only the caller gets this URL, so the forwarded
+ * headers need not be verified.
  */
 export function urlOf({ headers, isTls, isHostStyle, bucket }: RequestHead, key: string): string {
   const scheme =

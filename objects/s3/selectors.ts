@@ -4,8 +4,8 @@
 import type { RequestHead } from './request.ts'
 
 /**
- * A link to an object may carry any parameter, as for a cache. So in a read only these select an
- * operation.
+ * A link to an object may carry any parameter, for example to bypass a cache. So in a read of an
+ * object, only these parameters select an operation.
  */
 const IN_READS = /^(acl|attributes|legal-hold|retention|tagging|torrent|uploadId|uploads)$/
 /** These are the subresources of S3, and those that MinIO, Ceph and others have added. */

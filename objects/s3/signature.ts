@@ -70,7 +70,7 @@ export function claimOf(
   }
   const signedHeaders = field('SignedHeaders').split(';')
   const signed = new Set(signedHeaders)
-  // Each repetition would copy the header's value into the text to sign.
+  // A repeated name would copy the header's value into the text to sign again, and inflate it.
   if (signed.size < signedHeaders.length)
     throw invalid(
       'SignedHeaders',
@@ -78,8 +78,8 @@ export function claimOf(
       field('SignedHeaders'),
       'AuthorizationHeaderMalformed',
     )
-  // The hash of the payload is part of every signature, listed or not. So is each parameter, which
-  // replaces the header of its name.
+  // The hash of the payload is part of every signature, so its header need not be listed. Nor need
+  // a header whose value is also in the query, because the query is always signed.
   const mustBeSigned = [
     'host',
     ...[...headers.keys()].filter(

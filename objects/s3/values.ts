@@ -6,7 +6,10 @@ import { invalid } from '../errors.ts'
 
 /** Buckets and objects belong to the cluster, not to a user. */
 export const OWNER = { ID: 'raft-p2p', DisplayName: 'raft-p2p' }
-/** The second is the owner on every MinIO, which a program keeps in its settings after a move. */
+/**
+ * The second id is the owner on every MinIO server. A program that has moved here from MinIO may
+ * still have it in its settings.
+ */
 export const OWNER_IDS = [
   OWNER.ID,
   '02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4',

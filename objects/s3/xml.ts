@@ -27,7 +27,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
   '>': '&gt;',
   '"': '&quot;',
 }
-/** This bounds the memory of a document. A list of 10,000 parts with checksums has 40,000. */
+/**
+ * This bounds the memory of a parsed document. A list of 10,000 parts with checksums has 40,000
+ * nodes.
+ */
 const NODES_MAX = 100_000
 /** The parser may make a string for each character of an attribute. */
 const TAG_CHARS_MAX = 256 * 1024

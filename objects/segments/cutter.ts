@@ -27,7 +27,10 @@ export interface CutSegment extends Omit<Segment, 'id'> {
 
 type Known = Pick<Segment, 'hash' | 'size'>
 
-/** Another cutting shares nothing, so that of `before` stays while it roughly fits the state. */
+/**
+ * Chooses the segment size and hash seed. Snapshots with different choices share no segments, so
+ * the choice `before` is kept while it roughly fits the size of the state.
+ */
 export function cuttingFor(stateBytes: number, before: Cutting | undefined, seed: string): Cutting {
   const wanted = Math.round(stateBytes / UNITS_PER_STATE)
   const unit = Math.min(UNIT_BYTES.max, Math.max(UNIT_BYTES.min, wanted))
@@ -36,7 +39,8 @@ export function cuttingFor(stateBytes: number, before: Cutting | undefined, seed
 
 /**
  * Yields the segments in batches of about BATCH_BYTES. The last span must have content. `before`
- * are the segments of an earlier stream with this cutting, which only save time.
+ * has the segments of an earlier stream with the same cutting. They speed up the search for
+ * boundaries, and do not change the result.
  */
 export async function* cutSegments(
   spans: AsyncIterable<Span> | Iterable<Span>,
@@ -72,7 +76,10 @@ class Cutter {
   #rolling = 0
   /** The segment that followed each one in the earlier stream, by its hash. */
   readonly #successors: ReadonlyMap<string, Known | undefined>
-  /** While the open segment may be this one, a comparison of hashes replaces the slow search. */
+  /**
+   * The segment that came next in the earlier stream. If the next bytes have its hash, the slow
+   * search for a boundary is skipped.
+   */
   #expected: Known | undefined
 
   constructor({ unit, seed }: Cutting, before: readonly Known[]) {
@@ -115,7 +122,9 @@ class Cutter {
     if (this.#length > 0) yield this.#cut()
   }
 
-  /** Adds the bytes again that have turned out not to be the expected segment. */
+  /**
+   * The bytes were not the expected segment, so this adds them again and searches for boundaries.
+   */
   *#search(wrong: CutSegment): Generator<CutSegment> {
     this.#expected = undefined
     let start = 0
@@ -136,7 +145,10 @@ class Cutter {
     return { content, framing, size: content.length, hash: hash('sha256', content) }
   }
 
-  /** Rolls the hash over new bytes. After the first unit, one position in a unit is a boundary. */
+  /**
+   * Rolls the hash over new bytes. No boundary lies within the first `unit` bytes, and after those
+   * each position is one with the probability 1 / `unit`.
+   */
   #findBoundary(start: number, end: number): number | null {
     const bytes = this.#content
     const entering = this.#entering

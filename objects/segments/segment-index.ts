@@ -7,7 +7,7 @@ import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Cutting } from '../../protocol/points.ts'
 
 const HASH_BYTES = 32
-/** Segments are small, so it takes this many at a time to hide the round trips. */
+/** Segments are small, so this many are transferred at a time to hide the round trips. */
 export const PARALLEL_SEGMENTS = 16
 
 export interface Segment {

@@ -9,14 +9,17 @@ import type { Pack } from '../packs/pack-table.ts'
 import type { PackWriter } from '../packs/pack-writer.ts'
 import type { Throttle } from './throttle.ts'
 
-/** A pack is compacted while this share of it is free. */
+/**
+ * A pack is compacted while at least this share of it is free. The share depends on whether its
+ * records are still being deleted (`busy`) or not (`quiet`), or the disk is `short` of space.
+ */
 const FREE_SHARE = { busy: 1 / 2, quiet: 1 / 5, short: 1 / 100 }
 const QUIET_MS = 5000
-/** A disk with less room than this is short of it. */
+/** A disk is short of space if less than `share` of it is free, within these bounds. */
 const SHORT = { share: 0.02, bytesMin: 16 * 2 ** 20, bytesMax: 2 ** 31 }
 /**
- * A disk is also short once the free blocks of its packs amount to the first share of its room, and
- * stays so for `ms` after they have fallen below the second.
+ * A disk also counts as short of space once the free blocks inside its packs amount to `fromShare`
+ * of its free space. That lasts until `ms` after they have fallen below `untilShare`.
  */
 const WASTE = { fromShare: 1 / 4, untilShare: 1 / 100, ms: 60_000 }
 const STEP_BLOCKS = 256
@@ -58,7 +61,7 @@ export class Compactor {
     const freeing = this.#isShort ? due().filter(({ rowCount }) => rowCount > 0) : []
     own.freeingBytes =
       BLOCK_BYTES * freeing.reduce((sum, one) => sum + one.blocks - one.liveBlocks, 0)
-    // The emptiest packs go first, because they make room for the work on the others.
+    // The emptiest packs go first, because they free the space that the work on the others needs.
     for (const pack of emptiestFirst(table.packs.filter((one) => !writer.isSettled(one))))
       await this.#attempt(pack, () => writer.settle(pack))
     const endMs = host.nowMs() + RUN_MS
@@ -133,12 +136,14 @@ export class Compactor {
     const progress = this.#progressOf(pack)
     const last = places.at(-1)
     if (last === undefined) return writer.settle(pack)
-    // A nearly full disk may still have room for one record.
+    // After a failure only one record is moved, because a nearly full disk may still have space for
+    // one.
     const start = Math.max(0, last.block - (progress.failures > 0 ? 0 : STEP_BLOCKS))
     const bytes = await reader
       .readBlocks(pack, { start, end: blocksOf(last).end })
       .catch((error) => {
-        // After a failure each step reads one record, so the unreadable one has its turn.
+        // Only the last record is reported as suspect. After a failure each step reads just one
+        // record, so the unreadable one is soon the last.
         this.#own.suspect(last.name)
         throw error
       })

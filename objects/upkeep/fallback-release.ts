@@ -1,4 +1,7 @@
-/** On the leader, ends the fallbacks (catalog/fallbacks.ts) whose successors are as safe. */
+/**
+ * On the leader, deletes a fallback (catalog/fallbacks.ts) once the version that replaced it has
+ * enough copies.
+ */
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { isBefore, newestFiles } from '../../node/state/catalog/database-files.ts'
 import { chunksOf, type Fallback, fallbacksAfter } from '../../node/state/catalog/fallbacks.ts'
@@ -27,7 +30,10 @@ export async function releaseFallbacks(host: Host): Promise<void> {
   }
 }
 
-/** Only the copies of present members count, so a fallback outlasts the loss of its successor. */
+/**
+ * Only copies on current members with working disks count. So if the newer version is lost with its
+ * member, the fallback stays.
+ */
 function isNeedless(catalog: Catalog, layout: Layout, fallback: Fallback): boolean {
   const { bucket, unit, position } = fallback
   const counts = (id: number): boolean =>

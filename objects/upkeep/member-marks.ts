@@ -21,14 +21,17 @@ import { type Host, propose } from '../host.ts'
  */
 const LEAVING_MS_MAX = 60_000
 /**
- * Garbage waits only this long for a member that is often away. Meanwhile it takes room, its copies
- * can count as missing, and it can keep another member from leaving.
+ * Garbage collection waits only this long for a member that is often away. Until then the garbage
+ * takes space, its copies can count as missing, and it can keep another member from leaving.
  */
 const OFTEN_AWAY_MS = 5000
 
 /** A smaller change of a disk's size is not reported, because pooled file systems vary in size. */
 export const SIZE_TOLERANCE = 0.1
-/** The mark `full` ends only with this much room, because each change of it causes a review. */
+/**
+ * A member's mark `full` is cleared only when it has this much free space, because each change of
+ * the mark makes repair review all chunks.
+ */
 const REFILL = { share: 0.01, bytesMin: 4 * CHUNK_BYTES, bytesMax: 1024 ** 3 }
 
 export const REFUSING_MS = 10_000
@@ -36,11 +39,11 @@ export const REFUSING_MS = 10_000
 interface News {
   readonly initial: MemberSettings
   readonly observed: MemberRecord
-  /** Whether some of it decides which chunks belong here. */
+  /** Whether any of these facts changes which chunks belong on this node. */
   readonly isPlacing: boolean
 }
 
-/** Returns what this node knows of itself, and its record does not say yet. */
+/** Returns the facts about this node that its record in the catalog does not have yet. */
 export function ownNews(host: Host, { disk, comparedGeneration }: OwnCopies, layout: Layout): News {
   const { featureLevel, initial: flags } = host.settings()
   if (featureLevel < LAYOUT_LEVEL) return { initial: {}, observed: {}, isPlacing: false }
@@ -49,7 +52,8 @@ export function ownNews(host: Host, { disk, comparedGeneration }: OwnCopies, lay
   const { diskBytes: before = 0, fault: faultBefore = '' } = known
   const diskBytes = disk.space?.sizeBytes || before
   const isResized = Math.abs(diskBytes - before) > SIZE_TOLERANCE * before
-  // The listed copies count again only when repair has seen which of them are still there.
+  // After a fault, the disk is reported as working only when repair has checked which of its listed
+  // copies are still there.
   const isCompared = comparedGeneration === disk.generation || layout.store.id === ''
   const fault = disk.fault?.slice(0, FAULT_CHARS_MAX) ?? (isCompared ? '' : faultBefore)
   const { isCramped } = host.stateRoom()
@@ -109,8 +113,8 @@ export class MemberMarks {
     const wasFull = store.full.includes(self)
     if (!takesChunks(layout.member(self))) return false
     if (space === null) return wasFull
-    // A refused upload frees its chunks at once. The mark outlasts that, so that a point makes
-    // room.
+    // A refused upload frees its chunks at once, so the disk no longer looks full. The mark stays
+    // for a while anyway, so that the leader evicts a restore point.
     const isRefusing = this.#host.nowMs() < this.#own.refusedMs + REFUSING_MS
     if (isRefusing && (await this.#host.read((catalog) => catalog.has(KEYS.keptUsage)))) return true
     const leftBytes =

@@ -31,8 +31,8 @@ export async function removeSafely<T>(
     )
     const others = reachable.filter((one) => one !== member)
     const confirmed = await confirmedOf(store, others)
-    // The catalog must be newer than the answers, so that it lacks the copies which those members
-    // have found lost.
+    // Catch up after the answers, so that the catalog no longer lists the copies that those members
+    // have found to be lost.
     await host.catchUp()
     const change = { type: 'leave', member, confirmed } as const
     const count = await host.read((catalog) => lastCopiesOn(catalog, change))

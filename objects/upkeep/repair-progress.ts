@@ -2,14 +2,14 @@
 import type { ObjectsStatus } from '../../protocol/status.ts'
 
 /**
- * The rate is the mean of this time. Repair has stalled if it has made no copy in all of it: even
- * on a line of 0.3 Mbit/s a chunk takes only half as long.
+ * The rate is averaged over this time. If repair makes no copy for this long, it has stalled: even
+ * on a link of 0.3 Mbit/s, a chunk takes only half as long.
  */
 const WINDOW_MS = 120_000
 
 interface Sample {
   readonly atMs: number
-  /** By how much the missing bytes had fallen until then, in all. */
+  /** The total by which the missing bytes had fallen until this sample. */
   readonly doneBytes: number
   readonly oneCopyBytes: number
 }
@@ -32,7 +32,7 @@ export class RepairProgress {
     while (atMs - (this.#samples[1]?.atMs ?? atMs) >= WINDOW_MS) this.#samples.shift()
   }
 
-  /** Starts anew when a member has come or gone: the earlier rate says nothing about the next. */
+  /** Starts anew when a member has come or gone, because the earlier rate then predicts nothing. */
   among(members: readonly { readonly memberId: number; readonly isReachable: boolean }[]): void {
     const present = members.map(({ memberId, isReachable }) => `${memberId} ${isReachable}`).join()
     if (present !== this.#members) this.#samples = []
@@ -51,8 +51,9 @@ export class RepairProgress {
   }
 
   /**
-   * Each upload gets its third copy a moment late, so a busy cluster always makes some copies. That
-   * must not pass for progress while the chunks with one copy get no other.
+   * Whether the data with only one copy has never shrunk in the window. Each upload gets its third
+   * copy a moment late, so a busy cluster always makes some copies. Those must not count as
+   * progress while the chunks with one copy get no second.
    */
   get #leavesOneCopy(): boolean {
     return this.#samples.every(

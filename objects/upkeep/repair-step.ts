@@ -26,8 +26,8 @@ import { type Host, propose } from '../host.ts'
 import type { Throttle } from './throttle.ts'
 
 /**
- * After `done` or `lost`, a change of the chunk's row causes the next step. `blocked` also waits
- * for a change of the links, and `again` for some time.
+ * What causes the chunk's next step. After `done` or `lost`, it is a change of the chunk's row.
+ * After `blocked`, a change of the reachable members does too, and after `again`, a timer.
  */
 export type StepResult = 'done' | 'lost' | 'blocked' | 'again'
 
@@ -93,7 +93,10 @@ export class RepairStep {
     return unlisted.has(name) && layout.isSurplus(chunk, targets) ? this.#giveUp(situation) : 'done'
   }
 
-  /** Rejects if the fault is not the file's. The copies on a failed disk stay listed. */
+  /**
+   * Whether this node's copy is intact. Rejects if the read failed because of the whole disk or the
+   * process, so that the copies on a failed disk stay listed.
+   */
   async #isGood(file: ChunkFile): Promise<boolean> {
     const { own } = this.#copies
     const { generation } = own.disk
@@ -116,7 +119,8 @@ export class RepairStep {
     const sources = reachable.filter((one) => chunk.holders.includes(one))
     if (sources.length === 0) return 'blocked'
     if (sources.every((one) => layout.isFar(one))) {
-      // One target of this zone brings the chunk over the line, and the others copy it from there.
+      // One target in this zone fetches the chunk from the other zone, and the rest copy it from
+      // there.
       const { zone } = layout.member(layout.self)
       if (
         targets.find((one) => layout.isSound(one) && layout.member(one).zone === zone) !==
@@ -180,7 +184,8 @@ export class RepairStep {
   }
 
   /**
-   * Returns null for a chunk that no object or part needs. It drops the notes that are outdated.
+   * Returns null for a chunk that no object or part needs. It also removes the chunk from
+   * `suspects` and `unlisted` where that is outdated.
    */
   #situationOf(name: string): Promise<Situation | null> {
     const { suspects, unlisted } = this.#copies.own

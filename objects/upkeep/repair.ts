@@ -28,14 +28,16 @@ import type { Throttle } from './throttle.ts'
 
 const PAGE_CHUNKS = 500
 const WORKERS = 4
-/** The chunks of databases go first after at most this many others. */
+/** In a backlog, at most this many other chunks are repaired between checks of the databases. */
 const SLICE_CHUNKS = 16
 /** The pause after a review, for each chunk. It keeps reviews at a few percent of the time. */
 export const PAUSE_MS_PER_CHUNK = 0.1
 const FULL_PASS_MS = 24 * 3_600_000
 /** Files are often lost together, so a lost one causes a full pass, but at most this often. */
 const FULL_PASS_MS_MIN = 60_000
-/** A review replaces a longer list of chunks. */
+/**
+ * If more chunks than this are waiting for a step, they are not listed, and a review finds them.
+ */
 const LISTED_MAX = 100_000
 const RETRY_MS = { min: 500, max: 30_000 }
 
@@ -53,7 +55,7 @@ export class Repair {
   #reviewed = ''
   #reviewFromMs = 0
   #fullPass = { lastMs: 0, dueMs: 0, catalogs: 0 }
-  /** Counts the catalogs that this node has had. */
+  /** Counts the Catalog objects that this node has had. Each restored snapshot brings a new one. */
   #catalogs = 0
   #self = 0
   /** Whether the databases may need a step, and from when they may be searched again. */
@@ -207,7 +209,10 @@ export class Repair {
     }
   }
 
-  /** A chunk's row does not tell a database from an R2 object, so this walks the apps' buckets. */
+  /**
+   * Repairs the chunks of databases. A chunk's row does not say whether it belongs to a database or
+   * to an R2 object, so this walks the apps' buckets.
+   */
   async #tendDatabases(): Promise<void> {
     const host = this.#host
     if (!this.#databases.isDue || host.nowMs() < this.#databases.fromMs) return

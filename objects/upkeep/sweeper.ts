@@ -10,7 +10,10 @@ import { PAUSE_MS_PER_CHUNK } from './repair.ts'
 
 /** The leader frees garbage within this time after it has asked about it. */
 const FREEING_MS = 5000
-/** After a restore, an old disk may have the only copy of files that are newer than the backup. */
+/**
+ * After a restore, unknown files are kept this long, because an old disk may have the only copy of
+ * files that are newer than the backup.
+ */
 export const KEEPING_MS = 7 * DAY_MS
 const SAVE_MS = 3_600_000
 
@@ -64,9 +67,10 @@ export class Sweeper {
   }
 
   /**
-   * A node whose log is full never learns of deletes, although they would make the room that it
-   * needs. So it asks the leader about all its files. The stand-by of an only voter does not: after
-   * the loss of that voter, its own catalog would name the versions that it has deleted (rule 66).
+   * A node whose log disk is full cannot apply deletes, although they would free the space that it
+   * needs. So it asks the leader which of its files are still in use. The stand-by of an only voter
+   * does not: if that voter were lost, the stand-by's catalog would still name the versions that it
+   * had deleted (rule 66).
    */
   async #sweepAll(store: string): Promise<void> {
     const host = this.#host

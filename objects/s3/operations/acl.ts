@@ -1,6 +1,6 @@
 /**
- * The ACLs `private` and `public-read`. As in S3, that of a bucket is about its listing, and a
- * policy opens objects whatever their ACL.
+ * The ACLs `private` and `public-read`. As in S3, the ACL of a bucket decides only who may list it,
+ * and a bucket policy can make objects public whatever their ACL.
  */
 import { invalid, ObjectError } from '../../errors.ts'
 import { gather } from '../../store.ts'

@@ -21,7 +21,7 @@ const UNSUPPORTED =
 /** These values of such headers ask for something that the store does. */
 const SUPPORTED_VALUES: Readonly<Record<string, readonly string[]>> = {
   'x-amz-acl': ['private', 'public-read', 'bucket-owner-read', 'bucket-owner-full-control'],
-  // The second class permits fewer copies, and does not demand them.
+  // `reduced_redundancy` permits fewer copies but does not demand them, so it can be accepted.
   'x-amz-storage-class': ['standard', 'reduced_redundancy'],
   'x-amz-bucket-object-lock-enabled': ['false'],
   'x-amz-expected-bucket-owner': ['raft-p2p'],

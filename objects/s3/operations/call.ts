@@ -29,7 +29,9 @@ export const NO_CONTENT: Answer = { status: 204 }
 export const SETTINGS_BYTES_MAX = 64 * 1024
 export const LIST_BYTES_MAX = 3 * 1024 * 1024
 
-/** A document that is being parsed takes many times its size, so long ones go one by one. */
+/**
+ * Parsing a document takes many times its size in memory, so long ones are parsed one at a time.
+ */
 const longDocuments = new Semaphore(1)
 
 export async function readXml(

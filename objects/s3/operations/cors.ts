@@ -10,7 +10,10 @@ import type { Element } from '../xml.ts'
 import { configure, readBucket } from './buckets.ts'
 import { type Operation, readXml } from './call.ts'
 
-/** Each is compared with each pattern, so a preflight with more matches no rule. */
+/**
+ * Each requested header is compared with each pattern of the rules. To bound that work, a preflight
+ * with more headers than this matches no rule.
+ */
 const WANTED_HEADERS_MAX = 200
 
 export const putBucketCors: Operation = async (call) => {

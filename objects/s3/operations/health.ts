@@ -6,7 +6,8 @@ import type { Answer, RequestHead } from '../request.ts'
 const PATHS = /^\/(health|minio\/health\/(live|ready|cluster|cluster\/read))$/
 
 /**
- * Returns null unless this anonymous read is a probe. Something public at such a path comes first.
+ * Answers an anonymous read if it is a health probe, and otherwise returns null. A public bucket or
+ * object with the same path takes precedence.
  */
 export async function probe(host: Host, head: RequestHead): Promise<Answer | null> {
   if (head.isHostStyle || !PATHS.test(head.rawPath)) return null

@@ -232,7 +232,7 @@ async function checksumOf(
       'InvalidRequest',
     )
   const checksum = await combineChecksums(method, parts)
-  // The request may leave out the number of parts.
+  // A composite checksum ends in `-N`, the number of parts, which the request may leave out.
   if (given !== undefined && `${given.value}-${parts.length}` !== checksum.value)
     requireSame(algorithm, given.value, checksum.value)
   return checksum

@@ -56,7 +56,7 @@ export function policyOf(
   throw new ObjectError('NoSuchBucketPolicy', 'the bucket has no policy; PutBucketPolicy sets one')
 }
 
-/** A part that was ignored could open too much, so each one that is not understood is refused. */
+/** Ignoring a part of a policy could make too much public, so any unknown part is refused. */
 export function parsePolicy(bucket: string, body: Buffer): BucketSettings {
   const policy = body.toString().replace(/^\ufeff/, '')
   const readable = new Set<string>()
@@ -100,7 +100,7 @@ export function parsePolicy(bucket: string, body: Buffer): BucketSettings {
   }
 }
 
-/** Returns null for the bucket itself. */
+/** Returns the key prefix that a resource names, or null if it names the bucket itself. */
 function prefixOf(bucket: string, resource: string): string | null {
   if (resource === ARN + bucket) return null
   const start = `${ARN}${bucket}/`
@@ -111,8 +111,8 @@ function prefixOf(bucket: string, resource: string): string | null {
 }
 
 /**
- * Returns null without a condition. The listing of a prefix shows all below it, so both operators
- * allow the same.
+ * Returns the prefixes that a condition allows to list, or null without a condition. Listing a
+ * prefix shows everything below it, so StringEquals and StringLike allow the same.
  */
 function listedBy(condition: unknown): string[] | null {
   const [first, second] = Object.entries(

@@ -41,7 +41,10 @@ export function s3Slots(descriptors: number): number {
   return Math.min(S3_CONNECTIONS_MAX, Math.floor(unreserved(descriptors) / 3))
 }
 
-/** A connection to an app takes a second descriptor, towards its host. */
+/**
+ * Returns the connection limits of the HTTPS and HTTP ports. A connection to an app takes a second
+ * descriptor, for the connection to the app's host.
+ */
 export function httpsSlots(descriptors: number): Readonly<Record<'https' | 'http', number>> {
   const http = Math.floor(httpsDescriptors(descriptors) / 9)
   return { https: 4 * http, http }

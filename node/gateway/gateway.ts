@@ -107,10 +107,10 @@ export interface GatewayOptions extends TokenEpochs {
   readonly etcdVersion?: string
   readonly etcdOpenMembers?: boolean
   readonly locator?: Locator
-  /** Takes over the link of a proxy that is admitted. */
+  /** Takes over the link of a `raft-p2p proxy` after it has been authenticated. */
   readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
   readonly openFiles?: OpenFiles | undefined
-  /** Returns the text of REVOKED_LINKS_NOTE. */
+  /** Returns the revoked links to files, as the configuration stores them (REVOKED_LINKS_NOTE). */
   readonly revokedLinks?: () => string
   /** The TLS certificate. Without one, tokens travel in clear text. */
   readonly tls?: PortTls | null
@@ -288,7 +288,7 @@ export class Gateway {
   async listenOnIPv6(port: number, admits: (socket: Socket) => boolean): Promise<void> {
     const server = this.#createServer()
     server.on('connection', (socket: Socket) => admits(socket) || socket.destroy())
-    // Deno ignores `ipv6Only`, so there the second server takes over both versions.
+    // Deno ignores `ipv6Only`, so there the second server replaces the first and serves IPv4 too.
     const ipv6Only = !('Deno' in globalThis)
     const wanted = { port, backlog: 1024, exclusive: true }
     if (!ipv6Only) await new Promise((resolve) => setImmediate(resolve, this.#server.close()))
@@ -312,13 +312,14 @@ export class Gateway {
 
   #isProxied(socket: Socket): boolean {
     if (this.#forProxies === null) return false
-    // A closed socket no longer tells its port, and must not count as local for that.
+    // A closed socket no longer reports its port. It counts as proxied, so that it cannot pass for
+    // a local program.
     return socket.localPort === undefined
       ? socket.destroyed
       : socket.localPort === this.#forProxies.port
   }
 
-  /** A foreign page gets not even the probes through a proxy. */
+  /** Whether a web page of another origin calls through a proxy. It may not use even the probes. */
   #isForeign(request: IncomingMessage): boolean {
     const { socket, method, headers } = request
     return this.#isProxied(socket) && isFromForeignPage(method, headers)

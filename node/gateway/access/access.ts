@@ -67,7 +67,7 @@ export type Access = (
 
 /**
  * The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the
- * kernel must confirm that it is the node's user.
+ * kernel must confirm that it runs as the node's OS user.
  */
 export type ClaimedCaller = { readonly caller: Caller; readonly proved: boolean }
 

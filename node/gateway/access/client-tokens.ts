@@ -48,9 +48,9 @@ export function clientTokens(
 }
 
 /**
- * Returns the epoch of a client that has proved the topic: the current one, or else the previous
- * one, if the client has that epoch's `clientKey` or the epoch needs none. Returns null otherwise,
- * and the client must be refused.
+ * Returns the epoch of a client that has proved the topic. That is the current epoch or else the
+ * previous one, whichever the client has the `clientKey` of, or which needs none. Returns null if
+ * neither fits, and the client must then be refused.
  */
 export function epochOfClient(
   { present, earlier }: ClientAccess,

@@ -156,8 +156,8 @@ export class LeaseHolder {
         if (known.length === found.length)
           this.#held.set(lease, { lease, processes: [own, ...known] })
       }
-      // Above HELD_MAX, forget leases of this report, which then end by their TTL. Keep the older
-      // leases, which are the ones that hold the locks.
+      // Above HELD_MAX, forget leases of this report, which then end by their TTL. The older leases
+      // are kept, because a lock goes to its oldest claim, so they are the ones that hold locks.
       for (const { lease } of held) if (this.#held.size > HELD_MAX) this.#held.delete(lease)
       return true
     })

@@ -5,8 +5,9 @@ import type { Service } from '../../service.ts'
 export type Readiness = ReturnType<Service['readiness']>
 
 /**
- * The reason may name members and addresses. Another machine does not get it over IPv6, where the
- * port is often public without its operator having asked for that.
+ * Returns the readiness for an unauthenticated caller. The reason may name members and addresses,
+ * so another machine does not get it over IPv6, where the port is often public without its operator
+ * having asked for that.
  */
 export function openReadiness(
   service: Service,

@@ -1,11 +1,15 @@
 /**
- * Deno calls every certificate of a resumed TLS session authorized, even one that it had refused.
- * So each server remembers what its full handshakes have said of a certificate.
+ * Works around Deno, which reports every certificate of a resumed TLS session as authorized, even
+ * one that it had refused. So each server remembers whether a certificate was accepted in a full
+ * handshake.
  */
 import type { Server, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 
-/** Further certificates count only after a full handshake. */
+/**
+ * The most certificates that are remembered. Any further one is accepted only in a full handshake,
+ * and not in a resumed session.
+ */
 const VERDICTS_MAX = 10_000
 const IS_DENO = 'Deno' in globalThis
 
@@ -22,13 +26,14 @@ export function rememberVerdicts(server: Server): void {
     const earlier = verdicts.get(fingerprint)
     const isResumed = socket.isSessionReused()
     if (isResumed ? earlier : socket.authorized) verified.add(socket)
-    // A refusal stays, because the session of that handshake can still be resumed.
+    // Once a certificate was refused, that is never overwritten, because the session of the refused
+    // handshake can still be resumed.
     if (!isResumed && (earlier ?? verdicts.size < VERDICTS_MAX))
       verdicts.set(fingerprint, socket.authorized)
   })
 }
 
-/** Call it when the server's authorities may have changed. */
+/** Call it when the server's client CAs may have changed. */
 export function forgetVerdicts(server: Server): void {
   verdictsOf.get(server)?.clear()
 }

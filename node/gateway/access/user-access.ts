@@ -78,7 +78,8 @@ export class UserAccess {
       return isOfUser(token)
         ? this.#byToken(token, request.headers.origin ?? null)
         : roleAccess(request)
-    // The node itself is at the other end of such a socket.
+    // The node itself opens the connections for a proxy's callers, so they would pass for local
+    // programs of the node's OS user.
     if (this.#parts.isProxied(request.socket))
       return tokenNeeded('the caller comes through `raft-p2p proxy`')
     const { access = 'open' } = this.#parts.options()
@@ -93,8 +94,9 @@ export class UserAccess {
   }
 
   /**
-   * An unknown user gets a random value, so that a stranger cannot tell which users exist. It
-   * returns null if this node may only lag.
+   * Returns the value that a client with this user's roaming token must prove. An unknown user gets
+   * a random one, so that a stranger cannot tell which users exist. Returns null if the user may be
+   * unknown only because this node has not caught up.
    */
   capabilityOf(name: string): Uint8Array | null {
     const tokenHash = this.#parts.service.users?.()?.find('user', name)?.tokenHash
@@ -167,7 +169,10 @@ export class UserAccess {
     }, NO_SUCH_USER)
   }
 
-  /** Such a token is derived from the admin token, so it ends with that token's epoch. */
+  /**
+   * Authenticates an app's token. It is derived from the admin token, so it expires with that
+   * token's epoch.
+   */
   #byAppToken(token: string, request: Asking): Judged | Promise<Judged> {
     const options = this.#parts.options()
     const [, app = ''] = token.split('.')

@@ -44,7 +44,9 @@ export interface FrontParts {
   readonly failed: (error: unknown) => void
   /** Whether MemberList needs no credentials. */
   readonly opensMembers: boolean
-  /** Is called when a Patroni without credentials has been told of one member only. */
+  /**
+   * Called when Patroni has asked for the members without credentials, and was told of only one.
+   */
   readonly withheldMembers: () => void
 }
 

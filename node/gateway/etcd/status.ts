@@ -110,7 +110,8 @@ export function statusOf(thrown: unknown, failed: (error: unknown) => void): Sta
   }
   if (isDenial(thrown.body)) return PERMISSION_DENIED
   // While the followers' disks are full, a write stays in the leader's log, and is committed once
-  // they have room. gRPC has no `maybeApplied`, and a client takes NO_SPACE for a refusal.
+  // they have free space. gRPC has no `maybeApplied`, and a client would take NO_SPACE to mean that
+  // nothing was written, so it gets a timeout.
   if (thrown.body.code === 'disk-full' && thrown.body.maybeApplied) return TIMED_OUT
   const { etcd } = thrown.details
   const meaning =

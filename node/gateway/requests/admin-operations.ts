@@ -1,6 +1,7 @@
 /**
- * Runs an admin operation for a front end, which has checked the role and the arguments by the
- * operation's row. It makes the plan, and hands each request to the part of the node that owns it.
+ * Runs an admin operation for a front end, which has already checked the role and the arguments
+ * against the operation's row in ADMIN_TABLE. It hands each request to the part of the node that
+ * owns it, or answers a dry run with its plan.
  */
 import { readSettings } from '../../../options/settings.ts'
 import { withDefaults } from '../../../protocol/admin/arguments.ts'
@@ -28,7 +29,9 @@ export interface AdminCaller {
 
 export interface RunningOperation {
   readonly result: Promise<unknown>
-  /** Tells that the caller has given up, so that a change that has not begun is not made later. */
+  /**
+   * Call it when the caller has given up, so that a change that has not begun is not made later.
+   */
   cancel(): void
 }
 

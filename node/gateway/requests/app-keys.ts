@@ -26,7 +26,10 @@ const REFUSAL = errorBody(
   advice`with strict access, a change of keys under functions/ needs the admin token: ${onMachine('a member', 'token --role admin')}`,
 )
 
-/** Returns null if a well-formed operation cannot change such a key, in either of its branches. */
+/**
+ * Returns an error if a well-formed operation can change a key of apps, and otherwise null. Both
+ * branches of a transaction count.
+ */
 export function refusalOfAppKeys(operation: Uint8Array): ErrorBody | null {
   const isRefused =
     operation[0] === ETCD_CODE

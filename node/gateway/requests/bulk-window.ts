@@ -1,16 +1,22 @@
 /**
  * Lets large writes enter the node's shared session only as fast as they are answered. A session
- * keeps its order, so on a thin line one caller's bulk data would hold up the small writes of all
- * others. A second session would not do: a write that its caller has given up could then be applied
- * after a later one.
+ * keeps its writes in order, so on a slow link one caller's bulk data would delay the small writes
+ * of all others. A second session would not help: a write that its caller has given up could then
+ * be applied after a later one.
  */
 
 /** A write up to this size never waits. */
 export const SMALL_WRITE_BYTES_MAX = 2048
 const WINDOW_BYTES_MIN = 128 * 1024
-/** The window is twice what was answered in about this time, so it holds a second of the line. */
+/**
+ * The window is twice the bytes that were answered in about this time, which is what the link
+ * carries in a second.
+ */
 const RECENT_MS = 500
-/** Further writes go on at once, and meet the node's usual limits. */
+/**
+ * When more than this is waiting, the oldest writes are sent at once, and the node's usual limits
+ * apply to them.
+ */
 const WAITING_BYTES_MAX = 32 * 1024 * 1024
 
 interface Write {

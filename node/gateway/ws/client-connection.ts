@@ -81,7 +81,10 @@ export type OpenFiles = (
   user: User | undefined,
 ) => {
   request(message: Uint8Array): Promise<Uint8Array>
-  /** Reports a request for the status, by which a backup of 0.5.0 is recognised. */
+  /**
+   * Call it when the client asks for the status. That is how a backup of 0.5.0 is recognised
+   * (objects/in-node/client-level.ts).
+   */
   sawStatus?(): void
   /** Resolves with null unless the client needs a snapshot of an earlier feature level. */
   earlierSnapshot?(readsLevel: unknown, signal: AbortSignal): Promise<Backup | null>
@@ -605,7 +608,7 @@ export class ClientConnection {
     if (name === 'snapshot.read') return this.#backup.read(offset, settle)
     this.#backup.open(
       (info) => settle('code' in info ? info : encodeJson(info)),
-      // Null says that the client only copies the bytes.
+      // With `readsLevel: null` the client only copies the bytes, so any feature level will do.
       (signal) =>
         readsLevel === null ? undefined : this.#openFiles()?.earlierSnapshot?.(readsLevel, signal),
     )
@@ -635,7 +638,10 @@ function isGathered({ type }: Request): boolean {
   return type === 'command' || type === 'query'
 }
 
-/** Returns null for a name without a row, and for one that is only a request for files. */
+/**
+ * Returns the name of the operation's row in ADMIN_TABLE. Returns null if there is no row, or if
+ * clients must send the operation as a request for files.
+ */
 function rowNameOf(wireName: string): OperationName | null {
   const isDryRun = wireName.startsWith(DRY_RUN_PREFIX)
   const name = isDryRun ? wireName.slice(DRY_RUN_PREFIX.length) : wireName
@@ -644,7 +650,10 @@ function rowNameOf(wireName: string): OperationName | null {
   return (isDryRun ? hasPlan : filesType === undefined) ? name : null
 }
 
-/** Metrics, leases and snapshots belong to the connection, and have no row. */
+/**
+ * Returns the role that an admin operation needs. Those on metrics, leases and snapshots are
+ * handled by the connection itself, and have no row in ADMIN_TABLE.
+ */
 function roleFor(wireName: string): ClientRole {
   if (wireName === 'metrics') return 'read'
   if (wireName === HOLD_LEASES) return 'write'

@@ -1,6 +1,6 @@
 /**
- * Makes the large messages of a connection wait for their turn, and keeps its later messages and
- * its close behind them.
+ * Returns a function that handles a connection's messages in order. A large message waits in the
+ * queue for bulk requests, and the later messages and the close wait behind it.
  */
 import { BULK_BYTES_MIN } from '../../../base/turn-budget.ts'
 import type { Reader } from '../requests/read-scheduler.ts'

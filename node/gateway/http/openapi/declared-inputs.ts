@@ -1,6 +1,7 @@
 /**
  * A write takes only the inputs that its route declares for the OpenAPI document. If the node
- * ignored `?dryRun=true` or `If-Match`, it would write or delete what the caller meant to guard.
+ * silently ignored `?dryRun=true` or `If-Match`, it would write or delete what the caller meant to
+ * protect.
  */
 import { refuse } from '../../requests/refusal.ts'
 import type { Exchange } from '../wire/exchange.ts'

@@ -16,7 +16,7 @@ export interface Operation {
   /** The content of the answer with status 200. */
   readonly answer: Json
   readonly headers?: readonly HeaderName[]
-  /** What 304 means, if the request may have that answer. */
+  /** The description of the status 304, if the route can answer with it. */
   readonly unchanged?: string
   /** Whether it follows the headers `Range` and `If-Range`. */
   readonly hasRanges?: true
@@ -74,7 +74,7 @@ export function inHeader(name: string, schema: Json, description: string): Json 
 }
 
 const ETAG = { type: 'string', pattern: '^"\\d+"$' }
-export const KEPT = inHeader(
+export const IDEMPOTENCY_KEY_HEADER = inHeader(
   'Idempotency-Key',
   { type: 'string', minLength: 1, maxLength: IDEMPOTENCY_KEY_CHARS_MAX },
   'the write may be sent again with it for ten minutes, and runs once',

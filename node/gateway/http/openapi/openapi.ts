@@ -29,10 +29,10 @@ import {
   FLAG,
   HEADERS,
   type HeaderName,
+  IDEMPOTENCY_KEY_HEADER,
   inHeader,
   type Json,
   json,
-  KEPT,
   list,
   type Operation,
   object,
@@ -587,7 +587,7 @@ function problem(codes: readonly ErrorCode[], headers: readonly HeaderName[] = [
 function problemsOf(codes: readonly ErrorCode[], parameters: readonly Json[]): Json {
   const statuses = [
     ...codes.map((code) => MEANINGS[code].status),
-    ...(parameters.includes(KEPT) ? [OTHER_REQUEST] : []),
+    ...(parameters.includes(IDEMPOTENCY_KEY_HEADER) ? [OTHER_REQUEST] : []),
   ]
   return Object.fromEntries(
     statuses.map((status) => [status, { $ref: `#/components/responses/${status}` }]),

@@ -70,7 +70,10 @@ export function parseBody(name: PublicName, bytes: Uint8Array): Record<string, u
 
 type Outcome = { readonly result: unknown } | { readonly error: Refusal }
 
-/** The caller must have the role of the operation's row. */
+/**
+ * Runs an admin operation. The caller must already have been checked for the role that the
+ * operation's row requires.
+ */
 export async function askAdmin(
   { service, store, limits, openFiles }: AdminParts,
   { call, caller: known }: Pick<Exchange, 'call'> & Partial<Pick<Exchange, 'caller'>>,
@@ -86,7 +89,8 @@ export async function askAdmin(
         : store.detached(call, (own) => runUserOperation(store.users, own, ...request)),
     openFiles: () => openFiles?.(() => known?.role ?? 'read', call.user),
   }
-  // A call waits for one thing at a time, and an operation on users does that waiting itself.
+  // A Call can wait for only one thing at a time. An operation on users waits with this Call
+  // itself, so it must not be wrapped in `call.ask`.
   if (isUserOperation(name)) return startOperation(caller, name, args).result
   const effect = row.effect === 'read' || args.dryRun ? 'read' : 'write'
   const outcome = await call.ask<Outcome>(effect, (done) => {

@@ -43,12 +43,17 @@ export function sendApps(parts: AppParts, exchange: Exchange): void {
   })
 }
 
-/** `asked` is the name by which the caller has reached this node. */
+/**
+ * Returns an app's URL in a form that works for the caller, or null if it cannot work. `isOwn` says
+ * that the URL is on this node's machine, and `asked` is the host name by which the caller has
+ * reached this node.
+ */
 function usableUrl(text: string, isOwn: boolean, asked: string): string | null {
   const url = urlOf(text)
   if (url?.protocol !== 'http:') return null
   if (staysOnMachine(url.hostname)) return isOwn && isLoopbackHost(asked) ? text : null
-  // A host on all interfaces gives its machine's name, which the caller may be unable to resolve.
+  // An app host that listens on all interfaces reports its machine's name, which the caller may be
+  // unable to resolve.
   if (isOwn && url.hostname === hostname().toLowerCase()) url.hostname = asked
   return url.href
 }

@@ -80,7 +80,8 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
   const { ask, close } = sessionOf(parts, exchange)
   try {
     const { key, size, stale, etag, range } = await openRange(ask, exchange)
-    // Unless that read was stale, this node now knows of every earlier revocation.
+    // Opening the file has made this node catch up, unless the read was stale. So it now knows of
+    // every earlier revocation of a link.
     refuseRevoked(parts, exchange)
     const [start, end] = range ?? [0, size]
     if (range !== null && start >= size) {
@@ -91,8 +92,8 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
         body: '',
       })
     }
-    // The first piece precedes the headers, so that an object without a reachable copy gets an
-    // error.
+    // The first piece is read before the headers are sent, so that an object without a reachable
+    // copy gets an error status.
     const ahead = [await ask('read')]
     let isInterrupted = false
     let leftBytes = end - start
@@ -128,7 +129,11 @@ export async function sendFile(parts: FileParts, exchange: Exchange): Promise<vo
   }
 }
 
-/** The range depends on the object's size and tag, which may change between two openings. */
+/**
+ * Opens the object at the start of the requested range. The range depends on the object's size and
+ * ETag, which only opening it reveals, and which may change before it is opened again. So this
+ * repeats until the two agree.
+ */
 async function openRange(
   ask: ReturnType<typeof sessionOf>['ask'],
   exchange: Exchange,
@@ -152,7 +157,10 @@ function refuseRevoked({ revokedLinks }: FileParts, { target }: Exchange): void 
     throw refuse('unauthorised', 'this link was revoked; ask its sender for a new one')
 }
 
-/** The session checks the arguments and the caller's grants, as it does for `raft-p2p files`. */
+/**
+ * Opens a session with the object store. It checks the arguments and the caller's grants, as it
+ * does for `raft-p2p files`.
+ */
 function sessionOf({ openFiles }: FileParts, { call }: Exchange) {
   const session = openFiles?.(() => 'read', call.user)
   if (session === undefined) throw refuse('bad-request', 'this node stores no files')

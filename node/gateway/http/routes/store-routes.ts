@@ -16,11 +16,11 @@ import {
   bytes,
   COUNT,
   FLAG,
+  IDEMPOTENCY_KEY_HEADER,
   inHeader,
   inQuery,
   type Json,
   json,
-  KEPT,
   list,
   type Operation,
   object,
@@ -97,7 +97,7 @@ export const STORE_ROUTES: StoreRoutes = {
     run: deleteKeys,
     describe: () => ({
       summary: 'delete all keys that begin with the prefix; repeat while `more` is true',
-      parameters: [{ ...PREFIX, required: true }, KEPT],
+      parameters: [{ ...PREFIX, required: true }, IDEMPOTENCY_KEY_HEADER],
       answer: json(object({ ...REVISION, deleted: WHOLE, more: FLAG })),
       errors: WRITE_ERRORS,
     }),
@@ -110,7 +110,7 @@ export const STORE_ROUTES: StoreRoutes = {
     run: runTransaction,
     describe: (limits) => ({
       summary: 'several keys change together, or none does',
-      parameters: [KEPT],
+      parameters: [IDEMPOTENCY_KEY_HEADER],
       body: json(request({}, transactionFields(limits))),
       answer: json(
         object({
@@ -269,7 +269,7 @@ function keyRoute(
       headers: ['ETag'],
       errors: KEY_ERRORS,
       ...own,
-      parameters: [MATCH, NONE_MATCH, KEPT, ...(own.parameters ?? [])],
+      parameters: [MATCH, NONE_MATCH, IDEMPOTENCY_KEY_HEADER, ...(own.parameters ?? [])],
     }),
   }
 }
@@ -287,7 +287,7 @@ function leaseRoute(
     run: (store, exchange) => changeLease(store, exchange, type),
     describe: () => ({
       summary,
-      parameters: [KEPT],
+      parameters: [IDEMPOTENCY_KEY_HEADER],
       body: json(request(body, type === 'grantLease' ? {} : { ttlMs: GRANTED_TIME })),
       answer: json(object({ lease: COUNT, ttlMs: WHOLE })),
       errors: [...WRITE_ERRORS, 'not-found'],

@@ -64,8 +64,9 @@ export function ticketFor(
   scope = '',
 ): string {
   const { user } = exchange.call
-  // A caller that is known by its certificate or network has no generation. Its ticket gets the
-  // current one, so that a revocation ends it for good.
+  // A caller that is identified by its certificate or network has no generation (version of
+  // credentials). Its ticket gets the user's current one, so that revoking the user invalidates the
+  // ticket permanently.
   const account =
     user?.generation === BY_NAME ? parts.service.users?.()?.find('user', user.name) : null
   return issueTicket(

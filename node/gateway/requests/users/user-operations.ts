@@ -123,7 +123,7 @@ function grantsIn(list: readonly unknown[] | undefined, field: 'read' | 'write')
   })
 }
 
-/** Returns the text with which `BUCKET/KEY` begins for all objects of a grant. */
+/** Returns the prefix of `BUCKET/KEY` that all objects of a grant share. */
 function pathPrefixOf(bucket: unknown): string {
   if (typeof bucket === 'string' && /^[a-z0-9.-]{0,63}\*$/.test(bucket)) return bucket.slice(0, -1)
   // A star after a prefix would be taken literally, and so grant nothing that was meant.

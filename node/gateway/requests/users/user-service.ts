@@ -1,8 +1,8 @@
 /**
- * The node's Service as one named user sees it. Operations and queries go into the user's envelope,
- * and the state machine checks them (node/state/kv/users/permissions.ts). Watches, lock waits,
- * reports and admin operations bypass the state machine, so they are checked here, by the same
- * rights.
+ * The node's Service as one named user sees it. Operations and queries are wrapped in an *envelope*
+ * with the user's name, and the state machine checks them (node/state/kv/users/permissions.ts).
+ * Watches, lock waits, reports and admin operations bypass the state machine, so they are checked
+ * here, by the same rights.
  */
 
 import { createHash } from 'node:crypto'
@@ -135,7 +135,8 @@ export class User {
           : PERMISSION_DENIED,
       awaitClaim: (request, wake) => {
         if (this.mayRead(rangeOf(request.queue))) return node.awaitClaim(request, wake)
-        // Waking with the queue would tell when a foreign lock changes.
+        // The user may not read this queue. Waking it when the queue changes would reveal the
+        // timing of another user's lock, so it is woken by a timer.
         const timer = setTimeout(wake, RECHECK_MS)
         return () => clearTimeout(timer)
       },
@@ -169,7 +170,7 @@ export class User {
         if (!this.mayRead(ALL_KEYS)) throw new Refusal(PERMISSION_DENIED)
         return node.metrics()
       },
-      // The other methods tell of no key, or are called only after `readChanges` has allowed the
+      // The other methods reveal no key, or are called only after `readChanges` has allowed the
       // range.
       isReadable: (resume) => node.isReadable?.(resume) ?? true,
       awaitChange: (cursor, wake, isPatient) => node.awaitChange(cursor, wake, isPatient),

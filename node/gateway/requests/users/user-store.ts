@@ -48,8 +48,8 @@ interface UserStoreParts {
   readonly service: Service
   readonly write: (call: Call, operation: Uint8Array) => Promise<Uint8Array>
   /**
-   * Unless it is stale, resolves when this node has applied every write that was acknowledged
-   * before.
+   * Resolves when this node has applied every write that was acknowledged before. A stale read does
+   * not wait for that.
    */
   readonly catchUp: (call: Call, consistency: Consistency) => Promise<unknown>
 }
@@ -58,7 +58,7 @@ export class UserStore {
   readonly passwords = new Passwords()
   /** Called for each change that was made or, with `isCertain` false, may have been made. */
   onChange = (_call: Call, _change: UserChange, _isCertain: boolean): void => {}
-  /** It goes into roaming tokens. */
+  /** What a client needs to find the cluster. Roaming tokens contain it. */
   locator: Locator | undefined
   readonly #parts: UserStoreParts
 

@@ -14,8 +14,8 @@ export function adminPage(): Page {
   return {
     title: 'Admin operations',
     blocks: [
-      'A program runs one with `administer(db, name, args)`, and HTTP takes the same arguments as a JSON body. [The guide](../guide/admin.md) has examples. An argument with `?` is optional, and an unknown one is refused. A named user also needs a grant on the bucket.',
-      'With `dryRun`, a change of members or settings returns its usual result, and any other operation `{dryRun, losses}`. Each [loss](library.md#loss) has a `kind` and a `text`.',
+      'A program runs an operation with `administer(db, name, args)`, and HTTP takes the same arguments as a JSON body. [The guide](../guide/admin.md) has examples. An argument with `?` is optional, and an unknown one is refused. For an operation on a bucket, a named user also needs a grant on that bucket.',
+      'With `dryRun`, nothing is changed. A change of members or settings then returns its usual result, and any other operation returns `{dryRun, losses}`. Each [loss](library.md#loss) has a `kind` and a `text`.',
       ...PUBLIC_NAMES.flatMap(blocksOf),
     ],
     problems: [],

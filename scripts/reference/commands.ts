@@ -1,18 +1,22 @@
 /** docs/reference/commands.md, from the table that `--help` is made from. */
 import * as ts from 'typescript/unstable/ast'
 import { type CommandSpec, commandsOf, type Entry, nameOf } from '../../cli/declaration.ts'
-import { flagName, flagSections } from '../../cli/flags.ts'
+import { CLIENT, DESTRUCTIVE, type Flags, flagName, flagSections } from '../../cli/flags.ts'
 import { helpRows, SHELL_COMMANDS } from '../../cli/shell/dispatch.ts'
 import { TABLE } from '../../cli/table.ts'
 import { code, fenced, type Page, prose, table } from './markdown.ts'
-import { descendants, type Source } from './source.ts'
+import { descendants, present, type Source } from './source.ts'
 
 type Flag = readonly [flag: string, help: string]
 
-/** A flag that more commands than this take, with the same meaning, is described once. */
-const REPEATS_MAX = 10
+/** A command that shares more flags than this with `join` refers to it for their meaning. */
+const REPEATS_MAX = 2
 
-const COMMANDS = TABLE.flatMap(commandsOf)
+const JOIN = present(
+  TABLE.flatMap(commandsOf).find((command) => nameOf(command) === 'join'),
+  'join',
+)
+const LISTED_ONCE: Flags = { ...CLIENT, ...DESTRUCTIVE }
 
 function flagTable(flags: readonly Flag[]): string {
   return table(
@@ -21,8 +25,19 @@ function flagTable(flags: readonly Flag[]): string {
   )
 }
 
-function isCommon([flag, help]: Flag): boolean {
-  return COMMANDS.filter(({ flags }) => flags[flag] === help).length > REPEATS_MAX
+/** Returns the flags of `listed` that `flags` has too, with the same help. */
+function sharedFlags(listed: Flags, flags: Flags): string[] {
+  return Object.keys(listed).filter((flag) => flags[flag] === listed[flag])
+}
+
+/** A flag that a command describes in its own words is not missing: its own table has it. */
+function missingFlags(listed: Flags, flags: Flags): string[] {
+  const names = Object.keys(flags).map(flagName)
+  return Object.keys(listed).filter((flag) => !names.includes(flagName(flag)))
+}
+
+function namesOf(flags: readonly string[]): string {
+  return flags.map((flag) => code(`--${flagName(flag)}`)).join(' ')
 }
 
 function linkTable(heading: string, entries: readonly Entry[]): string {
@@ -51,19 +66,47 @@ function sectionOf(entry: Entry): string[] {
 }
 
 function usageBlocks(command: CommandSpec): string[] {
-  const common = Object.entries(command.flags)
-    .filter(isCommon)
-    .map(([flag]) => code(`--${flagName(flag)}`))
+  const common = sharedFlags(LISTED_ONCE, command.flags)
+  const shared = command === JOIN ? [] : sharedFlags(JOIN.flags, command.flags)
+  const ofJoin = shared.length > REPEATS_MAX ? shared : []
   return [
     table(
       ['form', 'meaning'],
       Object.entries(command.forms ?? {}).map(([form, meaning]) => [code(form), meaning]),
     ),
     ...flagSections(command).flatMap(([heading, flags]) => {
-      const own = flags.filter((flag) => !isCommon(flag))
+      const own = flags.filter(([flag]) => !common.includes(flag) && !ofJoin.includes(flag))
       return own.length === 0 ? [] : [command.flagHeadings ? `**${heading}**` : '', flagTable(own)]
     }),
-    common.length === 0 ? '' : `[Common flags](#common-flags): ${common.join(' ')}.`,
+    [joinFlagsNote(command, ofJoin), ...commonFlagsNotes(command)]
+      .filter((note) => note !== '')
+      .join(' '),
+  ]
+}
+
+/** Names the shared flags or the others, whichever list is shorter. */
+function joinFlagsNote({ flags }: CommandSpec, shared: readonly string[]): string {
+  if (shared.length === 0) return ''
+  const others = missingFlags(JOIN.flags, flags)
+  if (others.length >= shared.length)
+    return `It takes these flags of [join](#join): ${namesOf(shared)}.`
+  const exceptions = others.length === 0 ? '' : `, except ${namesOf(others)}`
+  return `It takes all flags of [join](#join)${exceptions}.`
+}
+
+/** Most commands take all flags of `CLIENT`, so only the exceptions get a note. */
+function commonFlagsNotes({ flags }: CommandSpec): string[] {
+  const common = sharedFlags(CLIENT, flags)
+  const confirming = sharedFlags(DESTRUCTIVE, flags)
+  const link = '[common flags](#common-flags)'
+  const limited =
+    common.length === 0
+      ? `The ${link} do not apply.`
+      : `Of the ${link}, it takes ${namesOf(common)}.`
+  const isAll = missingFlags(CLIENT, flags).length === 0
+  return [
+    isAll ? '' : limited,
+    confirming.length === 0 ? '' : `It also takes ${namesOf(confirming)}.`,
   ]
 }
 
@@ -72,8 +115,8 @@ function shellBlocks(source: Source): string[] {
     .filter(ts.isPropertyAssignment)
     .flatMap(({ name }) => (ts.isStringLiteral(name) && name.text.startsWith('.') ? name.text : []))
   return [
-    '## The shell',
-    '`raft-p2p repl`, `demo` and `join --repl` open the shell. Its commands are case-insensitive. Quote a key with spaces: `PUT "a key" value`.',
+    '## The REPL',
+    '`raft-p2p repl`, `demo` and `join --repl` open the REPL. Its commands are case-insensitive. Quote a key with spaces: `PUT "a key" value`.',
     table(
       ['command', 'aliases', 'what it does'],
       SHELL_COMMANDS.flatMap((command) =>
@@ -84,19 +127,22 @@ function shellBlocks(source: Source): string[] {
         ]),
       ),
     ),
-    `The shell of \`demo\` also controls its nodes: ${ofDemo.map(code).join(', ')}.`,
+    `The REPL of \`demo\` also controls its nodes: ${ofDemo.map(code).join(', ')}.`,
   ]
 }
 
 export function commandsPage(source: Source): Page {
-  const common = new Map(COMMANDS.flatMap(({ flags }) => Object.entries(flags).filter(isCommon)))
   return {
     title: 'Command reference',
     blocks: [
-      '`raft-p2p <command> [action] --help-all` prints the same text. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the shell](#the-shell) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
+      '`raft-p2p <command> [action] --help-all` prints all flags of one command. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the REPL](#the-repl) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
       linkTable('command', TABLE),
       '## Common flags',
-      flagTable([...common]),
+      'Every command takes these flags, unless its section says otherwise. Most of them [choose the cluster](../guide/commands.md#choose-a-cluster).',
+      flagTable(Object.entries(CLIENT)),
+      'A command takes these two only if its section says so:',
+      flagTable(Object.entries(DESTRUCTIVE)),
+      'The values of flags are written as follows:',
       table(
         ['placeholder', 'what to write'],
         [

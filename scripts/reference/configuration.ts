@@ -18,45 +18,45 @@ import type { Source } from './source.ts'
  */
 const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_TOPIC: 'The topic, for `join`, commands and the client library.',
-  RAFT_P2P_CONFIG: 'For `join` and for commands: `--config`.',
-  RAFT_P2P_CONNECT: 'For commands and the client library: `--connect`.',
-  RAFT_P2P_TOKEN: 'For commands and the client library: `--token`.',
-  RAFT_P2P_TLS_CA: 'For commands and the client library: `--tls-ca`.',
-  RAFT_P2P_CONTEXT: 'For commands and the client library: `--context`.',
+  RAFT_P2P_CONFIG: 'The same as `--config`, for `join` and other commands.',
+  RAFT_P2P_CONNECT: 'The same as `--connect`, for commands and the client library.',
+  RAFT_P2P_TOKEN: 'The same as `--token`, for commands and the client library.',
+  RAFT_P2P_TLS_CA: 'The same as `--tls-ca`, for commands and the client library.',
+  RAFT_P2P_CONTEXT: 'The same as `--context`, for commands and the client library.',
   AWS_ACCESS_KEY_ID: 'For `backup` to S3: the access key.',
   AWS_SECRET_ACCESS_KEY: 'For `backup` to S3: the secret key.',
-  AWS_SESSION_TOKEN: 'For `backup` to S3: the token of temporary keys.',
+  AWS_SESSION_TOKEN: 'For `backup` to S3: the session token, if the credentials are temporary.',
   AWS_REGION: 'For `backup` to S3: the region. Default: `$AWS_DEFAULT_REGION` or `us-east-1`.',
   AWS_DEFAULT_REGION: null,
   AWS_ENDPOINT_URL:
     'For `backup` to `s3://BUCKET`: the endpoint. `AWS_ENDPOINT_URL_S3` overrides it.',
   AWS_ENDPOINT_URL_S3: null,
   RAFT_P2P_DATA_ROOT:
-    'The default data directories and the saved contexts are in the folder `raft-p2p` below it. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
+    'The directory in which raft-p2p makes its folder `raft-p2p`, for default data directories and saved contexts. Default: `$XDG_DATA_HOME` or `~/.local/share`; on macOS `~/Library/Application Support`.',
   XDG_DATA_HOME: 'See `RAFT_P2P_DATA_ROOT`. A relative path is ignored.',
   XDG_CACHE_HOME:
-    '`files put` and `files get` keep [the hashes of folders](folders.md#the-cache-of-hashes) below it, and commands what they have learned about the DHT. Default: `~/.cache`; on macOS `~/Library/Caches`.',
+    'Where commands keep their caches: [the hashes of local files](folders.md#the-cache-of-hashes) for `files put` and `files get`, and what they have learned about the DHT. Default: `~/.cache`; on macOS `~/Library/Caches`.',
   HOME: 'See `RAFT_P2P_DATA_ROOT`.',
-  PATH: 'Passed on to deployed functions. So are the variables for [certificate authorities](apps.md#certificate-authorities), and no others.',
+  PATH: 'Apps inherit it from the node. The only other variables that they inherit are those for [certificate authorities](apps.md#certificate-authorities).',
   SSL_CERT_DIR: null,
-  NODE_OPTIONS: 'Deployed functions inherit `--use-openssl-ca` and `--use-system-ca` from it.',
+  NODE_OPTIONS: 'Apps inherit `--use-openssl-ca` and `--use-system-ca` from it.',
   NO_PROXY:
-    'The names, addresses and ranges of certificate authorities that a node calls without `$HTTPS_PROXY`.',
+    'A node requests certificates through `$HTTPS_PROXY`, if that is set. It calls the host names, addresses and ranges in this list directly.',
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
   UV_THREADPOOL_SIZE:
-    "The size of Node's thread pool. `raft-p2p` sets it to 32 unless it is set. Under a module loader, such as `--import` or Yarn's Plug'n'Play, the pool may start before that: set it yourself.",
+    "The size of Node's thread pool. `raft-p2p` sets it to 32 unless you have set it. With a module loader, such as `--import` or Yarn's Plug'n'Play, that comes too late, so set it yourself.",
   RAFT_P2P_LOCK_TOKEN: 'Set by `lock` for the command that it runs: the fencing token.',
   RAFT_P2P_ELECT_TOKEN: 'Set by `elect` for the command that it runs: the fencing token.',
   RAFT_P2P_DEMO_FOLDER: null,
   NODE_EXTRA_CA_CERTS:
-    "Node's file of further certificate authorities. `service install` keeps it in the unit.",
+    'A file of additional CAs that the node trusts. `service install` copies the variable into the systemd unit.',
   SYSTEMD_EXEC_PID: null,
   RAFT_P2P_COMPOSE_SERVICE:
-    'The name of the Compose service that the node runs in. Hints are then [commands for the host](../guide/docker.md#settings-and-upkeep).',
+    'The name of the Compose service that the node runs in. Messages then suggest [commands that you can run outside the container](../guide/docker.md#settings-and-upkeep).',
   SUDO_USER: 'The default of `service install --run-as`.',
   XDG_CONFIG_HOME:
-    "The folder for the unit and the topic of a user's service. Default: `~/.config`.",
+    "Where `service install` writes the systemd unit and the topic file of a user's service. Default: `~/.config`.",
   RAFT_P2P_HANDOVER: null,
   RAFT_P2P_IN_SHELL: null,
 }
@@ -97,19 +97,19 @@ export function configurationPage(source: Source): Page {
     title: 'Configuration reference',
     blocks: [
       '## Node options',
-      'A flag of `raft-p2p join` wins over its environment variable, and the variable over the JSON file of `--config FILE`. ' +
-        'An empty variable counts as unset. `--print-config` prints the result and exits. Its output is a valid config file: the masked `topic` is ignored, and a value that `defaults` repeats counts as not given.',
+      'You can give each option as a flag of `raft-p2p join`, as an environment variable, or in the JSON file of `--config FILE`. A flag overrides a variable, and a variable overrides the file. ' +
+        'An empty variable counts as unset. `--print-config` prints the resulting options and exits. You can use its output as a config file. The masked `topic` in it is then ignored, and so is any value that equals its entry under `defaults`.',
       'A duration `D` is `250ms`, `2s`, `10m`, `1h30m` or `7d`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`; ' +
         '`64M` and `64Mi` are `64MiB`, and `64MB` is 64,000,000.',
       table(['flag', 'meaning', 'default', 'range'], meaningRows()),
       '## Variables, config keys and createNode names',
-      'A switch is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
-        'An option of `createNode` wins over the environment. It takes the text of the flag, or a number in milliseconds or bytes.',
+      'A flag that takes no value is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
+        'An option of `createNode` overrides the environment. It takes the same text as the flag, or a number in milliseconds or bytes.',
       table(['flag', 'environment variable', 'config key', '`createNode` option'], nameRows()),
-      'The topic is no config key: give it as the argument of `join`, in `RAFT_P2P_TOPIC` or in a topic file. ' +
+      'The topic cannot be in the config file. Give it as the argument of `join`, in `RAFT_P2P_TOPIC` or in a topic file. ' +
         '`createNode` takes it as `topic`, and takes a state machine in its [second argument](library.md#nodehooks).',
       '## Cluster settings',
-      'These options are stored in the log when the cluster forms. From then on the stored value holds on every node, ' +
+      'These options belong to the whole cluster, and their flags count only when it forms. After that, every node uses the stored value, ' +
         'and a node whose flag differs logs `config.overruled`. Read and change them while the cluster runs:',
       fenced('text', 'raft-p2p config\nraft-p2p config set max-voters=7 replace-after=30m'),
       table(
@@ -125,13 +125,13 @@ export function configurationPage(source: Source): Page {
         Object.entries(VARIABLES).flatMap(([name, what]) => (what ? [[code(name), what]] : [])),
       ),
       '## What other commands read',
-      'A variable or config key means the same for every command, and a misspelt variable gets a warning. Each command that names a cluster takes `--config FILE`.',
+      'Other commands read some of these options too, from the environment or from `--config FILE`. A misspelt variable gets a warning.',
       table(
         ['option', 'read by'],
         [
           [
             '`data`, `topic-file`',
-            'every command that names a cluster or a node. They win over the context in use; a flag that names a cluster wins over them',
+            'every command that acts on a cluster or a node. They override the current context, but not a flag that names a cluster',
           ],
           [
             '`default-topic-file`',
@@ -146,7 +146,7 @@ export function configurationPage(source: Source): Page {
           ['`RAFT_P2P_LOG_LEVEL`', 'every command: `debug` shows the stack trace of a failure'],
         ],
       ),
-      'With `--connect` alone, the topic of the environment is used if the nodes there have it. A data directory of another topic than the given one is refused. ' +
+      'If you give only `--connect`, the command authenticates with the topic from the environment, provided that those nodes have that topic. If you give both a topic and a data directory, they must belong together. ' +
         'While `RAFT_P2P_DHT` is `private` or `off`, no flag enables the public DHT.',
     ],
     problems: mismatches(others, VARIABLES, 'VARIABLES of scripts/reference/configuration.ts'),

@@ -54,7 +54,7 @@ export function errorsPage(source: Source): Page {
   return {
     title: 'Error and exit codes',
     blocks: [
-      'Codes are stable: decide by `code`, never by the message. `retriable` says that the same call may succeed later. ' +
+      'Codes are stable and messages are not, so let your program check `code`. `retriable` says that the same call may succeed later. ' +
         '`maybeApplied` says that a write may have taken effect, or may still do so, in spite of the error.',
       '## Errors from a node',
       'The library throws these as a [`RaftError`](library.md#rafterror). [HTTP](http.md) sends them as `application/problem+json`.',
@@ -70,7 +70,7 @@ export function errorsPage(source: Source): Page {
       '## Errors of the library',
       'A `RaftError` may also have one of these codes.',
       meanings(library),
-      'A `SimulatedRequestError` has the code of a node, or:',
+      'A `SimulatedRequestError` has one of the codes from a node, or:',
       meanings(simulated),
       '## Start errors',
       '`createNode` rejects with these, and `join` prints them and exits. See also [Recovery](../operating/recover.md).',

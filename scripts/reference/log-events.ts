@@ -8,76 +8,84 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'The alarm `no-quorum` or `no-leader` has ended. Other alarms end without an event.',
   'alarm.raised': 'An [alarm](#alarms) was raised: `kind`, `detail`, `since`.',
   'autopilot.decided':
-    'The leader starts a membership change or a transfer by itself, for `reason`.',
-  'certificate.kept': 'The changed TLS files cannot be used. The node keeps its certificate.',
+    'The leader starts a membership change or a leadership transfer by itself. `reason` says why.',
+  'certificate.kept':
+    'The TLS files have changed, but cannot be used. The node keeps its previous certificate.',
   'certificate.renewed': 'The node has loaded a new TLS certificate.',
   'cluster.founded': 'The cluster has formed, with this node among its first `members`.',
-  'cluster.joined': 'This node has chosen an existing cluster, and waits for admission.',
+  'cluster.joined': 'This node has found an existing cluster, and waits to be admitted to it.',
   'cluster.waiting': 'The cluster has not formed yet: `have` of `need` nodes are present.',
-  'config.changed': 'A new configuration is in effect, at log `index`.',
-  'config.kept': '`start` uses flags of the last start. `text` names them.',
+  'config.changed':
+    "The cluster's members or settings have changed. `index` is the log index of the change.",
+  'config.kept': '`start` reuses flags from the previous start. `text` names them.',
   'config.overruled': 'A flag differs from the cluster setting, and is ignored.',
   'discovery.warning': 'One way to find peers, such as multicast or the DHT, has a problem.',
   'election.started': 'This node asks for votes, or for pre-votes if `preVote` is true.',
   'file.not-written':
-    'A small file beside the log, `name`, could not be written. The node tries again every second.',
-  'file.written': 'That file was written after all.',
-  'founding.alone': 'This node waits for more founders, and has found no sign of another node.',
+    'A small file in the data directory, `name`, could not be written. The node tries again every second.',
+  'file.written': 'The file of `file.not-written` has now been written.',
+  'founding.alone': 'This node waits for other nodes to form a cluster, and has found none yet.',
   'founding.cannot-connect': 'Enough nodes are present, but some cannot connect to each other.',
   'founding.cluster-seen':
-    'A cluster exists on the topic. This node waits for its members to answer.',
-  'founding.dropped': 'The proposed cluster that this node had pledged to can no longer form.',
-  'founding.founded': 'All first members have pledged, and the cluster exists.',
+    'A cluster with this topic already exists. This node waits for its members to answer.',
+  'founding.dropped':
+    'This node had agreed to form a cluster with certain nodes, but that cluster can no longer form.',
+  'founding.founded': 'All first members have agreed, and the cluster now exists.',
   'founding.held':
-    'This node founds no cluster yet, because it has no link to a node that may have one.',
-  'founding.joined': 'This node is now bound to an existing cluster.',
-  'founding.offered': 'This node has proposed a first configuration.',
-  'founding.pledged': "This node has pledged to another node's proposal.",
-  'founding.refused': 'This node has refused a proposal.',
+    'This node delays forming a new cluster, because it has discovered a node that it cannot reach, which may already have one.',
+  'founding.joined': 'This node has recorded on disk that it belongs to an existing cluster.',
+  'founding.offered': 'This node has proposed the first members of a new cluster.',
+  'founding.pledged': "This node has agreed to another node's proposal for a new cluster.",
+  'founding.refused': "This node has refused another node's proposal for a new cluster.",
   'founding.settings-differ':
-    'The first nodes have different cluster settings. Those of the node with the lowest key win.',
-  'founding.unheld': 'The wait of `founding.held` has run out, and this node founds a cluster.',
+    'The first nodes were started with different cluster settings. Those of the node with the lowest public key apply.',
+  'founding.unheld':
+    'The delay of `founding.held` is over, and this node goes on to form a new cluster.',
   'founding.waiting': 'This node waits for more nodes, or for a member of the cluster.',
   'founding.waiting-for-founder':
-    'This node has pledged, and waits for the pledges of the named nodes.',
-  'backup.made': 'A scheduled backup is whole.',
+    'This node has agreed to a proposal for a new cluster, and waits for the named nodes to agree too.',
+  'backup.made': 'A scheduled backup has completed.',
   'backup.failed': 'A scheduled backup has failed. It is tried again within 15 minutes.',
-  'https.listening': 'The node serves the domains on these ports.',
-  'domain.ordering': 'The leader begins or continues the order of a certificate.',
+  'https.listening': 'The node serves its domains on the ports that the event names.',
+  'domain.ordering': 'The leader is requesting a certificate for a domain from the CA.',
   'domain.certified': 'A domain has a new certificate.',
   'domain.hook-failed':
     'The program of `--dns-hook` has failed. `output` is the end of what it printed.',
   'domain.record-unseen':
-    'The name servers do not show the TXT record, or cannot be reached. The order goes on.',
-  'domain.renewal-planned': "The time of a renewal was drawn from the authority's window.",
-  'domain.window-unknown': 'The authority has not said when to renew. The planned time stays.',
-  'domain.failed': 'The order of a certificate has failed. It is repeated after a growing pause.',
-  'alert.sent': 'The webhook has taken a message about a finding.',
+    "The TXT record that proves your ownership of the domain is not visible at its name servers, or they cannot be reached. The certificate's order continues anyway.",
+  'domain.renewal-planned':
+    "The certificate's renewal is scheduled, at a random time within the period that the CA recommends.",
+  'domain.window-unknown':
+    'The CA has not recommended a time to renew the certificate. The planned time stays.',
+  'domain.failed': 'A request for a certificate has failed. It is retried, with growing pauses.',
+  'alert.sent': 'The webhook has accepted a message about a finding.',
   's3.listening': 'The node serves the S3 API at `url`.',
   'objects.warning':
-    'A chunk could not be read or written, or background work on objects has failed. Each `what` is logged at most once a minute.',
-  functions: 'A line of output from the host of deployed functions, or its failure to start.',
+    'A piece of a stored file could not be read or written, or background work on files has failed. Each kind of problem, `what`, is logged at most once a minute.',
+  functions:
+    'A line that an app or the process that runs the apps has printed, or a failure of that process to start.',
   'etcd.members-withheld':
-    'A Patroni without credentials was told only of this node: see [Patroni](../guide/etcd.md#patroni-30). It is logged once.',
+    "Patroni asked for the members without credentials, and was told only this node's address. See [Patroni](../guide/etcd.md#patroni-30). It is logged once.",
   'gateway.clear-text':
     'The port is open to other machines without TLS: tokens travel in clear text.',
   'gateway.failed': 'The listening socket reported an error.',
   'identity.not-updated': 'The identity file in the data directory could not be written.',
-  'leader.changed': 'This node has a new view of who leads: `leaderId`.',
-  'leader.resigned': 'This node has stepped down as the leader, for `reason`.',
+  'leader.changed': 'This node has learned of a change of leader. `leaderId` is the new one.',
+  'leader.resigned': 'This node has stepped down as the leader. `reason` says why.',
   'access.changed':
-    'A `user` or `etcdRole` was changed through this node: the `action`, `by` whom, and `from` which address. `isCertain` is false if the outcome is unknown.',
-  'lease.ended': 'The node ends a `lease` early, because its process on this machine is gone.',
-  'link.disconnecting': 'This node closes its link to a `peer`, for `reason`.',
+    'A `user` or `etcdRole` was changed through this node. `action` is the change, `by` the caller, and `from` its address. `isCertain` is false if the node does not know whether the change took effect.',
+  'lease.ended':
+    'The node ends a `lease` early, because the process on this machine that owned it has exited.',
+  'link.disconnecting': 'This node closes its link to a `peer`. `reason` says why.',
   'link.down':
-    'The link to a `peer` has closed, for `reason`. `moved`: a better link has taken over, and nothing was lost.',
-  'link.refused': 'A link was refused, for `reason`.',
+    'The link to a `peer` has closed. If `reason` is `moved`, a better link has replaced it, and nothing was lost.',
+  'link.refused': 'A link was refused. `reason` says why.',
   'link.up':
-    'A link to a `peer` is open and authenticated, over `carrier`; `relay` names the node that relays it.',
+    'A link to a `peer` is open and authenticated. `carrier` is the link type, and `relay` names the node that relays it, if any.',
   'log.torn-tail-cut':
     'At start, an incomplete last write was cut from the log. This is normal after a crash.',
   'log.unreadable':
-    'An old log entry that a follower needs cannot be read. A snapshot takes its place.',
+    'An old log entry that a follower needs cannot be read. The follower gets a snapshot instead.',
   'machine.encoding': 'The module of `--machine` is not valid UTF-8.',
   'machine.no-second-process':
     'A second process of the `--machine-exec` program could not be started.',
@@ -85,22 +93,23 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'machine.restarting': 'The `--machine-exec` program failed, and is started again.',
   'machine.skipped':
     'The `--machine-exec` program answered a command with an error and `undo`: its changes are dropped.',
-  'member.regressed': 'A `member` denies entries that it had acknowledged. Raises `restored-copy`.',
+  'member.regressed':
+    'A `member` no longer has log entries that it had acknowledged, as after a restore of its disk. This raises the alarm `restored-copy`.',
   'memory.short':
     'The snapshot and the log that this node is about to load may not fit into its memory.',
   'node.failed':
     'The node cannot start or go on. `code` is an [error code](errors.md#start-errors).',
   'node.returning':
-    '`start` has found no data of the cluster that this machine has belonged to, and waits for a member.',
+    'This machine has belonged to a cluster, but `start` finds none of its data. The node waits for a member of that cluster.',
   'node.idle':
     'With `--stay-left`: this node has left its cluster, and the process only waits for a signal.',
   'node.left': 'This node has left its cluster on request.',
   'node.listening': 'The node accepts connections at `url`.',
   'node.not-recorded':
-    "The node could not be added to this user's list of nodes: commands need `--data`.",
-  'node.stop-failed': 'The orderly stop failed.',
+    "The node could not be added to this user's list of local nodes, so commands find it only with `--data`.",
+  'node.stop-failed': 'The node could not shut down cleanly.',
   'node.stopped': 'The last event of `join`: the exit `code` and the `reason`.',
-  'node.stopping': 'The node begins an orderly stop.',
+  'node.stopping': 'The node begins to shut down.',
   'request.failed': 'A client request failed unexpectedly, and was answered with `internal`.',
   'role.changed': 'The Raft role of this node changed: `from`, `to`.',
   'snapshot.installed': 'A snapshot from another member has replaced the state of this node.',
@@ -108,16 +117,17 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'snapshot.not-saved': 'A snapshot could not be written.',
   'snapshot.saved': 'A snapshot up to log `index` is on disk.',
   'snapshot.unreadable':
-    'A snapshot file cannot be read. As an error, it raises `snapshot-unreadable`.',
-  'state.diverged': 'State hashes differ between members. Raises `divergence`.',
+    'A snapshot file cannot be read. At the level `error`, this raises the alarm `snapshot-unreadable`.',
+  'state.diverged':
+    'The members do not all have the same state. This raises the alarm `divergence`.',
   'system.exhausted': 'The process ran out of a system resource, such as file descriptors.',
   'topic.misread':
-    'Version 0.1.0 formed this cluster with quotes, a comment or damage as part of the topic. The node keeps that reading.',
+    'This cluster was formed by version 0.1.0, which read stray text, such as quotes or a comment, as a part of the topic. The node keeps reading the topic that way.',
   'topic.phrase':
     'The topic is a phrase that can be guessed, and the node is open to the local network.',
   'topic.unwrapped':
-    'The topic was found inside quotes, an assignment or other text, which is left out.',
+    'The topic was given with quotes, a variable assignment or other text around it. The node ignores that text.',
   'traces.off': 'OpenTelemetry could not be loaded. The node records no traces.',
   'vote.granted': 'This node voted for a `candidate`.',
-  'vote.refused': 'This node refused its vote to a `candidate`, for `reason`.',
+  'vote.refused': 'This node refused its vote to a `candidate`. `reason` says why.',
 }

@@ -80,15 +80,15 @@ function findingBlocks(): string[] {
   })
   return [
     '## Findings',
-    'A finding lasts as long as its cause. `raft-p2p status` and the dashboard show it with its remedy. It is also in ' +
+    'A finding is a problem or a notable condition of the cluster, and lasts as long as its cause. `raft-p2p status` and the dashboard show it with its remedy. It is also in ' +
       '`status --json`, and in the [metric](../operating/metrics.md) `raft_p2p_finding`. ' +
       '[Troubleshooting](../operating/troubleshooting.md) has the background.',
     '`critical` means that writes fail or data is in danger, and `warning` that you should act soon. Both make the cluster ' +
-      'degraded, and go to the [webhook](../guide/production.md#4-alerts). A `notice` is no fault. The usual severity stands first.',
+      'degraded, and go to the [webhook](../guide/production.md#4-alerts). A `notice` is only for your information. If a finding can have several severities, the usual one is listed first.',
     table(['kind', 'severity', 'alarm', 'meaning'], rows),
     '## Alarms',
-    'The kinds that are marked as alarms are raised by a node itself. They also stand in the field `alarms` of its status, ' +
-      'are logged as `alarm.raised`, and are the metric `raft_p2p_server_alarm`. The other kinds are derived from the status.',
+    "An alarm is a finding that a node detects by itself. Alarms also appear in the field `alarms` of that node's status, " +
+      'are logged as `alarm.raised`, and are the metric `raft_p2p_server_alarm`. The other findings are computed from the status.',
   ]
 }
 

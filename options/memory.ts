@@ -1,6 +1,6 @@
 /**
  * What a node needs of its machine's memory, and the limits that follow from that.
- * docs/operating/memory.md has the measurements. Pure.
+ * docs/operating/storage.md has the measurements. Pure.
  */
 import type { MachineMemory } from '../base/machine-memory.ts'
 import { LIMITS } from './limits.ts'

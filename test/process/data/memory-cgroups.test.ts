@@ -2,7 +2,7 @@
 // timeout: 1500 s
 /**
  * Nodes with default settings, each in a real memory cgroup, are filled until they refuse.
- * Each test prints the peak of anonymous memory in each phase, for docs/operating/memory.md.
+ * Each test prints the peak of anonymous memory in each phase, for docs/operating/storage.md.
  * `TEST_MEMORY_MIB` sets another limit than 512 MiB.
  *
  * Applying a million small writes is most of the cost, and every member would do the same. So one

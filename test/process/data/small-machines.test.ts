@@ -1,7 +1,7 @@
 // long
 // timeout: 400 s
 /**
- * Machines that are too small for the present state, and the ways out in docs/operating/memory.md.
+ * Machines that are too small for the present state, and the ways out in docs/operating/storage.md.
  */
 import { existsSync } from 'node:fs'
 import { test } from 'uvu'

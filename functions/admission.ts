@@ -1,6 +1,6 @@
 /**
- * Keeps one caller from taking a port of functions away from the others. The descriptors of the
- * process are shared fairly between addresses, and a request's body must make progress.
+ * Keeps one caller from using up all connections of a port for apps. The process's file descriptors
+ * are shared fairly between client addresses, and a request's body must make progress.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -12,7 +12,9 @@ export interface AdmissionParts {
   /** Whether an open request takes a second descriptor, towards the function's process. */
   readonly forwards: boolean
   readonly isProxy: Trust['isProxy']
-  /** Called when a connection is closed for lack of room, with the origin that holds the most. */
+  /**
+   * Called when a connection is closed for lack of descriptors, with the address that has the most.
+   */
   readonly crowded: (origin: string) => void
 }
 
@@ -23,10 +25,13 @@ interface Upload {
   quietMs: number
 }
 
-/** The time is counted in sweeps, so that a suspended machine does not use it up. */
+/**
+ * Idle time is counted in sweeps and not by a clock, so that suspending the machine does not time
+ * uploads out.
+ */
 const SWEEP_MS = 5000
 const QUIET_MS_MAX = 60_000
-/** Each holds memory in the function's process, which is ended if it takes too much. */
+/** Each upload holds memory in the function's process, which is ended if it takes too much. */
 const UPLOADS_MAX = 4096
 const RESERVED_DESCRIPTORS_MAX = 1024
 const STALLED = `HTTP/1.1 408 Request Timeout\r\nconnection: close\r\n\r\nthe body has made no progress for ${QUIET_MS_MAX / 1000} s\n`
@@ -57,7 +62,7 @@ export class Admission {
     if (socket.destroyed) return false
     const hasBody = 'content-length' in headers || 'transfer-encoding' in headers
     if (hasBody || 'x-forwarded-for' in headers) {
-      // A proxy's connection counts for its latest caller.
+      // A proxy's connection is attributed to the address of its latest caller.
       const { address } = callerOf(peerOf(incoming), headers, this.#parts.isProxy)
       this.#connections.set(socket, address)
       if (hasBody && outgoing !== undefined) this.#addUpload(incoming, outgoing, address)
@@ -96,7 +101,7 @@ export class Admission {
     const { socket } = incoming
     const added = { incoming, outgoing, bytes: 0, quietMs: 0 }
     this.#uploads.set(socket, added)
-    // Bun counts no bytes on a socket.
+    // On Bun `bytesRead` does not advance, so progress is detected as the pieces arrive.
     if ('Bun' in globalThis) {
       const push = incoming.push.bind(incoming)
       incoming.push = (piece) => {
@@ -128,7 +133,10 @@ export class Admission {
     this.#close(evicted, evicted === added ? FULL : '')
   }
 
-  /** The descriptor must be free at once, so a caller that still sends may miss the answer. */
+  /**
+   * Closes the socket at once to free its descriptor, so a caller that is still sending may miss
+   * the answer.
+   */
   #close(socket: Socket, answer: string): void {
     this.forget(socket)
     if (answer !== '' && socket.writable) socket.write(answer)

@@ -3,13 +3,17 @@ import { writeSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 
-/** A caller that has seen the answer may stop its upload, and wait for the answer's end. */
+/**
+ * How long a silent upload delays the end of an answer. A caller that has seen the answer may stop
+ * its upload, and wait for the answer's end.
+ */
 const QUIET_MS = 2000
 const RETRY_MS_MAX = 50
 
 /**
- * On a socket that it has not accepted itself, Bun writes a head as UTF-8, although each character
- * stands for one byte. It writes bodies as buffers.
+ * On a socket that it has not accepted itself, Bun writes a response head as UTF-8, although each
+ * character stands for one byte. So heads are converted to Latin-1. Bodies are not affected,
+ * because Bun writes them as buffers.
  */
 export function writeHeadsAsBytes(socket: Socket): void {
   const write = socket.write.bind(socket) as (...args: unknown[]) => boolean
@@ -21,8 +25,9 @@ export function writeHeadsAsBytes(socket: Socket): void {
 }
 
 /**
- * On its own sockets Bun cannot half-close. With `Connection: close`, the end of an early answer
- * would reset a caller that still sends. So the body leaves at once, and its end after the upload.
+ * Delays the end of an early answer until the upload is over. Bun cannot half-close its own
+ * sockets, so with `Connection: close` the end would reset a caller that is still sending. The
+ * answer's body is sent at once.
  */
 export function endAfterUpload(
   incoming: IncomingMessage,

@@ -17,7 +17,10 @@ export interface Visitor {
   readonly address: string
   /** The result of `domainMark` for the app's domains. A node of 0.4.0 sends none. */
   readonly domains: readonly string[]
-  /** It is set behind a proxy. `user` is the mark of a user whose grants limit the apps. */
+  /**
+   * It is set for a visitor of `raft-p2p proxy`. `user` identifies the user, if its grants limit
+   * the apps that it may call.
+   */
   readonly proxy?: { readonly s3Ports: readonly number[]; readonly user: string | undefined }
 }
 
@@ -35,7 +38,8 @@ const SECURE = ' https'
 const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
 
 /**
- * The connections that a node with `--https` has decrypted, or has from a proxy (host/entrance.ts).
+ * The visitors of the connections that the node has passed on: those that it has decrypted for
+ * `--https`, and those from `raft-p2p proxy` (host/entrance.ts).
  */
 export const VISITORS = new WeakMap<object, Visitor>()
 

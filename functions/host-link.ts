@@ -36,7 +36,7 @@ const HOST_POLL_MS = 500
  */
 const QUIET_PINGS_MAX = 30
 
-/** It counts the requests that bypass the host. */
+/** Counts the requests that this process serves directly, without the host. */
 const meter = new RequestMeter((line) => process.stderr.write(`${line}\n`))
 let trust: Trust
 let handlers: Handlers
@@ -46,7 +46,7 @@ let awaited = 0
 /** The number of pings since the last request or `waitUntil`. */
 let quietPings = 0
 let isRetired = false
-/** The host sends it, because a confined process cannot read its own limit. */
+/** The limit on open files. The host sends it, because a confined process cannot read its own. */
 let descriptorsMax = Number.POSITIVE_INFINITY
 
 /** Resolves with the host's first message. From now on the process ends with its host. */
@@ -136,7 +136,8 @@ function hear(message: Exclude<ToFunction, StartMessage>, socket: Socket | undef
     if (socket !== undefined) http?.adopt(socket)
   } else if (message.type === 'retire') {
     isRetired = true
-    // Node reports no disconnect while the host has not confirmed a connection that it was sent.
+    // Node emits no `disconnect` while the host has not confirmed a socket that was sent to it, so
+    // poll.
     setInterval(() => process.connected === false && process.exit(0), HOST_POLL_MS)
     http?.moveIdle()
   } else {

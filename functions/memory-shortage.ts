@@ -2,7 +2,10 @@
 import { writeFileSync } from 'node:fs'
 import { availableMemory } from '../base/machine-memory.ts'
 
-/** Below this the kernel evicts the node's code from the page cache, long before it kills. */
+/**
+ * With less free memory than this, the kernel evicts the node's code from the page cache and so
+ * stalls the node, long before it kills any process.
+ */
 const RESERVE_MIB = 32
 /** One app is stopped at a time, because its memory may be enough for the others. */
 const PAUSE_MS = 900

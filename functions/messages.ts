@@ -15,7 +15,7 @@ export type StartMessage = Runnable & {
   readonly urls: readonly string[]
   readonly token: string
   readonly tls: TlsTrust
-  /** In a drill the function can connect only to the cluster. */
+  /** In a drill (a test restore of a backup), the function can connect only to the cluster. */
   readonly isDrill?: boolean
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */
   readonly trustedProxies: readonly string[]

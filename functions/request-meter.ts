@@ -5,7 +5,7 @@ import { Histogram } from '../base/pure/histogram.ts'
 import type { Work } from '../protocol/host-ports.ts'
 
 export class RequestMeter {
-  /** If callers were refused: the origin with the most connections. Its reader clears it. */
+  /** If callers were refused, the address with the most connections. Whoever reads it clears it. */
   crowdedBy: string | undefined
   readonly #log: (line: string) => void
   #durations = new Histogram()
@@ -21,7 +21,10 @@ export class RequestMeter {
     return { counts: [...counts], sumMs, errors: this.#errors }
   }
 
-  /** An exception gives the status 500. The host's own refusals have others. */
+  /**
+   * `thrown` counts the status 500, which an exception gives. The host's own refusals have other
+   * statuses.
+   */
   get totals(): { readonly requests: number; readonly thrown: number } {
     const requests = this.#durations.counts.reduce((sum, count) => sum + count, 0)
     return { requests, thrown: this.#thrown }

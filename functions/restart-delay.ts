@@ -14,7 +14,10 @@ export class RestartDelay {
     this.#endedMs = nowMs
   }
 
-  /** Inside workerd there is only the wall clock, which may be set back. */
+  /**
+   * Uses the absolute difference, because inside workerd there is only the wall clock, which may be
+   * set back.
+   */
   isOver(nowMs: number): boolean {
     return Math.abs(nowMs - this.#endedMs) >= this.#delayMs
   }

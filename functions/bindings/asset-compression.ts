@@ -6,7 +6,7 @@ import type { ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
 import zlib from 'node:zlib'
 
-/** Both methods return what is to be sent. */
+/** Transforms a body piece by piece. Both methods return the bytes to send, if any. */
 export interface BodyFilter {
   take(piece: Uint8Array): Uint8Array | undefined
   end(): Promise<Uint8Array | undefined>
@@ -18,7 +18,9 @@ const COMPRESSIBLE =
   /^text\/|[/+](json|xml|javascript|wasm|ttf|otf|bmp|vnd\.microsoft\.icon|vnd\.ms-fontobject)\s*(;|$)/i
 /** A smaller file gains less than the added headers cost. */
 const FILE_BYTES_MIN = 256
-/** This bounds the answers that wait for the compressor or for their callers. */
+/**
+ * The limit on the bytes of all answers that wait to be compressed, or to be read by their callers.
+ */
 const OPEN_BYTES_MAX = 32 * 2 ** 20
 const CACHE_BYTES_MAX = 16 * 2 ** 20
 /** The memory overhead of one cache entry. */
@@ -60,7 +62,8 @@ export function compressing(
   knownHash?: string,
 ): BodyFilter | null {
   const isGone = outgoing.destroyed || outgoing.req.socket.destroyed
-  // A pipelined answer has no socket yet, and would never close if its caller left.
+  // A pipelined answer has no socket yet. It would get no `close` event if its caller left, and so
+  // never give its bytes back to the budget.
   if (isGone || outgoing.socket === null || openBytes + sizeBytes > OPEN_BYTES_MAX) return null
   let heldBytes = 0
   const hold = (bytes: number): void => {

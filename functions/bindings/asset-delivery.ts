@@ -1,7 +1,7 @@
 /**
- * Gives an asset its range or its compression on the way out, which workerd does not do. It works
- * on the finished answer, so a function always reads whole, plain files from its assets binding,
- * and what it passes on is treated like any asset.
+ * Applies a range or compression to an asset as it is sent, which workerd does not do. This works
+ * on the finished answer. So a function always reads complete, uncompressed files from its assets
+ * binding, and a file that it passes on is treated like any asset.
  */
 import type { ServerResponse } from 'node:http'
 import { type Range, rangeOf } from '../../base/byte-range.ts'
@@ -28,7 +28,10 @@ export function sizeInTag(etag: string): number | null {
   return hex === undefined ? null : Number.parseInt(hex, 16)
 }
 
-/** `header` reads the answer's headers. Returns null for an answer that is not a whole asset. */
+/**
+ * Returns how to change the answer, whose headers `header` reads. Returns null unless the answer is
+ * a complete asset.
+ */
 export function deliveryOf(
   outgoing: ServerResponse,
   status: number,
@@ -50,7 +53,7 @@ export function deliveryOf(
   if (varies && !/accept-encoding|\*/i.test(vary))
     headers.vary = `${vary && `${vary}, `}Accept-Encoding`
   const known = asked['if-none-match'] ?? ''
-  // workerd itself compares only a single tag.
+  // workerd handles `If-None-Match` only if it has a single tag.
   const isListed = known === '*' || (known.includes(',') && known.includes(etag))
   if (status === 304 || (status === 200 && isListed)) {
     if (varies && known.includes(`W/${etag}`)) headers.etag = `W/${etag}`

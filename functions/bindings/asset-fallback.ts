@@ -1,7 +1,7 @@
 /**
- * What a visitor gets when a page stands in for a missing file. After a deploy, an open tab asks
- * for a hashed script that is gone. It must not get the index, nor keep any answer for the year
- * that `_headers` gives to such scripts.
+ * Corrects the answer when a fallback page, such as index.html, is served for a missing file. After
+ * a deploy, an open tab may ask for a hashed script that is gone. It must not get index.html as
+ * that script, nor cache any answer for the year that `_headers` gives to such scripts.
  */
 
 export type HeaderOf = (name: string) => string | undefined
@@ -23,9 +23,10 @@ const CODE_PATH = /\.([cm]?js|css|wasm|(js|css)\.map)$/i
 const LIFETIME = /^(immutable|(s-maxage|max-age|stale-while-revalidate)=(?!0$).*)$/i
 
 /**
- * Whether a request is for a part of a page, such as a script, and not for a route. Browsers say so
- * only over HTTPS and to localhost. Elsewhere a navigation accepts HTML by name, and a script does
- * not, which tells a visit to /docs/node.js from a script of that name.
+ * Whether a request is for a part of a page, such as a script, and not for a page. Browsers send
+ * `Sec-Fetch-Dest` only over HTTPS and to localhost. Without it the `Accept` header decides: a
+ * navigation lists text/html, and a script does not. That tells a visit to the page /docs/node.js
+ * from a script of that name.
  */
 export function wantsNoPage(path: string, asked: HeaderOf): boolean {
   const destination = asked('sec-fetch-dest') ?? 'empty'
@@ -35,7 +36,7 @@ export function wantsNoPage(path: string, asked: HeaderOf): boolean {
   return /^text\/css/i.test(accepted) || CODE_PATH.test(path)
 }
 
-/** Takes the lifetime from an answer, and keeps other directives such as `private`. */
+/** Removes the cache lifetime from an answer, and keeps other directives such as `private`. */
 export function revalidated(answered: HeaderOf): Correction | null {
   const directives = answered('cache-control')?.split(/\s*,\s*/) ?? []
   if (!directives.some((one) => LIFETIME.test(one))) return null

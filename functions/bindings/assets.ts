@@ -46,7 +46,10 @@ export class StaticAssets {
   readonly #toAssets: readonly Pattern[]
   readonly #toApp: readonly Pattern[]
   readonly #labelsOf: LabelsOf
-  /** The labels by path, because workerd's take longer to compute than a small file's hash. */
+  /**
+   * Caches the ETag and type of each path, because computing workerd's takes longer than hashing a
+   * small file.
+   */
   readonly #labels = new Map<string, Labels>()
   readonly #heads = new WeakMap<Response, AssetFile>()
 
@@ -65,7 +68,7 @@ export class StaticAssets {
     return this.#toApp.some(matches) && !this.#toAssets.some(matches)
   }
 
-  /** Returns the file whose content an answer to HEAD has left out. */
+  /** For an answer to HEAD, returns the file whose content a GET would have sent. */
   fileOf(head: Response): AssetFile | undefined {
     return this.#heads.get(head)
   }
@@ -107,8 +110,9 @@ export class StaticAssets {
   }
 
   /**
-   * Corrects a finished answer on its way to the visitor. That is the one place which all engines
-   * share, and it also covers what a function passes on from its assets binding.
+   * Corrects a finished answer on its way to the visitor (asset-fallback.ts), and adds a missing
+   * Content-Type. This is done last because both engines pass through here, and because it also
+   * covers what a function passes on from its assets binding.
    */
   correctionOf(
     url: () => URL,
@@ -129,12 +133,13 @@ export class StaticAssets {
     const path = decoded(url().pathname)
     const found = assetAt(path, this.#options.htmlHandling, (one) => Object.hasOwn(files, one))
     const own = found !== null && 'file' in found && isOf(found.file) ? found.file : undefined
-    // `_headers` may have removed the ETag, and then only the length tells the index.
+    // `_headers` may have removed the ETag. Then only the length shows that this is index.html.
     const hasIndexSize = isHtml && answered('content-length') === `${files[INDEX]?.sizeBytes}`
     const isIndex = own === undefined && (isOf(INDEX) || (found === null && hasIndexSize))
     if (isIndex || (found === null && isHtml && sizeBytes !== null)) {
       if (status !== 404 && wantsNoPage(path, asked)) return NOT_FOUND
-      // Another page may be a function's or a rewrite's own choice, with its own lifetime.
+      // Any other page may have been chosen by the function or a rewrite, so its cache lifetime
+      // stays.
       return isIndex || status === 404 ? revalidated(answered) : null
     }
     if (!isUntyped) return null
@@ -242,7 +247,7 @@ export class StaticAssets {
   }
 }
 
-/** The ETag has the form of workerd's, by which asset-delivery.ts knows an asset. */
+/** The ETag has the same form as workerd's, by which asset-delivery.ts recognises an asset. */
 function ownLabelsOf({ hash, sizeBytes, contentType }: AssetFile): Labels {
   const etag = `"${hash.slice(0, 16)}-${sizeBytes.toString(16)}-${hash.slice(16, 32)}"`
   return { etag, contentType }

@@ -3,7 +3,10 @@
  * several wildcards would backtrack for minutes on one long path, so these match in linear time.
  */
 
-/** A literal text, or a wildcard that stops at these characters. One without stops may be empty. */
+/**
+ * A literal text, or a wildcard that matches up to one of the characters in `stops`. A wildcard
+ * without such characters may also match nothing.
+ */
 type Piece = string | { readonly name: string; readonly stops: string }
 export type Pattern = readonly Piece[]
 

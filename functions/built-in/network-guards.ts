@@ -1,6 +1,7 @@
 /**
- * Takes the network from a function in a drill, which has the real secrets of outside services.
- * Like file-guards.ts, it patches the built-in modules, and stops mistakes and not hostile code.
+ * Blocks the network for a function in a drill (a test restore of a backup), because it has the
+ * real secrets of outside services. Like file-guards.ts, it patches the built-in modules, and stops
+ * mistakes and not hostile code.
  */
 import dgram from 'node:dgram'
 import { syncBuiltinESMExports } from 'node:module'

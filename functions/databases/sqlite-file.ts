@@ -50,8 +50,8 @@ export function statementsIn(database: Database): Generator<string> {
 }
 
 /**
- * Runs a statement, and returns it as it ran. Unlike workerd's, this SQLite does not take an
- * unknown name in double quotes for a text, so such a text gets single quotes.
+ * Runs a statement, and returns the text that ran. workerd's SQLite takes an unknown name in double
+ * quotes for a string literal, and this one does not. So such a name is given single quotes.
  */
 export function runAsWorkerd(database: Database, sql: string): string {
   try {

@@ -23,24 +23,30 @@ import { findFile, listFiles } from '../workerd/files.ts'
 import { type LaneFile, Replay, sessionIn } from './replay.ts'
 
 export interface Workplace {
-  /** Its connection must carry no other transfer meanwhile. */
+  /** Its connection must carry no other file transfer meanwhile. */
   readonly client: Client
   /** A private folder on this machine. */
   readonly folder: string
-  /** It counts the transferred bytes. */
+  /** Called with the number of bytes of each transferred piece. */
   readonly advance: (bytes: number) => void
   /** A transfer fails after this long without progress. */
   readonly stallMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** A snapshot with this end hides each batch that a lost instance may still store. */
+/**
+ * The end position of a snapshot that replaces a database. It is so high that any batch that a lost
+ * instance may still store counts as older.
+ */
 export const FINAL_END = 0x7fff_ffff
-/** A running object may replace its files this often before one has been read. */
+/**
+ * A running object may replace its files while they are read. The read is tried this often without
+ * progress before it fails.
+ */
 const FRUITLESS_MAX = 30
 
 export interface Gap {
-  /** When the last file before it was stored. */
+  /** When the last file before the gap was stored. */
   readonly sinceMs: number
   /** The databases up to the gap, and with the batches after it, if those can be applied. */
   readonly before: readonly LaneFile[]
@@ -93,7 +99,7 @@ export class StoredObject {
     )
   }
 
-  /** Returns null unless the log has a gap. */
+  /** Returns the databases before and across a gap in the log, or null if it has none. */
   async fetchAroundGap(): Promise<Gap | null> {
     this.#session = await this.#openSession()
     const replay = this.#replay
@@ -122,8 +128,9 @@ export class StoredObject {
   }
 
   /**
-   * Replaces its databases in one step, and then deletes its earlier files. The function must have
-   * been stopped since before the last `fetch`, and `confirm` throws if it may not be.
+   * Replaces the object's databases in one step, and then deletes its earlier files. The function
+   * must have been stopped since before the last `fetch`. `confirm` must throw if it may be running
+   * again.
    */
   async replace(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
     const { client } = this.#place
@@ -141,7 +148,9 @@ export class StoredObject {
     }
   }
 
-  /** Stores a snapshot that hides all files of the fetched session. A later session ignores it. */
+  /**
+   * Stores a snapshot that supersedes all files of the fetched session. A later session ignores it.
+   */
   async store(lanes: readonly LaneFile[], confirm: () => Promise<void>): Promise<void> {
     const { client, folder, advance, stallMs, signal } = this.#place
     const { bucket } = this.#path

@@ -21,7 +21,7 @@ export async function checkAddressesAreFree(
   }
 }
 
-/** Returns a port that no function has, and that no host shares among all. */
+/** Returns a port that is neither a function's own nor the shared port of a host. */
 export async function unclaimedPort(access: Access): Promise<number> {
   const [names, hosts] = await Promise.all([functionNames(access), hostsOf(access)])
   const records = await Promise.all(names.map((name) => recordAt(access, name)))

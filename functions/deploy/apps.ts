@@ -237,7 +237,10 @@ function requireWanted({ signal }: AppOptions): void {
   if (signal?.aborted) throw aborted(signal)
 }
 
-/** The version is stored, so a failure is no error: the caller might repeat a rollback. */
+/**
+ * Waits until the hosts serve the version, and reports any failure as a problem instead of
+ * throwing. The version is already stored, and after an error the caller might repeat a rollback.
+ */
 async function served(
   access: Access,
   record: FunctionRecord,

@@ -54,8 +54,8 @@ export async function rolledBack(
 ): Promise<FunctionRecord> {
   const { name } = present
   const kept = await keptRecords(access, name)
-  // A version that a rollback or a setting has made is known if it is current, or a deploy
-  // followed.
+  // A version that a rollback or a setting has made has no kept record of its own. It can be found
+  // only if it is current, or if a kept version has replaced it.
   const known = [...kept, present, ...kept.map(replacedBy)].find((one) => one?.version === to)
   const earlier =
     to === undefined
@@ -75,7 +75,7 @@ export async function rolledBack(
       'Deploy the earlier code with the present migrations and classes',
     )
   }
-  // A rollback leaves the data as it is, and so also whose data the function uses.
+  // A rollback does not change data, so each binding keeps pointing to the same owning app.
   const bindings = withEnv(earlier.bindings, (one) => counterpartIn(present.bindings, one) ?? one)
   checkStillKept(present, bindings, await othersOf(access, name))
   return { ...withSettingsOf(present, earlier), bindings, stopped: present.stopped }
@@ -86,7 +86,7 @@ export function hasCodeOf({ codeOf, version }: FunctionRecord, to: number | unde
   return codeOf > 0 && (codeOf === to || version === to)
 }
 
-/** Whether an earlier rollback has brought the code, so that the next one goes further back. */
+/** Whether the present code came from a rollback, so that the next rollback goes further back. */
 export async function isRolledBack(
   access: Access,
   { name, codeOf }: FunctionRecord,
@@ -128,7 +128,7 @@ export async function startApp(access: Access, before: FunctionRecord): Promise<
   })
 }
 
-/** Throws if another function uses its data. */
+/** Returns what a removal would destroy. Throws if another function uses this one's data. */
 export async function planRemoval(
   access: Access,
   name: string,
@@ -143,7 +143,7 @@ interface Removal {
   /** The version that the user has seen, or null to remove any. */
   readonly planned: FunctionRecord | null
   readonly warn: (text: Text) => void
-  /** Runs after the first step, which a later failure does not take back. */
+  /** Called once the function has stopped. A failure of a later step does not undo that. */
   readonly onStopped?: () => void
 }
 
@@ -162,7 +162,7 @@ export async function removeApp(
         `half of a restore stays in the bucket of ${name}: empty that before you deploy under this name`,
       )
     await keepClasses(client, present).catch((error) => {
-      // A full cluster must let a function go.
+      // The removal must also work when the cluster's state is full.
       if (error?.code !== 'quota') throw error
       warn(`the list of the classes of ${name} could not be kept: ${error.message}`)
     })
@@ -171,7 +171,7 @@ export async function removeApp(
     for (const key of Object.values(keysOfSchedule(keyOf(name))))
       await whileHeld(access, held, [['delete', key]])
     await deleteFilesExcept(client, name, [], () => whileHeld(access, held, []))
-    // The versions go last, so that a repetition still finds the function.
+    // The versions are deleted last, so that a repeated removal still finds the function.
     for (const prefix of [keysOfSchedule(`${keyOf(name)}/`).newest, `${keyOf(name)}/`])
       await whileHeld(access, held, [['deleteRange', { prefix }]])
     const secrets = Object.keys(present.secrets).join(', ')

@@ -15,7 +15,10 @@ export function haveOtherIds(one: Store, other: Store): boolean {
   return !ids.includes(undefined) && ids[0] !== ids[1]
 }
 
-/** Warns of each database that `own` shares, as keeper or not, but that may be meant as two. */
+/**
+ * Warns of each shared database whose two functions may have meant separate databases. `own` may be
+ * the owner or the user.
+ */
 export function sharingWarnings(own: Version, others: readonly Version[]): string[] {
   const all = [own, ...others]
   return all.flatMap(({ name: keeper, bindings }) =>

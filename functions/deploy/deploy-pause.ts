@@ -7,7 +7,7 @@ import type { FunctionRecord } from '../store/record.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf } from '../workerd/account.ts'
 
-/** A smaller database is stored anew in about the time that a deploy takes anyway. */
+/** A new version stores a smaller database again in about the time that a deploy takes anyway. */
 const LARGE_BYTES_MIN = 16 * 2 ** 20
 /** An app with very many objects must not slow each deploy, so only the first pages count. */
 const PAGES_MAX = 5

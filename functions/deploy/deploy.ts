@@ -56,11 +56,13 @@ export interface DeployPlan {
   readonly losses: readonly Loss[]
   /** Whether a new app would get all keys, as on the built-in engine without strict access. */
   readonly isUnconfined: boolean
-  /** Whether its code has routes that the prefix `/fn/NAME` would miss. */
+  /** Whether its code routes by path, and so would not work below the prefix `/fn/NAME`. */
   readonly hasRoutes: boolean
   /** Runs the checks of `apply`, and changes nothing. */
   check(): Promise<void>
-  /** `takesPoint` asks for a restore point before a loss. */
+  /**
+   * Stores the version. With `takesPoint`, it first takes a restore point if data would be lost.
+   */
   apply(takesPoint: boolean): Promise<Released>
 }
 
@@ -125,7 +127,8 @@ export async function planDeploy(
     async apply(takesPoint) {
       const released = await release(access, project, choices, present.bindings, takesPoint)
       warn([...released.warnings, ...(unsigned === null ? [] : [unsigned])])
-      // A failure is harmless while the version is deployed, and a removal writes them too.
+      // A failure is harmless: the deployed version has the classes, and a removal saves them
+      // again.
       await keepClasses(client, released.record).catch(() => {})
       return released
     },

@@ -1,6 +1,7 @@
 /**
- * Decides at a deploy which function keeps each D1 database and R2 bucket of the new version. No
- * binding changes its data unless the user asks for that.
+ * Decides at a deploy which function owns each D1 database and R2 bucket of the new version. The
+ * owner, called the *keeper*, has the data in its bucket. A binding never switches to other data
+ * unless the user asks for that.
  */
 
 import { UsageError } from '../../base/command-error.ts'
@@ -28,7 +29,10 @@ export interface Situation {
   readonly wanted: string | null | undefined
 }
 
-/** Returns the bindings to store, and adds to `notes` what the user should know. */
+/**
+ * Returns the bindings to store, each with its owning app, and adds to `notes` what the user should
+ * know.
+ */
 export async function withKeepers(situation: Situation, notes: Set<Text>): Promise<Bindings> {
   const { project, wanted, others } = situation
   const { bindings } = project.stored
@@ -46,7 +50,10 @@ export async function withKeepers(situation: Situation, notes: Set<Text>): Promi
   return { ...withEnv(bindings, (one) => shared.get(one) ?? one), origin }
 }
 
-/** Returns null if the function keeps the store itself. */
+/**
+ * Returns the other function's store that this binding should use, or null if the function owns the
+ * store itself.
+ */
 async function choose(
   store: Store,
   situation: Situation,
@@ -97,7 +104,10 @@ async function choose(
   return null
 }
 
-/** Lists what other functions keep under this name or id, or else what the `wanted` one uses. */
+/**
+ * Lists the stores that other functions own under this name or id. With `wanted`, it lists only the
+ * one that this function owns or uses.
+ */
 function offersOf(
   declared: Store,
   others: readonly FunctionRecord[],
@@ -114,7 +124,10 @@ function offersOf(
   })
 }
 
-/** Narrows several offers down to the original, as against its copies and namesakes. */
+/**
+ * If several functions have a matching store, prefers the original to its copies and to unrelated
+ * stores of the same name.
+ */
 function preferred(offers: SharedStore[], others: readonly FunctionRecord[]): SharedStore[] {
   const tests: ((offer: SharedStore) => boolean)[] = [
     haveSameId,
@@ -130,11 +143,12 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   const { declared, kept, keeper } = offer
   if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
     return 'only a database_name or a real database_id is shared'
-  // 0.4.0 has stored no id, and 0.5.0 no placeholder, so the keeper's file may have another one.
+  // 0.4.0 stored no id, and 0.5.0 no placeholder, so the owner's wrangler file may have another id.
   if (givenIdOf(declared) !== undefined && !haveSameId(offer))
     return `the deployed version of ${keeper} does not tell its database_id`
-  // Environments are often copies of one section, with its name and placeholder. A bucket has only
-  // its name, but on 0.4.0 each environment had its own.
+  // The environments of a project are often copies of one section, with the same name and
+  // placeholder id, and must not share data for that. A bucket has only a name, which proves enough
+  // unless its owner was deployed by 0.4.0, where each environment had its own bucket.
   const isProven =
     declared.type === 'r2' ? originOf(keeper, others) !== undefined : idOf(declared) !== undefined
   const sibling = others.find(
@@ -147,8 +161,8 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   const hasEnvironments = new Set(project.config?.environmentNames).size > 1
   if (hasEnvironments && !isProven && originOf(keeper, others) === undefined)
     return `${keeper} may be another environment of this project`
-  // A project that is deployed under several names, as for a test, has data for each. A version of
-  // 0.4.0 does not tell its origin.
+  // A project that is deployed under several names, as for a test, has separate data for each. A
+  // version of 0.4.0 does not record which project it came from.
   const own = project.config?.name ?? project.name
   const isTwin =
     (own !== project.name && originOf(keeper, others) === undefined) ||

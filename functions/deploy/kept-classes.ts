@@ -13,7 +13,10 @@ import { bucketOf } from '../workerd/account.ts'
 import { findFile, type Path, putFile } from '../workerd/files.ts'
 
 const ANY = Number.POSITIVE_INFINITY
-/** A key names a folder of workerd, and whoever may write to the bucket can change this file. */
+/**
+ * A storage key becomes the name of a folder for workerd. It is validated because anyone who may
+ * write to the bucket can change this file.
+ */
 const isKey = (value: unknown): value is string => text(ANY)(value) && /^[^/\0]+$/.test(value)
 const isClasses = objectOf({
   classes: listOf(objectOf({ className: text(ANY), storageKey: isKey, hasSql: flag }), ANY),

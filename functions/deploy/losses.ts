@@ -25,7 +25,10 @@ export function deletedClasses({ bindings }: FunctionRecord, { stored }: Project
     .map(({ className }) => className)
 }
 
-/** A list in a flag or in the wrangler file replaces the present one. `none` needs no warning. */
+/**
+ * Warns of the hosts and crons that a deploy drops, because a list in a flag or in the wrangler
+ * file replaces the present one. An explicit `none` needs no warning.
+ */
 export function droppedSettings(
   present: FunctionRecord,
   { config }: Project,

@@ -1,6 +1,6 @@
 /**
- * Searches what a deploy publishes for the secrets of its cluster (rule 68). Only a comparison
- * tells such a token from any other 43 characters, or such an S3 key from a sample.
+ * Searches what a deploy publishes for the secrets of its own cluster (rule 68). Only comparing
+ * with the real values tells a token from any other 43 characters, or an S3 key from a sample.
  */
 
 import { join, relative } from 'node:path'
@@ -45,8 +45,8 @@ const PARALLEL_CALLS = 8
 const DERIVED_S3_SECRET = /(?<![\da-f])[\da-f]{40}(?![\da-f])/g
 
 /**
- * Leaves out the files that looked like a secret and hold one of the cluster's. A token within
- * other text gets a warning if the file may hold it, and otherwise throws UsageError.
+ * Leaves out each file that looks like a secret and really holds one of this cluster. A token
+ * within other text gets a warning if `mayHold` allows it, and otherwise throws UsageError.
  */
 export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code): Promise<Searched> {
   const files = [...assetsOf(plan), ...filesOfServer(plan, code)]
@@ -72,7 +72,8 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     if (!contents.some(({ text }) => mentionsS3Keys(text))) return undefined
     return [...(await s3Secrets())].some(has) ? 'S3 keys' : undefined
   }
-  // A chosen S3 secret may be a common word, but a derived one is a secret wherever it stands.
+  // An S3 secret that a user chose may be a common word, so it counts only beside other S3
+  // settings. A derived one counts wherever it appears.
   const hasDerivedSecret = async (contents: readonly Content[]): Promise<boolean> => {
     for (const { text } of contents)
       for (const [digits] of text.matchAll(DERIVED_S3_SECRET))
@@ -130,7 +131,7 @@ async function s3SecretsOf({ client }: Access): Promise<Set<string>> {
   return secrets
 }
 
-/** A page needs a token to call the cluster, but never that of an administrator. */
+/** Lists the assets. A page may need a token to call the cluster, but never the admin token. */
 function assetsOf({ assetFiles, config }: Plan): Published[] {
   if (assetFiles === null || !config?.assets) return []
   const { directory } = config.assets
@@ -149,7 +150,10 @@ function assetsOf({ assetFiles, config }: Plan): Published[] {
   })
 }
 
-/** Only the program decides which of its files it serves, and it may need a token itself. */
+/**
+ * Lists a server's files. They are not public, because the program decides which it serves, and it
+ * may need a token itself.
+ */
 function filesOfServer({ server, job }: Plan, { source }: Code): Published[] {
   if (server === undefined || job === null || source.workerd === undefined) return []
   const list = new IgnoreList(job.options.root, () => {})

@@ -8,7 +8,10 @@ const READS_PATH = /\bpathname\b|\bURLPattern\b/
 const NAMES_ROUTE =
   /(?:[=!]==?|\bcase|\bpathname:|\.(?:startsWith|get|post|all|route)\()\s*["'`]\/|["'`]\/[^"'`\s]{0,200}["'`]\s*[=!]==/
 
-/** Calling the app would tell for sure, but a request may change its data. */
+/**
+ * Guesses from the code's text. Calling the app would tell for sure, but a request might change its
+ * data.
+ */
 export function routesByPath({ code, workerd }: Source): boolean {
   const main = workerd?.modules[0]?.content ?? code
   return READS_PATH.test(main) && NAMES_ROUTE.test(main) && !/\/fn\b/.test(main)

@@ -93,7 +93,7 @@ export async function release(
       warnings.push(advice`every member holds the assets in memory, because ${refusal}`)
   }
   const add = (): Promise<FunctionRecord> => addVersion(access, name, prepared, blobs, tell)
-  // Of two projects that are deployed at once, the second must find the database of the first.
+  // If two projects are deployed at once, the lock lets the second find the database of the first.
   const record = await (hasNewStores ? access.client.lock(KEEPERS_LOCK, add) : add())
   return { record, replaced, notes: [...sharing, ...notes], warnings }
 }

@@ -39,13 +39,15 @@ export async function rolloutOfCode(
   const failure = isServer(record.bindings.workerd) && (await failureIn(access, record, signal))
   if (!failure) return { hosts, warnings: [], hasFailed: false }
   const { node, error } = failure
-  // The usual order is `deploy`, then `d1 migrate`, and a new database allows no other.
+  // The usual order is `deploy` and then `d1 migrate`, and a new database cannot be migrated before
+  // its deploy. So this failure is expected.
   if (await lacksMigrations(access, plan, record)) {
     const warning = `the server does not start before its migrations are applied:\n${error}`
     return { hosts, warnings: [warning], hasFailed: false }
   }
   const reason = `the server does not start. Each request tries again:\n${error}`
-  // Nothing has stopped working, and `functions allow` can only follow the first deploy.
+  // A first deploy has broken nothing, and stays: the server may need `functions allow`, which
+  // works only on a deployed function.
   if (replaced.version === 0) return { hosts, warnings: [reason], hasFailed: true }
   const warnings: Text[] = []
   const back = await takeBack(access, released).catch((cause) => {
@@ -63,7 +65,8 @@ export async function rolloutOfCode(
   await rollout(access, back, signal).catch(() => {})
   const { name, version } = record
   if (await failureIn(access, back, signal)) {
-    // Neither starts, so the newer code stays for the setting that both may lack.
+    // The earlier code does not start either, so both may lack a setting. Deploy the newer code
+    // again.
     const again = await takeBack(access, { record: back, replaced: record })
     return { hosts: await rollout(access, again, signal), warnings: [reason], hasFailed: true }
   }

@@ -1,6 +1,6 @@
 /**
- * What functions have in common. A queue has one consumer. A D1 database or an R2 bucket is stored
- * with one function, its keeper, through which the others reach it.
+ * What functions share. A queue has one consumer. A D1 database or an R2 bucket is stored with one
+ * owning function, its *keeper*, through which the others reach it.
  */
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
@@ -26,7 +26,7 @@ export async function othersOf(access: Access, name: string): Promise<FunctionRe
   return records.flatMap((one) => (one === null || one.stopped?.is === 'copy' ? [] : one))
 }
 
-/** Returns the bindings by which these functions use what `keeper` keeps. */
+/** Returns the bindings through which these functions use the stores that `keeper` owns. */
 export function usesOf(
   keeper: string,
   others: readonly Version[],
@@ -38,7 +38,10 @@ export function usesOf(
   )
 }
 
-/** Returns null if the keeper is deployed. An undo may bring a function back without it. */
+/**
+ * Returns a warning if the store's owning app is not deployed, and otherwise null. An undo may
+ * bring a function back without that app.
+ */
 export function missingKeeperNote(
   { kept, keeper }: SharedStore,
   others: readonly Version[],
@@ -76,7 +79,7 @@ export function checkStillKept(present: Version, next: Bindings, others: readonl
   )
 }
 
-/** Returns the bindings with each one of workerd replaced. */
+/** Returns the bindings, with `replace` applied to each workerd binding. */
 export function withEnv(
   bindings: Bindings,
   replace: (binding: WorkerdBinding, name: string) => WorkerdBinding,

@@ -45,7 +45,8 @@ export async function migrationWarnings(
         advice`the database ${database} has not answered yet. To see whether it lacks migrations:\n  ${onCluster(`${command} --dry-run`)}`,
       ]
     const missing = names.filter((name) => !applied.includes(name))
-    // Databases without `migrations_dir` all get the same folder, which is usually meant for one.
+    // Databases without `migrations_dir` all get the same default folder, although its migrations
+    // are usually meant for only one of them.
     const isAmbiguous = config.databases.some((other) => sharesMigrations(declared, other))
     if (missing.length === 0) return []
     const more = missing.length > NAMES_MAX ? ` and ${missing.length - NAMES_MAX} more` : ''
@@ -59,7 +60,9 @@ export async function migrationWarnings(
   return [...new Map(all.flat().map((text) => [plain(text), text])).values()]
 }
 
-/** A database that does not answer counts as complete. */
+/**
+ * Whether a database has unapplied migrations. One that does not answer in time counts as migrated.
+ */
 export async function lacksMigrations(
   access: Access,
   { config }: Plan,

@@ -54,7 +54,7 @@ export interface FunctionSettings {
 
 export interface FunctionParts extends FunctionSettings {
   readonly engine: WorkerdEngine
-  /** In a drill a function only answers requests. */
+  /** In a drill (a test restore of a backup), a function only answers requests. */
   readonly isDrill: boolean
   /** Rejects with NoMajority while the node is cut off. */
   readonly untilStateUsable: () => Promise<void>
@@ -136,7 +136,7 @@ export class DeployedFunction {
   hasMissedChanges = false
   readonly #parts: FunctionParts
   readonly #isProxy: Trust['isProxy']
-  /** What was learned about the requests outlasts a sleep and a deploy. */
+  /** What is known about where requests are best run. It is kept across a sleep and a deploy. */
   readonly #routes = new Routes()
   #newest: Version
   #served: Version | null = null
@@ -175,7 +175,8 @@ export class DeployedFunction {
     if (isNew || deployment.record.stopped) void this.#tryUntilServed(this.#newest)
     else {
       this.#serve(this.#newest)
-      // Assets are served without a process, so a version that has never started is tried now.
+      // Assets are served without a process, so nothing might ever start one. If the newest version
+      // has never started anywhere, try it now.
       this.#lastStarted().then((earlier) => earlier && this.wake(() => {}).catch(() => {}))
     }
     if (!parts.isDrill) void this.#keepRunning()
@@ -194,7 +195,7 @@ export class DeployedFunction {
     return this.#served?.startCheck
   }
 
-  /** Whether work would have to wait for a process to start, or to be roused. */
+  /** Whether work would have to wait for a process to start, or for a quiet one to wake. */
   get isAsleep(): boolean {
     return this.running === null || this.running.rest?.isQuiet === true
   }
@@ -206,7 +207,7 @@ export class DeployedFunction {
       : this.failing?.error
   }
 
-  /** Call it about once a second. */
+  /** Updates `failing`. Call it about once a second. */
   judge(): void {
     const before = this.lastError
     this.failing = this.#served?.failures?.judge(this.meter.totals) ?? null
@@ -221,7 +222,7 @@ export class DeployedFunction {
     const assets = this.#served !== null && isSettled ? this.#assetsOf(this.#served) : null
     const { scheme } = callerOf(peerOf(incoming), incoming.headers, this.#isProxy)
     if (assets === null || !(await assets.serve(incoming, outgoing, scheme))) return false
-    // A start that fails is logged there.
+    // `wake` logs a failed start itself.
     if (assets.isBusy) this.wake(() => {}).catch(() => {})
     return true
   }
@@ -266,7 +267,8 @@ export class DeployedFunction {
     const isSameVersion =
       record.version === before.record.version && record.deployedAt === before.record.deployedAt
     if (!isSameVersion) {
-      // A version that was only the last known one must not open the new one's data (rule 71).
+      // The served version may have come from a stale read. If it has never run, drop it, so that
+      // it cannot open the new version's data (rule 71).
       if (this.#served?.hasRun !== true && isStateful(this.#served?.record.bindings.workerd))
         this.#serve(null)
       this.#newest = { record, revision, packed: null }
@@ -348,7 +350,8 @@ export class DeployedFunction {
   #checkStart(version: Version, process: Running): void {
     const { bindings, codeOf, version: number } = version.record
     const isNew = codeOf === number
-    // Neither a new setting nor the earlier code may hide that the server still does not start.
+    // Check new code, and also any later version while the server has not listened. Otherwise a new
+    // setting or a rollback would hide that it still does not start.
     const isInDoubt = isNew || this.startCheck?.hasListened === false
     if (!isServer(bindings.workerd) || !isInDoubt || this.#parts.isDrill) return
     const start = process.startServer?.()
@@ -369,7 +372,10 @@ export class DeployedFunction {
     void this.#tryUntilServed(version)
   }
 
-  /** A note that fails, as without a majority, is repeated for as long as it matters. */
+  /**
+   * Records that the version has started (last-started.ts). If the write fails, as without a
+   * majority, it is repeated while the version is the newest.
+   */
   async #noteStarted(version: Version): Promise<void> {
     if (version.hasRun) return
     while (version === this.#newest && !this.#isOver) {
@@ -417,7 +423,8 @@ export class DeployedFunction {
       const { message } = error as Error
       this.#isDiskFull = error instanceof DiskFull
       if (this.#isOver) return null
-      // A stateful version usually fails for an outage, and must be back soon after it.
+      // A stateful version usually fails because of an outage, and must be back soon after it, so
+      // it gets no backoff.
       if (!isStateful(version.record.bindings.workerd)) version.delay?.ended(performance.now())
       for (const line of `version ${number} does not start: ${message}`.split('\n')) {
         this.#parts.log(name, line)
@@ -473,7 +480,7 @@ export class DeployedFunction {
         trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
         routes: this.#routes,
         site: this.#assetsOf(version),
-        // A version that works stays until its successor has all of its assets.
+        // A version may start without some of its assets only if it replaces no working version.
         mayLackAssets: this.#served === null || this.#served === version,
         mayStart:
           isKept && isServer(record.bindings.workerd)

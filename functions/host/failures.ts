@@ -6,19 +6,22 @@ import { isServer, type WorkerdBindings } from '../store/workerd-bindings.ts'
 /** Failures count for this long. */
 const WINDOW_MS = 5 * 60_000
 const REPEATS_MIN = 3
-/** Errors are compared with at least this many of the latest requests. */
+/** The share of errors is computed over at least this many of the latest requests. */
 const REQUESTS_MIN = 20
 const ERRORS_MIN = 5
 const ERROR_SHARE_MIN = 0.25
-/** Each new text is a write to the store (presence.ts), so it changes at most this often. */
+/**
+ * The quoted error changes at most this often, because each change is a write to the store
+ * (presence.ts).
+ */
 const QUOTE_MS = 10_000
 const ERROR_CHARS_MAX = 300
 const ERROR_LINE = /^(?!\s+at ).*(Uncaught|Error\b|Exception\b|\berror:|the program must)/
-/** These follow from another error, or from a visitor who has left. */
+/** Matches the lines that only follow from another error, or from a visitor who has left. */
 const ECHO = /^Caused by: |the server has ended|Network connection lost/
 
 export interface Failing {
-  /** It quotes nothing of the function, because a read token shows it. */
+  /** It quotes no output of the function, because any read token can see it in the status. */
   readonly symptom: string
   readonly error: string | undefined
 }
@@ -72,13 +75,13 @@ export class Failures {
 
   ran(handler: string, error: string | null): void {
     if (error === null) {
-      // workerd has also printed the errors of the failed runs as uncaught.
+      // workerd has also printed the errors of the failed runs as uncaught, so forget those too.
       if (this.#runs.delete(handler)) this.#samples = []
       return
     }
     const count = (this.#runs.get(handler)?.count ?? 0) + 1
     this.#runs.set(handler, { count, atMs: this.#now() })
-    // workerd answers only with this word, and prints the error.
+    // workerd reports only the word `exception`, and prints the error itself.
     if (error !== 'exception') this.#note(error)
   }
 
@@ -127,9 +130,10 @@ export class Failures {
 }
 
 /**
- * workerd also prints an error as uncaught that leaves an RPC method or a Workflow's step, although
- * the caller may catch it. So these lines count only for a server or a plain queue consumer.
- * Other Workers announce their errors in the background (../workerd/uncaught-line.ts).
+ * Whether an error that workerd prints as uncaught may really have been caught. It prints each
+ * error that leaves an RPC method or a Workflow's step, although the caller may catch it. So such
+ * lines count only for a server or a plain queue consumer. Other Workers report their uncaught
+ * errors separately (../workerd/uncaught-line.ts).
  */
 function mayCatch(bindings: WorkerdBindings | undefined): boolean {
   if (bindings === undefined || isServer(bindings)) return false

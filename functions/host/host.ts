@@ -58,8 +58,9 @@ export interface HostParts extends FunctionSettings {
   /** Where working files go if this process may not write to its node's data directory. */
   readonly spareFolder: string
   /**
-   * Whether a placeholder has seen the cluster without functions. Those of the first load are then
-   * new, and `deploy` waits to learn whether they start.
+   * Whether the placeholder (placeholder.ts) has seen the cluster without functions. The functions
+   * of the first load are then new, and are started at once, because `deploy` waits to learn
+   * whether they start.
    */
   readonly wasEmpty?: boolean
   /** It is called whenever an object of a function cannot open because its log has a gap. */
@@ -69,7 +70,10 @@ export interface HostParts extends FunctionSettings {
 const RECONNECT_MS = 500
 const LOADED_POLL_MS = 50
 const CLOSE_MS_MAX = 2000
-/** After that, this is the time for killed processes to end, and for the release of their lease. */
+/**
+ * After CLOSE_MS_MAX, this is the time for killed processes to end, and for the release of their
+ * lease.
+ */
 const KILL_MS_MAX = 500
 /** For at most this long after the start, requests wait for the host to load the functions. */
 const LOAD_MS_MAX = 10_000
@@ -321,7 +325,7 @@ export class FunctionHost {
 
   async #loadAll(access: Access, signal: AbortSignal, reading: ReadOptions = {}): Promise<void> {
     const names = await functionNames(access, reading)
-    // A node that has just started knows its notes only once it has served a read.
+    // A node that has just started knows whether it is in a drill only once it has served a read.
     this.#isDrill = (await access.client.status()).isDrill === true
     for (const name of new Set([...this.#functions.keys(), ...this.#unsigned, ...names])) {
       await this.#load(name, access, signal, reading)
@@ -330,7 +334,10 @@ export class FunctionHost {
     this.#markLoaded()
   }
 
-  /** Sites and functions without state need no majority. */
+  /**
+   * Serves the versions that this node last knew, while there is no majority. Sites and functions
+   * without state work without one.
+   */
   async #loadLastKnown(access: Access, why: string, signal: AbortSignal): Promise<void> {
     this.#parts.log('functions', `serving the last known versions, without state: ${why}`)
     if (this.#isLoaded) {
@@ -342,7 +349,10 @@ export class FunctionHost {
     await this.#loadAll(access, signal, { consistency: 'stale' })
   }
 
-  /** A version that was only the last known one must not open its databases (rule 71). */
+  /**
+   * Waits until the versions are current. One that came from a stale read must not open its
+   * databases (rule 71).
+   */
   async #untilStateUsable(name: string): Promise<void> {
     for (let waitedMs = 0; waitedMs < LOAD_MS_MAX; waitedMs += LOADED_POLL_MS) {
       await requireMajority(this.#client as Client, name)
@@ -353,8 +363,8 @@ export class FunctionHost {
   }
 
   /**
-   * A function may be older than the setting that gives it a user. The first attempt fails if
-   * another host has just added that user.
+   * Creates the function's user, because the function may have been deployed before strict access
+   * was turned on. The first attempt fails if another host has just added that user.
    */
   async #prepareUser({ client }: Access, record: FunctionRecord): Promise<void> {
     await prepareAccount(client, record)

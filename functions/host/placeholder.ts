@@ -31,7 +31,7 @@ const RECONNECT_MS = 500
 const CLOSE_MS_MAX = 2000
 
 export class Placeholder {
-  /** Whether a majority has confirmed that there is no function. */
+  /** Whether a linearizable read has shown that there is no function. */
   wasEmpty = false
   readonly #parts: PlaceholderParts
   readonly #retired = new AbortController()
@@ -113,7 +113,10 @@ export class Placeholder {
     await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
   }
 
-  /** Any other key than that of a host is part of a function, or a request to the hosts. */
+  /**
+   * Any change other than that of a host's key is part of a function or a request to the hosts, so
+   * a host is needed.
+   */
   async #watch(client: Client, revision: number, signal: AbortSignal): Promise<void> {
     for await (const { key } of client.watch(FUNCTIONS_PREFIX, { from: revision + 1, signal })) {
       if (!decodeRecordText(key).startsWith(HOSTS_PREFIX)) return this.#parts.needed()

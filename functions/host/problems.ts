@@ -15,9 +15,9 @@ const UNSIGNED =
   'no administrator has signed its stored version. Deploy it again, or after a restore under a new topic, let a machine join with its old data directory'
 
 /**
- * A new version that fails while the old one answers is no problem. An error of the function's own
- * code is not quoted, because a read token shows the status. diagnosis/alarms.ts finds the names in
- * these sentences.
+ * Returns the text of the alarm, or null. A new version that fails while the old one answers is no
+ * problem. An error of the function's own code is not quoted, because any read token can see the
+ * status. diagnosis/alarms.ts parses the names out of these sentences.
  */
 export function problemOf(
   functions: ReadonlyMap<string, DeployedFunction>,
@@ -46,7 +46,10 @@ export function problemOf(
   return sentences.join(' ') || null
 }
 
-/** An undo can bring a function back without the one that keeps its shared data. */
+/**
+ * Names the functions whose shared database or bucket belongs to a removed app. An undo can bring a
+ * function back without that app.
+ */
 function withoutKeeper(
   functions: ReadonlyMap<string, DeployedFunction>,
   unsigned: ReadonlySet<string>,

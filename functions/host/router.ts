@@ -31,7 +31,9 @@ export interface RouterParts {
   /** Called when a function's own port has opened, or failed to open. */
   readonly changed: () => void
   readonly trustedProxies: readonly string[]
-  /** Whether the user with this mark may call the function through a proxy. */
+  /**
+   * Whether a user may call the function through a proxy. `user` is the `domainMark` of its name.
+   */
   readonly mayCall: (user: string, name: string) => Promise<boolean>
 }
 
@@ -263,8 +265,9 @@ function hostNameOf(header: string): string {
 }
 
 /**
- * Apps build links from `Host`, so a visitor must not choose it. Any port counts, because a router
- * may forward another one.
+ * Whether the `Host` header names none of the app's domains. Apps build links from that header, so
+ * a visitor must not choose it freely. The port is ignored, because a router may forward from
+ * another one.
  */
 function isMisdirected({ socket, rawHeaders }: IncomingMessage, hosts: readonly string[]): boolean {
   const domains = VISITORS.get(socket)?.domains

@@ -26,7 +26,8 @@ export async function listenShared(
   else await (port === null ? listen(PORT_DEFAULT).catch(() => listen(0)) : listen(port))
   // A connection that cannot be accepted, for lack of descriptors, must not end the process.
   server.on('error', () => {})
-  // On a machine with only IPv6, its name does not lead to a listener on IPv4.
+  // On a machine with only IPv6, the host name does not lead to a listener on IPv4, so the URL
+  // names loopback.
   const isOnlyLocal = host === '0.0.0.0' && reachableHosts('::')[0]?.includes(':')
   return {
     host: isOnlyLocal ? LOOPBACK : isWildcard(host) ? hostname() : host,

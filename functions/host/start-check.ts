@@ -17,7 +17,10 @@ const UNKNOWN: ServerStart = { isListening: false, error: null }
 
 export class StartCheck {
   status: FunctionStatus['start'] = 'pending'
-  /** Only the host on which the program ran gets its error, but every host learns this. */
+  /**
+   * Whether the server has listened. Every host learns this, but only the one on which the program
+   * ran gets its error.
+   */
   hasListened = false
   /** Lets the visitors go on, as when another version is served. */
   release = (): void => {}

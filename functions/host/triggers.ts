@@ -35,7 +35,10 @@ export interface TriggerParts {
 
 const RETRY_MS = { first: 1000, most: 60_000 }
 const PLACE = '/place'
-/** The history may take old deletes of neighbouring keys for ours, so a quiet cursor moves too. */
+/**
+ * The cursor is saved after this many revisions even without a change. Otherwise the history might
+ * count a dropped delete of a neighbouring key as a change that this watch has missed.
+ */
 const IDLE_REVISIONS_MAX = 100
 
 /**
@@ -66,7 +69,8 @@ async function runWithRetries(
       retry < retries ? `${thrown}` : Promise.reject(thrown),
     )
     if (error === null) return
-    // A stop may have killed the process. Only a tick without retries must not run twice.
+    // The error may come from a stop that killed the process, so leave the event to the next host.
+    // The exception is a scheduled run without retries, which must not run twice.
     if (retries > 0 || event.event === 'changed') end.throwIfAborted()
     if (retry === retries) return log(`${event.event} failed: ${error}`)
     const delayMs = Math.min(RETRY_MS.first * 2 ** retry, RETRY_MS.most)
@@ -142,7 +146,8 @@ async function deliverChanges(
   } catch (error) {
     const left = firstRevisionLeft(error)
     if (left === null) throw error
-    // No work is owed for the cursor's own write, or from before the deploy of another prefix.
+    // Find the first revision whose changes the function still has to get. The write of the cursor
+    // itself does not count, nor do changes from before the watched prefix was deployed.
     const isFinished =
       stored.from === item?.revision ||
       (watched === undefined && Number(skip) > 0 && stored.from === Number(from))

@@ -33,7 +33,10 @@ export class NodeFunctions implements Feature {
     return performance.now() - this.#reportedMs < REPORT_MS_MAX ? this.#report : null
   }
 
-  /** Notes that a visitor has found no room. `origin` has the most connections at that place. */
+  /**
+   * Records that a visitor was refused for lack of connections. `origin` is the address with the
+   * most connections at `place`.
+   */
   crowded(place: string, origin: string): void {
     const nowMs = performance.now()
     // Each new text is logged, so a flood from many addresses must not change it all the time.

@@ -28,8 +28,9 @@ export interface RekeyingParts {
 }
 
 /**
- * The answer to a rotation waits only briefly, because a client that is moving to the leader gives
- * up after a second. That to a revocation waits longer, so that the old keys have ended by then.
+ * How long the answer to a token change waits for the new keys. After a rotation it is brief,
+ * because a client that is moving to the leader gives up after a second. After a revocation it is
+ * longer, so that the old keys are invalid when the command returns.
  */
 const WAIT_MS_MAX = { rotation: 300, revocation: 3000 }
 const RETRY_MS_MAX = 30_000
@@ -68,7 +69,7 @@ export class Rekeying {
     this.#running ??= this.#rekey()
       .catch(({ message }: Error) => {
         this.#dueMs = performance.now() + Math.min(RETRY_MS_MAX, 1000 * this.#failures++)
-        // A single failure is usual: another node or another change has come first.
+        // A single failure is normal: another node or another change was faster.
         if (this.#failures < 3) return
         const text = `the functions have not got their new keys yet: ${message}`
         this.#parts.log('warn', 'functions', { text })
@@ -104,8 +105,9 @@ export class Rekeying {
   }
 
   /**
-   * A former topic counts only for a restore: on the restored node itself, or while garbage
-   * collection is held. A machine that merely moves to another cluster brings no authority along.
+   * Signatures of a former topic are trusted only after a restore: on the restored node itself, or
+   * while garbage collection is held. A machine that merely moves to another cluster must not make
+   * that cluster trust them.
    */
   get #isRestoring(): boolean {
     const { runtime } = this.#parts

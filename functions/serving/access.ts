@@ -63,13 +63,16 @@ export function tokenOfFunction(access: Access, name: string): string {
   return access.confinesApps ? appTokenOf(name, access.adminToken) : access.writeToken
 }
 
-/** A member of an earlier feature level would refuse the token of a function's user. */
+/**
+ * Apps are confined only from ACCESS_LEVEL on, because an older member would refuse the token of a
+ * function's user.
+ */
 async function adminAccessOf(client: Client): Promise<{ token: string; confinesApps: boolean }> {
   const { token, isStrict = false } = await tokenOf(client, 'admin')
   return { token, confinesApps: isStrict && (await client.status()).featureLevel >= ACCESS_LEVEL }
 }
 
-/** A node before 0.4.0 knows none. */
+/** Returns the admin tokens from before a rotation. A node before 0.4.0 reports none. */
 export async function earlierTokensOf({ client }: Pick<Access, 'client'>): Promise<EarlierTokens> {
   return (await callAdmin(client, 'functions.earlier-tokens', {}).catch((error) => {
     if (error?.code !== 'bad-request') throw error

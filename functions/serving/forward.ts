@@ -26,8 +26,8 @@ const NOT_IN_UPGRADE = ['expect', 'content-length', 'transfer-encoding', PEER_HE
 const WITHOUT_BODY = ['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE']
 
 /**
- * workerd closes a connection that is idle for 5 s, or whose request has an unread body, without
- * announcing it. So neither kind is reused.
+ * workerd closes a connection without notice if it is idle for 5 s, or if its request has an unread
+ * body. So a connection is reused only within this time, and never after a request with a body.
  */
 const WORKERD_IDLE_MS_MAX = 2000
 const IS_NODE = !('Deno' in globalThis || 'Bun' in globalThis)
@@ -149,8 +149,8 @@ export function headOf({ method, url }: IncomingMessage, headers: readonly strin
 }
 
 /**
- * workerd closes the connection when it answers before the end of an upload. A failed write would
- * discard that answer unread, so only reads can fail.
+ * Opens a connection that ignores failed writes. workerd closes the connection when it answers
+ * before the end of an upload, and a write error would discard that answer unread.
  */
 function connectForUpload(path: string): Socket {
   const socket = connect(path)

@@ -24,9 +24,9 @@ export const ENDED = 'the function ended before it answered'
  */
 const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
 
-/** The answers that may be an asset which no function has seen. */
+/** For the answers that may be an asset that no function has touched, the lookup of its hash. */
 export const KNOWN_HASHES = new WeakMap<ServerResponse, KnownHash>()
-/** The answers of a function that has assets. */
+/** For the answers of a function that has assets, their correction (asset-fallback.ts). */
 export const CORRECTIONS = new WeakMap<
   ServerResponse,
   (status: number, answered: HeaderOf) => Correction | null
@@ -109,7 +109,8 @@ function delivered(given: Head, outgoing: ServerResponse): [Head, BodyFilter | n
     return [edited({ rawHeaders: [] }, 404, correction.headers), slicing(0, 0)]
   const head = correction ? edited(given, statusCode, correction.headers) : given
   const header = headerIn(head)
-  // Another function's binding has no address. It gets the plain file, as from its own assets.
+  // A call through another function's service binding has no peer address. It gets the plain file,
+  // as it would from its own assets.
   const mayApply = header('etag') !== undefined && peerOf(outgoing.req) !== ''
   const delivery = mayApply
     ? deliveryOf(outgoing, statusCode, header, KNOWN_HASHES.get(outgoing))

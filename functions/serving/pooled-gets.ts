@@ -19,7 +19,7 @@ import {
 interface Connection {
   readonly socket: Socket
   exchange: PooledGet | null
-  /** When its last request was sent. workerd cannot have seen it idle since an earlier time. */
+  /** When its last request was sent. workerd's idle timer cannot have started before that. */
   sentMs: number
 }
 
@@ -91,7 +91,7 @@ class PooledGet implements AnswerEvents {
   readonly #ended: (isReusable: boolean) => void
   #held: { readonly head: Head; piece: Buffer | undefined } | null = null
   #body: Writable | null = null
-  /** From then on the socket may belong to another exchange. */
+  /** Whether the exchange has ended. From then on the socket may belong to another exchange. */
   #isOver = false
 
   constructor(

@@ -34,7 +34,10 @@ export function readLines(input: Readable, take: (line: string, isCut: boolean) 
   input.on('end', () => bytes > 0 && end())
 }
 
-/** Returns what to log of a line that was cut. Its end may be the first part of a secret. */
+/**
+ * Returns what to log of a line that was cut. Its end is dropped, because that may be the first
+ * part of a secret, which redaction would miss.
+ */
 export function startOfCut(line: string, secrets: Variables): string {
   const longest = Math.max(1, ...Object.values(secrets).map(({ length }) => length))
   const start = redactorOf(secrets)(line).slice(0, -longest).slice(0, CUT_CHARS_MAX)

@@ -1,7 +1,6 @@
 /**
- * Passes on the answer to a WebSocket upgrade. Only the status 101 joins the two connections. After
- * any other, the process would take the caller's next bytes for a request that the host has
- * checked.
+ * Passes on the answer to a WebSocket upgrade. The two connections are joined only after the status
+ * 101. Otherwise the caller could send the process further requests that the host has not checked.
  */
 import { type Duplex, PassThrough, Transform } from 'node:stream'
 import { takeHttpHead } from '../../base/streams.ts'

@@ -30,7 +30,7 @@ export class Watchdog {
     void process.ended.then(() => clearInterval(timer))
   }
 
-  /** `graceMs` adds to the time until the next sign of life. */
+  /** Records a sign of life. `graceMs` extends the time within which the next one is due. */
   heard(graceMs = 0): void {
     this.#heardMs = this.nowMs + graceMs
   }

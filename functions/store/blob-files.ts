@@ -30,7 +30,10 @@ export const ASSET_FILES_LEVEL = 6
 const PARALLEL_UPLOADS = 4
 const bucket = ASSETS_BUCKET
 
-/** A host may also run apart from a node, and then does not count for the feature level. */
+/**
+ * Whether every host can read assets from files. The feature level is not enough, because a host
+ * that runs apart from a node does not count towards it.
+ */
 export async function canReadFiles(access: Access): Promise<boolean> {
   const { featureLevel } = await access.client.status()
   if (featureLevel < ASSET_FILES_LEVEL) return false
@@ -79,8 +82,8 @@ async function reuse(
 }
 
 /**
- * `requireLock` runs between the listing and its delete. So the listed versions are older than any
- * that a later deploy has made.
+ * Deletes the function's files that are not `needed`. `requireLock` runs between the listing and
+ * its delete, so the listed versions are older than any that a later deploy has made.
  */
 export async function deleteFilesExcept(
   client: Client,

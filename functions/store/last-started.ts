@@ -6,7 +6,7 @@ import type { Access } from '../serving/access.ts'
 import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion, withSettingsOf } from './record.ts'
 import { startedOf, storedAt } from './versions.ts'
 
-/** A host also starts while its node is cut off. */
+/** The reads are stale, because a host also starts while its node is cut off. */
 const STALE = { consistency: 'stale' } as const
 
 /** `revision` is that of the record's key. A version that has been replaced is not noted. */
@@ -22,8 +22,8 @@ export async function noteStarted(
 }
 
 /**
- * Returns null if the newest code has started somewhere, because its failure here then has another
- * cause.
+ * Returns the last started version, to run in place of `newest`. Returns null if the newest code
+ * has started somewhere, because its failure here then has another cause.
  */
 export async function lastStarted(
   access: Access,

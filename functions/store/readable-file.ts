@@ -40,7 +40,7 @@ export async function readFileOrFail(
   const watch = async (): Promise<never> => {
     for (;;) {
       await pause(LOOK_MS, null, { signal })
-      // The download has its own way of passing other failures.
+      // Any other failure is left to the download, which has its own retries.
       await requireReadable().catch(
         (error) => error instanceof UnreadableFile && Promise.reject(error),
       )

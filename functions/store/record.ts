@@ -60,7 +60,10 @@ export interface Bindings {
   readonly compatibility?: Compatibility
   /** For each binding that throws when it is used, the name of Cloudflare's product. */
   readonly unavailable?: Variables
-  /** Whether a request may run at its database's owner. No version of 0.4.0 allows that. */
+  /**
+   * Whether a request may run on the machine that has its database. No version of 0.4.0 allows
+   * that.
+   */
   readonly mayMove?: true
   /** What `deploy` recognised, if the project had no wrangler file that gave it a name. */
   readonly recognised?: 'files' | 'code'
@@ -71,8 +74,8 @@ export interface Bindings {
 }
 
 /**
- * A function that is `restoring` stays so until `command` has run to its end. `isWhole` says that
- * none of its data has been changed yet.
+ * Why a function does not run. One that is `restoring` stays so until `command` has run to its end.
+ * `isWhole` says that its data is still intact, because none has been changed yet.
  */
 export type Stopped =
   | { readonly is: 'copy' }
@@ -168,14 +171,20 @@ export function isBinding({ kv, assets, unavailable, workerd }: Bindings, key: s
   return Object.hasOwn({ ...kv, ...unavailable, ...workerd?.env }, key) || key === assets?.binding
 }
 
-/** A command before 0.6.0 copies the field into its own deploys, where it does not hold. */
+/**
+ * Returns `replaces` if it is valid. A command before 0.6.0 copies the field unchanged into its own
+ * deploys, where it is wrong.
+ */
 export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord['replaces'] {
   return replaces?.version === codeOf - 1 ? replaces : undefined
 }
 
 type OfVersion = 'name' | 'version' | 'codeOf' | 'replaces' | 'deployedAt' | 'stopped'
 type OfCode = 'code' | 'bundle' | 'bindings' | 'crons' | 'watch' | 'retries'
-/** A new field of a record does not compile until it is listed above, or kept below. */
+/**
+ * A new field of a record causes a type error until it is listed above, or handled in
+ * `withSettingsOf`.
+ */
 export type Kept = Required<Omit<FunctionRecord, OfVersion | OfCode>>
 
 /** Gives earlier code the present settings, so that it cannot bring back what was revoked. */

@@ -22,7 +22,10 @@ export interface Uploaded {
   readonly refusal: Text | null
 }
 
-/** A site with assets of up to this size stays among the keys, so a snapshot file has it whole. */
+/**
+ * A site with assets of up to this size stays among the keys, so that a snapshot file contains all
+ * of it.
+ */
 const SMALL_SITE_BYTES_MAX = 4 * 2 ** 20
 /** Every member holds up to five versions of a function's keys in memory. */
 const KEYS_BYTES_MAX = 128 * 2 ** 20

@@ -76,8 +76,8 @@ export function exclusively<T>(
 
 /**
  * Returns the present version. Before the first deploy that is version 0, with the settings and
- * secrets so far. A record with a retired signature counts as version 0 too: it has all but its
- * code.
+ * secrets so far. A record that a retired admin token has signed counts as version 0 too: its
+ * settings are kept, but not its code.
  */
 export async function presentOf(access: Access, name: string): Promise<FunctionRecord> {
   for (const key of [keyOf(name), keyOfPending(name)]) {
@@ -231,9 +231,9 @@ export function previousCode(
 }
 
 /**
- * Returns the versions that make room for new code. Those that were rolled back go first, so that a
- * series of failed deploys does not push out the last good one. The code that has last started
- * stays in any case, because the hosts run it until a later one starts.
+ * Returns the kept versions to delete when new code is deployed. Those that were rolled back go
+ * first, so that a series of failed deploys does not push out the last good one. The code that has
+ * last started always stays, because the hosts run it until a later one starts.
  */
 async function surplus(
   access: Access,
@@ -271,7 +271,7 @@ export async function recordAt(
 
 export interface StoredRecord {
   readonly revision: number
-  /** It is null unless the signature counts. */
+  /** It is null unless a trusted admin token has signed it. */
   readonly record: FunctionRecord | null
   /** The record, if a retired admin token has signed it. Its code must not run. */
   readonly retired: FunctionRecord | null

@@ -41,14 +41,20 @@ export type Store =
       readonly database: string
       /** Its `database_id`, unless that is a placeholder. */
       readonly id?: string
-      /** Any other `database_id`, from 0.6.0 on. It tells databases apart, but identifies none. */
+      /**
+       * A `database_id` that is no real UUID, from 0.6.0 on. Different ones mean different
+       * databases, but equal ones prove nothing.
+       */
       readonly placeholder?: string
       /** Whether `database` is only the name of the binding, or a placeholder id. */
       readonly isUnnamed?: true
     }
   | { readonly type: 'r2'; readonly bucket: string }
 
-/** A store of another function, its keeper, which may have another name for it. */
+/**
+ * A store that another function, the `keeper`, owns. `declared` is this function's name for it, and
+ * `kept` the owner's.
+ */
 export interface SharedStore {
   readonly type: 'shared'
   readonly declared: Store

@@ -54,7 +54,8 @@ export class WorkerdChild {
       this.#end = resolve
     }).finally(() => {
       this.files.close()
-      // A takeover does not wait for this, because thousands of files take seconds.
+      // The removal is not awaited, because thousands of files take seconds, which would delay a
+      // takeover.
       void this.#folder?.remove()
     })
   }
@@ -149,8 +150,8 @@ export class WorkerdChild {
   }
 
   /**
-   * It is called each second. /proc waits for no disk, so the read is synchronous: the thread pool
-   * would wake the host for each of its steps.
+   * Returns the process's memory, and is called each second. Reading /proc never waits for a disk,
+   * so it is done synchronously: the thread pool would wake the host for each step of the read.
    */
   async residentMb(): Promise<number> {
     const pid = `${this.#child?.pid}`
@@ -166,7 +167,10 @@ export class WorkerdChild {
     this.kill(problem)
   }
 
-  /** The process hands its objects over, and runs on while it has a connection. */
+  /**
+   * Asks the process to release its objects to other instances. It keeps running while it has a
+   * connection.
+   */
   release(): void {
     this.#child?.kill('SIGTERM')
   }

@@ -83,7 +83,7 @@ export async function askDatabase(
   const lease = await grantLease(client)
   const progress = { key: `${key}/progress`, lease }
   const bytes = encodeJson({ ...guarded(request), progress })
-  // On a thin line a command's --timeout must also extend the transfers.
+  // On a slow link, the command's --timeout must also extend the time that a transfer may stall.
   const stallMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT)
   const end = linkedSignal(signal)
   keepLease(client, lease, end.signal).catch(() => end.abort())
@@ -112,7 +112,10 @@ export async function askDatabase(
   }
 }
 
-/** A download changes nothing, so its own error would invite a repetition of the SQL. */
+/**
+ * Reports a failed download of the answer. The download's own error would say that nothing was
+ * changed, and so invite the user to run the SQL again.
+ */
 function failAfterRun(error: unknown): never {
   const { code, message } = failureOf(error)
   const text = `the database has run the request, but its answer cannot be read: ${message}`

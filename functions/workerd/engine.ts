@@ -28,7 +28,7 @@ import { Placement, type PlacementParts } from './placement/placement.ts'
 import type { Progress } from './progress-line.ts'
 import { withoutUnusedCache } from './unused-cache.ts'
 
-/** The host ends a stopping instance by its own limits, which are all shorter than this. */
+/** The timeouts with which the host ends a stopping instance are all shorter than this one. */
 const STOP_MS_MAX = 20 * 60_000
 export const LEASE_ENDED = "this node's lease has ended, so other nodes take its objects over"
 
@@ -75,8 +75,8 @@ export class WorkerdEngine {
     const assetSettings =
       bindings.assets &&
       (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load, late))
-    // A drill has the real secrets of outside services, and an object that a request wakes may run
-    // its alarm. So nothing that a function does there may leave the cluster.
+    // A restore drill has the real secrets of outside services, and an object that a request wakes
+    // may run its alarm. So nothing that a function does in a drill may leave the cluster.
     const { isDrill = false, featureLevel } = await link.admin().status()
     const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill, featureLevel })
     const membership = isStateful(bindings.workerd)
@@ -173,7 +173,9 @@ export class WorkerdEngine {
     const { s3, sharedKey } = await this.#link.ports()
     const key = createHmac('sha256', sharedKey).update(name).digest('hex')
     const advertise = await membership.join(output.peerPort, key)
-    // `undo` stops the function and then reads the registry, so one of the two sees the other.
+    // `undo` first marks the function as stopped, and then looks for instances in the registry.
+    // This instance has registered and now looks for the mark, so at least one of the two sees the
+    // other.
     if (isStoppedIn((await this.#link.admin().get(keyOf(name))) ?? ''))
       throw new Error('it has been stopped')
     const { accessKey, secretKey } = await this.#link.bucketKeysOf(name)

@@ -13,7 +13,9 @@ import type { FileInfo } from '../../protocol/objects.ts'
 
 export type Path = Readonly<Record<'bucket' | 'key', string>>
 
-/** A host decides anew what to write after a failure, so a transfer is not repeated for it. */
+/**
+ * After a failure the host decides anew what to write, so a failed transfer is not retried here.
+ */
 const LIMITS = { attemptsMax: 1 }
 
 const lastTransfers = new WeakMap<Client, Promise<unknown>>()

@@ -13,7 +13,10 @@ import { workerdLabelsOf } from './config/asset-labels.ts'
 import { refusalOf } from './refusals.ts'
 
 const DECIDING_HEADERS = ['authorization', 'if-none-match', 'range', 'sec-fetch-mode']
-/** It also skips a redirect to plain HTTP, and one from a folder to an index page. */
+/**
+ * Matches the redirects that workerd skips: one to plain HTTP, and one from a folder to an index
+ * page.
+ */
 const SKIPPED_REDIRECT = / http:|\/ .*\/index(\.html)?$/
 /** With more traffic than this, a process is worth its start, because it serves assets faster. */
 const BUSY = { requests: 1000, bytes: 128 * 2 ** 20, withinMs: 10_000 }
@@ -59,7 +62,10 @@ export class IdleAssets {
     return this.#site.labelsOf(file, path).etag === etag ? file.hash : undefined
   }
 
-  /** Has the answer to this request corrected on its way out, also if workerd gives it. */
+  /**
+   * Registers the corrections that are applied to this request's answer when it is sent, whether
+   * the host or workerd produces it.
+   */
   correct(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const { headers, url = '/' } = incoming
     const urlOf = (): URL => {
@@ -111,10 +117,10 @@ export class IdleAssets {
     if (this.#site.runsAppFirst(path)) return null
     const headers = new Headers()
     for (const name of DECIDING_HEADERS) if (name in given) headers.set(name, `${given[name]}`)
-    // workerd takes no list of tags.
+    // workerd ignores an If-None-Match with a list of ETags, so the host does too.
     if (!/^(W\/)?"[^"]*"$/.test(given['if-none-match'] ?? '')) headers.delete('if-none-match')
     const head = await this.#site.route(new Request(url, { method: 'HEAD', headers }), () => null)
-    // workerd shortens a redirect to the same origin.
+    // workerd shortens a redirect to the same origin, so such a request is left to it.
     return head?.headers.get('location')?.startsWith(`${url.origin}/`) ? null : head
   }
 

@@ -23,7 +23,10 @@ export class OpenWork {
   readonly #clock: { readonly nowMs: number }
   #usedMs: number | null = null
   #report: Partial<WorkReport> = {}
-  /** The reports since the last work has ended. The first may have been made before that. */
+  /**
+   * The number of reports since the last work has ended. The first of them may have been made
+   * before that end.
+   */
   #reports = 0
 
   constructor(clock: { readonly nowMs: number }) {
@@ -49,7 +52,7 @@ export class OpenWork {
     return this.#usedMs !== null
   }
 
-  /** The time since the host has given work. It is negative while some is open. */
+  /** The time since the last work from the host has ended. It is negative while some is open. */
   get idleMs(): number {
     return this.requests + this.sockets > 0 ? -1 : this.#unusedMs
   }

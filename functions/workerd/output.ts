@@ -144,7 +144,7 @@ function cutEntryIn(raw: string): ReturnType<typeof decodeJsonObject> {
  * three times, and only once with its stack.
  */
 function ownMessage(message: string, level: unknown): string | null {
-  // This is how the console of a service worker arrives.
+  // The console output of a service worker arrives in this form.
   const [, list] = /^console\.log\(\); message\(\) = (\[.*)$/s.exec(message) ?? []
   if (list !== undefined) return argumentsIn(list)
   const exception = /^uncaught exception; source = (.*?); (?:stack|exception) = /.exec(message)

@@ -44,7 +44,7 @@ export interface WorkerdProcessParts extends RunningEvents, Pick<PlacementParts,
   readonly trust: Trust
   /** A stateful function may sleep after this time without work. */
   readonly sleepAfterMs: number
-  /** Called when the process is stopped for that. */
+  /** Called when the process is stopped so that the function can sleep. */
   readonly asleep: () => void
   /** For a server that is kept running, it tells whether the program should be started now. */
   readonly mayStart: (() => boolean) | null
@@ -98,10 +98,11 @@ export class WorkerdProcess implements Running {
   #membership: Membership | null = null
   #placement: Placement | null = null
   /**
-   * While the version before, or a host that stops, hands its objects over, work waits for this.
+   * New work waits for this while the previous version, or a host that is stopping, hands its
+   * objects over.
    */
   #held: Promise<void> | null = null
-  /** How many hosts that stop are among the causes of that wait. */
+  /** The number of stopping hosts for whose hand-over `#held` waits. */
   #moves = 0
   readonly #open = new OpenWork(this.#watchdog)
   readonly #isServer: boolean
@@ -138,7 +139,8 @@ export class WorkerdProcess implements Running {
     this.#output.progressed = (progress) => {
       if (this.#reportedMs === this.#watchdog.nowMs) return
       this.#reportedMs = this.#watchdog.nowMs
-      // The report fails once the command has ended, and then the usual limit ends the work.
+      // Progress extends the watchdog's limit. If the command has ended, passing the progress on
+      // fails, and the usual limit then ends the work.
       engine.reportProgress(progress).then(
         () => this.#watchdog.heard(STATEMENT_MS_MAX),
         () => {},
@@ -178,7 +180,8 @@ export class WorkerdProcess implements Running {
         })
         this.#watchdog.watch(this, () => this.#check())
         this.#holdUntil(membership?.predecessorsLeft())
-        // A stub cannot wait for its object as a database does, so the requests wait here.
+        // A D1 query waits while its database moves (inside/d1-patience.ts), but a call to a
+        // Durable Object cannot. So the requests wait here during a hand-over.
         if (record.bindings.workerd?.classes.length)
           membership?.followObjects((callable) => {
             this.#moves++
@@ -286,10 +289,14 @@ export class WorkerdProcess implements Running {
     this.#child.kill(problem)
   }
 
-  /** The sender is awake while its request is open, so the function cannot fall asleep. */
+  /**
+   * Runs a request from another host. That host's instance is awake while its request is open, so
+   * the function cannot fall asleep meanwhile.
+   */
   #runGuest(incoming: IncomingMessage, outgoing: ServerResponse, more: Extras): boolean {
     const forwarder = this.#forwarderFor(incoming, 'default')
-    // The sender may be the host that stops, which cannot wait for the end of its own hand-over.
+    // During a hand-over the request is declined instead of held. Its sender may be the stopping
+    // host, which would then wait for the end of its own hand-over.
     if (this.#isRetired || this.#moves > 0 || forwarder === null) return false
     if (this.rest?.isQuiet) void this.rest.rouse()
     this.#work('requests', (done) =>
@@ -387,7 +394,10 @@ export class WorkerdProcess implements Running {
     return `${path}?${Math.floor(Date.now() + this.#membership.lease.openMs)}`
   }
 
-  /** Every host asks, and workerd leads all of them to the one object. */
+  /**
+   * Starts a server that is kept running. Every host does this, and workerd routes all their
+   * requests to the same object.
+   */
   async #keepServer(): Promise<void> {
     const { nowMs } = this.#watchdog
     if (nowMs < this.#nextStartMs || this.#held !== null || !this.#mayStart?.()) return
@@ -420,7 +430,7 @@ export class WorkerdProcess implements Running {
     this.#child.ask(this.#withLease('/ping')).then(
       (report) => this.#heard(report),
       ({ code }: NodeJS.ErrnoException) => {
-        // No file event tells of a folder above that was moved or unmounted.
+        // Moving or unmounting a parent folder causes no file event, so it is noticed only here.
         if (code === 'ENOENT' && !this.#isRetired)
           this.#child.fail('its working folder has vanished')
       },

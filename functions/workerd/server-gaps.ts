@@ -8,7 +8,10 @@ export interface Gap {
   /** A module of Node without `node:`, or else `Deno`, `Bun` or `globalThis`. */
   readonly owner: string
   readonly names: readonly string[]
-  /** A use of what is `missing` fails, with the text if workerd has a stub in its place. */
+  /**
+   * Using something that is `missing` fails. If workerd has a stub in its place, the error includes
+   * `text`.
+   */
   readonly kind: 'missing' | 'differs'
   /** The alternative to what is missing, or else the difference. */
   readonly text: string

@@ -2,7 +2,10 @@
 
 const OWN_FRAME = /^\s+at .*(\/bundle\/adapter\.js|raft-p2p-server\.js|<anonymous>\))/
 const LINES_MAX = 20
-/** On Node such an error ends the program. One that listens within this time has got over it. */
+/**
+ * On Node an uncaught error ends the program. Here the start counts as failed only if the program
+ * does not listen within this time after the error.
+ */
 const UNCAUGHT_MS = 3000
 
 export class StartLog {

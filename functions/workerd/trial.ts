@@ -64,7 +64,10 @@ async function startServer(child: WorkerdChild): Promise<void> {
   clearTimeout(blocked)
 }
 
-/** A router that is a Proxy seems to have every property, so it is asked with `in`. */
+/**
+ * Returns a module that prints the names of the handlers. It tests them with `in`, because a router
+ * that is a Proxy returns a value for every property.
+ */
 function probeOf({ name }: WorkerdModule, isServer: boolean): WorkerdModule {
   const path = JSON.stringify(`./${name}`)
   const content = `import app from ${path}

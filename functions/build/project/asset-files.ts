@@ -58,14 +58,14 @@ export interface AssetFiles {
   readonly warnings: readonly string[]
 }
 
-/** The rules of a site, which take the place of the usual exclusions. */
+/** The rules of a site on which files to leave out. They replace NEVER_SERVED. */
 export interface SiteRules {
-  /** Whether a file is no asset by convention, so that nobody needs to be told. */
+  /** Whether a file is left out by convention, so that no warning is needed. */
   readonly isExpected: (name: string) => boolean
-  /** It judges a file or folder without reading it. */
+  /** Returns the reasons to leave a file or folder out, without reading it. */
   readonly reasonsAgainst: (name: string) => readonly Secret[]
   readonly reasonsIn: (name: string) => readonly Secret[]
-  /** Of the files that remain, it returns those that are withheld after all. */
+  /** Takes the files that have passed the other rules, and returns those to leave out anyway. */
   readonly withheldOf: (names: readonly string[]) => ReadonlyMap<string, Secret>
 }
 
@@ -98,7 +98,7 @@ export function assetFilesIn(directory: string, touch: Touch, site?: SiteRules):
     files[`/${name}`] = { ...id, contentType: assetTypeOf(name) }
     blobs.push({ ...id, isAsset: true, bytes: () => unchangedBytes(path, id.hash) })
   }
-  // A site without a 404 page does by itself what this rule asks for.
+  // A site without a 404 page serves /index.html for missing paths anyway, so that rule is dropped.
   const [rules, rulesFile] = special('_redirects')
   const isSinglePage = site !== undefined && !('/404.html' in files)
   const needed = isSinglePage ? rules.replace(/^\/\*[ \t]+\/index\.html[ \t]+200\b!?/m, '') : rules
@@ -199,8 +199,9 @@ function strongest(reasons: readonly Secret[]): Secret | undefined {
 }
 
 /**
- * A wrangler file names its assets on purpose. So a mere suspicion withholds nothing, and a line
- * with the file's name publishes anything.
+ * Returns the reason to leave a file of a Workers project out. Its wrangler file names the folder
+ * of assets on purpose. So a file that only possibly holds a secret is published, and so is any
+ * file that a `!` line of .assetsignore names.
  */
 function reasonAgainstAsset(
   path: string,

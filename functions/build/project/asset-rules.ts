@@ -27,7 +27,8 @@ export function redirectRules(
   const rules: RedirectRule[] = []
   for (const line of linesOf(text, file)) {
     const rule = line.text.replace(/\s#.*/, '').trimEnd()
-    // A rewrite may be the only way to its target, so a role guards that too.
+    // A rewrite may be the only way to reach its target, so a role on the rule protects the target
+    // too.
     const guards = (): boolean =>
       rule.split(/\s+/, 2).some((one, at) => (at === 0 || one[0] === '/') && mayCover(one, paths))
     if (ROLE.test(rule) ? guards() : REFUSAL.test(rule) && hiddenBy(rule, paths))
@@ -51,7 +52,7 @@ export function redirectRules(
 
 function redirectOf(rule: string): RedirectRule {
   const [from = '', to = '', given = '302', extra] = rule.split(/\s+/)
-  // Netlify's `!` puts a rule before the files, where every rule is anyway.
+  // Netlify's `!` gives a rule precedence over the files. Here every rule has that anyway.
   const status = Number(given.replace(/!$/, ''))
   if (from[0] !== '/' || !ADDRESS.test(to) || extra !== undefined) {
     throw new Error('a rule must have the form /path /other-path-or-URL [status]')
@@ -68,8 +69,8 @@ function redirectOf(rule: string): RedirectRule {
 }
 
 /**
- * Whether Netlify too would serve the files that a rule matches: it is for missing paths, or
- * depends on a query, a country or a language.
+ * Whether a rule would not hide existing files on Netlify either, because it applies only to
+ * missing paths, or depends on a query, a country or a language.
  */
 function isFallback(rule: string): boolean {
   const isForMissing = /^[^\s*:]*[*:]\S*\s+\S+\s+(200|404|410)$|^\/\*\s+\S+$/.test(rule)
@@ -113,7 +114,7 @@ export function headerRules(
         all.push(open)
         continue
       }
-      // The same holds for a path that lacks its slash.
+      // Nor must the headers below a path that lacks its leading slash.
       if (!isIndented && /^[^\s:!/*.]*[/*.]\S*$/.test(line.text)) open = null
       addHeader(open?.rule, line.text, warn)
     } catch (error) {
@@ -131,7 +132,10 @@ function indentOf({ raw }: Line): number {
   return raw.search(/\S/)
 }
 
-/** A policy lists origins, whereas a rule has one URL with a path. */
+/**
+ * Whether a line continues a header's value. A Content-Security-Policy lists origins, whereas the
+ * line that begins a rule has one URL with a path.
+ */
 function isRestOfValue(text: string): boolean {
   return /[\s;,]|^https?:\/\/[^/]*$/.test(text)
 }

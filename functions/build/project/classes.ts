@@ -24,7 +24,10 @@ export const NO_CLASSES: Classes = { classes: [], migrationTag: null }
 export const HOW_TO_END_A_CLASS =
   'To keep its data under a new name, add a migration with "renamed_classes"; to give the data up, one with "deleted_classes". In "exports", use the state "renamed" or "deleted"'
 
-/** Leaves out the class of a server, which stores nothing, and so needs no migration. */
+/**
+ * Leaves out the class that runs a server (SERVER_CLASS), which stores nothing, and so needs no
+ * migration.
+ */
 export function withData(all: Classes = NO_CLASSES): Classes {
   return { ...all, classes: all.classes.filter(({ className }) => className !== SERVER_CLASS) }
 }
@@ -78,8 +81,9 @@ export function nextClasses(
 }
 
 /**
- * Returns the classes of a first deploy, `fresh`, for a bucket that has the data of another
- * project. A class finds the live data of its name, and never that of a deleted or another class.
+ * Returns the classes of a first deploy into a bucket that still has the data of a removed project,
+ * whose classes are `kept`. Each class of `fresh` gets the data of the kept class of the same name,
+ * and never that of a deleted or another class.
  */
 export function besideKept(fresh: Classes, kept: Classes, warnings: Text[]): Classes {
   const ledger = new Ledger(kept)
@@ -109,8 +113,8 @@ export function withUnused(deployed: Classes, kept: Classes | null): Classes {
 function migrate(ledger: Ledger, all: readonly Migration[], deployedTag: string | null): void {
   const appliedCount = all.findIndex(({ tag }) => tag === deployedTag) + 1
   const isTagLost = deployedTag !== null && appliedCount === 0
-  // A class that was deployed without a migration may get one later. Without the deployed tag, such
-  // a migration is more likely an old one.
+  // A class that was deployed without a migration may be declared by one later, and then keeps its
+  // data. But if the file lacks the deployed tag, such a migration is more likely an old one.
   const adoptable = new Set(isTagLost ? [] : ledger.live.keys())
   const hint = isTagLost
     ? `The deployed version is at the migration "${deployedTag}", which the file lacks: put it back`

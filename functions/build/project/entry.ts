@@ -76,7 +76,10 @@ export async function entryOf(request: EntryRequest): Promise<Entry> {
   return translation === null ? projectEntry(request) : translatedEntry(request, translation)
 }
 
-/** The output of a Pages project stands for the project, with its wrangler file. */
+/**
+ * If the path is the output folder of a Pages project that has a wrangler file, returns the entry
+ * of that project.
+ */
 async function pagesEntryAround(request: EntryRequest): Promise<Entry | null> {
   const { path, touch } = request
   const root = relative('', projectAround(resolve(path), touch)) || '.'
@@ -128,9 +131,10 @@ async function projectEntry(request: EntryRequest): Promise<Entry> {
 }
 
 /**
- * A module takes the nearest wrangler file, as with `wrangler deploy FILE`. It stays alone, with a
- * warning, if that file is another module's or is unusable: a small function may lie in the folder
- * of an unrelated project. With `--env`, the user clearly means the file.
+ * A module uses the nearest wrangler file, as with `wrangler deploy FILE`. If that file names
+ * another main module or is unusable, the module is deployed without it, with a warning: a small
+ * function may lie in the folder of an unrelated project. With `--env`, the user clearly means the
+ * file.
  */
 function moduleEntry({ path: main, name, environment, touch }: EntryRequest): Entry {
   const file = wranglerFileAbove(main, touch)
@@ -157,8 +161,8 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
 /** Searches from the module's folder up to the root of its package or repository. */
 function wranglerFileAbove(main: string, touch: Touch): string | null {
   if (/^\/(dev\/(stdin|fd)|proc)\b/.test(main)) return null
-  // A wrangler file can run a build command, so a stranger's file in a shared folder such as /tmp
-  // does not count.
+  // A wrangler file can run a build command, so another user's file in a shared folder such as /tmp
+  // is ignored.
   const owners = [process.getuid?.(), ownerOf(main)]
   for (let folder = dirname(resolve(main)); ; folder = dirname(folder)) {
     const paths = WRANGLER_NAMES.map((name) => join(folder, name))

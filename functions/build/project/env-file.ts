@@ -1,7 +1,7 @@
 /**
  * Reads the format of `.env` and `.dev.vars` as wrangler does, which uses dotenv and dotenv-expand.
- * Those drop what they cannot read, and Node's `parseEnv` does too, so this names each such line.
- * No message quotes the file's values, which are secrets.
+ * Those silently drop malformed lines, and so does Node's `parseEnv`. This parser reports each such
+ * line instead. No message quotes the file's values, which are secrets.
  */
 
 import { UsageError } from '../../../base/command-error.ts'

@@ -4,10 +4,12 @@ import { constants, gunzipSync, inflateRawSync } from 'node:zlib'
 import { encodingOf } from '../../../base/text/decode.ts'
 
 export interface Content {
-  /** That of the file, or of an entry below its archive. */
+  /** The path of the file. For an entry of an archive, it is ARCHIVE/ENTRY. */
   readonly path: string
   readonly bytes: Buffer
-  /** Each byte is one character. UTF-16 is narrowed, and a BOM is dropped. */
+  /**
+   * The content with one character for each byte. The zero bytes of UTF-16 and a BOM are dropped.
+   */
   readonly text: string
 }
 
@@ -38,7 +40,10 @@ export function contentsOf(bytes: Buffer, path: string): Content[] {
   return contents
 }
 
-/** PowerShell redirects output into UTF-16, and may append that to a file in UTF-8. */
+/**
+ * Drops the zero bytes of UTF-16. PowerShell redirects output as UTF-16, and may append that to a
+ * file in UTF-8, so small files get this even without a BOM.
+ */
 function textOf(bytes: Buffer): string {
   const text = bytes.toString('latin1')
   const isNarrowed = bytes.length <= 64 * 1024 || encodingOf(bytes) !== null
@@ -73,8 +78,9 @@ function* entriesOfZip(bytes: Buffer, path: string): Generator<Entry> {
     const size = bytes.readUInt32LE(at + 18)
     const isDeflated = bytes.readUInt16LE(at + 8) === 8
     const next = bytes.indexOf(ZIP_ENTRY, start + size)
-    // The data may have the mark of an entry by chance. But if every entry were inflated up to the
-    // archive's end, the time would be quadratic.
+    // An entry of unknown size ends at the next signature, but its data may contain one by chance.
+    // So it is inflated up to the signature after that. Inflating each entry up to the archive's
+    // end would take quadratic time.
     const limit = next === -1 ? -1 : bytes.indexOf(ZIP_ENTRY, next + 1)
     const end = size > 0 || !isDeflated ? start + size : limit === -1 ? bytes.length : limit
     const data = bytes.subarray(start, end)
@@ -84,14 +90,17 @@ function* entriesOfZip(bytes: Buffer, path: string): Generator<Entry> {
   }
 }
 
-/** Returns only the beginning of what is too large, and nothing of what is damaged there. */
+/**
+ * If the data is too large or damaged, returns only its beginning, or nothing if that is damaged
+ * too.
+ */
 function unpacked(unpack: typeof gunzipSync, bytes: Buffer): Buffer {
   const options = { maxOutputLength: UNPACKED_BYTES_MAX, finishFlush: constants.Z_SYNC_FLUSH }
   for (const part of [bytes, bytes.subarray(0, UNPACKED_BYTES_MAX / RATIO_MAX)]) {
     try {
       return unpack(part, options)
     } catch {
-      // The shorter part is next.
+      // Try again with only the beginning.
     }
   }
   return Buffer.alloc(0)

@@ -1,6 +1,6 @@
 /**
- * Finds the files by which other web servers keep visitors out. None of them has an effect here, so
- * the deploy stops if one is meant for a published file (rule 68).
+ * Finds the files in which other web servers restrict access, such as `.htaccess`. None of them has
+ * an effect here, so the deploy stops if one is meant to protect a published file (rule 68).
  */
 
 import { basename, dirname, join } from 'node:path'

@@ -9,7 +9,10 @@ import { type Line, linesOf, projectText } from './project-text.ts'
 export interface Scope {
   /** It matches the last name of a path, and is null at the top level. */
   readonly names: RegExp | null
-  /** The usual templates deny backups, logs and Apache's own files in such sections. */
+  /**
+   * Whether this is the kind of section in which the usual templates deny backups, logs and
+   * Apache's own files.
+   */
   readonly isBoilerplate: boolean
   readonly lines: Line[]
 }
@@ -20,7 +23,10 @@ export interface Denial {
 }
 
 const ALLOW = /^Allow\s+from\s+all\b/i
-/** Modules add their own kinds, such as `ldap-group`. `not` only bans single visitors. */
+/**
+ * Matches a `Require` that restricts reading. Any kind counts, because modules add their own, such
+ * as `ldap-group`. `Require not` only bans single visitors, so it does not.
+ */
 const REQUIRE = /^Require\s+(?!all\s+granted|not\s|method\s.*\bGET\b)\S/i
 const FOR_NOBODY = /^(Deny\s+from\s+all|Require\s+all\s+denied)/i
 const AUTH_TYPE = /^AuthType\s+(?!none)\S/i
@@ -63,8 +69,8 @@ export function scopesIn(path: string): Scope[] {
       open.push({ ...within, isConditional: within.isConditional || isConditional })
     }
   }
-  // `AuthType` only says how to ask for a password. If the file has a `Require`, that says for
-  // what.
+  // `AuthType` only says how to ask for a password. If the file has any `Require`, only the scopes
+  // with one are protected.
   const isForAll = !lines.some(({ text }) => /^Require\s/i.test(text))
   return scopes.map((scope) =>
     isForAll || scope.lines.some(({ text }) => REQUIRE.test(text))

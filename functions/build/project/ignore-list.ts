@@ -20,7 +20,10 @@ export class IgnoreList {
   readonly #all: Ignore
   readonly #named: readonly string[]
 
-  /** The file's lines follow the patterns `usual`. Throws CommandError. */
+  /**
+   * Reads the folder's file. Its lines come after the patterns `usual`, and so can override them.
+   * Throws CommandError.
+   */
   constructor(folder: string, touch: Touch, usual: readonly string[] = []) {
     const file = join(folder, IGNORE_FILE)
     touch(file)
@@ -54,8 +57,9 @@ export class IgnoreList {
   }
 
   /**
-   * Throws UsageError for a line that was meant for one of these files, but misses it. A line that
-   * matches nothing is no mistake as such, because its file may come and go.
+   * Throws UsageError for a line that was evidently meant to exclude one of these files, but does
+   * not match it. A line that merely matches nothing is no mistake, because its file may not exist
+   * in every build.
    */
   refuseSlips(published: readonly string[]): void {
     this.#refuseMisplaced(published)
@@ -76,7 +80,10 @@ export class IgnoreList {
     }
   }
 
-  /** Unlike Git, wrangler reads such a file only at the top of the folder that it publishes. */
+  /**
+   * Throws UsageError if a `.assetsignore` in another folder lists a published file. Unlike Git,
+   * wrangler reads that file only at the top of the folder that it publishes.
+   */
   #refuseMisplaced(published: readonly string[]): void {
     const top = resolve(this.#folder)
     const isProject = (folder: string): boolean =>
@@ -88,7 +95,7 @@ export class IgnoreList {
       if (!isPresent(join(folder, IGNORE_FILE))) continue
       const other = new IgnoreList(folder, () => {})
       const isAbove = folder === dirname(top)
-      // A list that leaves out the whole folder is about another deploy.
+      // A list above that excludes this whole folder is meant for a deploy of the folder above.
       if (isAbove && other.ignores(`${basename(top)}/`)) continue
       for (const name of published.filter((one) => !this.names(one))) {
         const inner = relative(folder, join(top, name)).normalize()
@@ -102,7 +109,9 @@ export class IgnoreList {
     }
   }
 
-  /** Returns what else the line may mean. Each reading is a list of patterns. */
+  /**
+   * Returns what the author of a mistyped line may have meant. Each reading is a list of patterns.
+   */
   #readingsOf(raw: string): string[][] {
     const bare = raw
       .replaceAll(/\p{Cf}/gu, '')

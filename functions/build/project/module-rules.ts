@@ -105,8 +105,8 @@ export function additionalFiles(
       rules.slice(0, at).every((one) => one.type !== type || one.fallthrough),
     )
     .flatMap(({ type, globs }) => globs.map((glob) => ({ type, pattern: pathPattern(glob) })))
-  // A folder of this name in a framework's output holds modules of the function, but the project's
-  // installed packages do not.
+  // The project's own node_modules is skipped. One inside a framework's output is searched, because
+  // it holds modules of the function.
   const packages = existsSync(join(root, 'package.json')) ? join(root, 'node_modules') : null
   const found = new Map<string, ModuleRule['type']>()
   const visit = (folder: string): void => {

@@ -48,8 +48,8 @@ export async function nodePolyfills({ date, flags }: Dated): Promise<Plugin> {
         const native = target.replace(/^(node:)?/, 'node:')
         return isModule ? { path: native, external: true } : { path: native, namespace: 'native' }
       })
-      // An ES module on workerd has no `require`, so a CommonJS module in between imports what is
-      // required.
+      // An ES module on workerd has no `require`. So each required module is replaced by a small
+      // CommonJS module that imports it.
       onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
         contents: /^unenv\/(npm|mock)\//.test(alias[path] as string)
           ? `import * as all from '${path}'

@@ -103,7 +103,7 @@ const PATH_DEFAULT = '/usr/local/bin:/usr/bin:/bin'
  * that, because wrangler is started that way.
  */
 function pathFor(cwd: string): string {
-  // A stranger's programs in a shared folder such as /tmp do not count.
+  // Another user's programs in a shared folder such as /tmp are ignored.
   const owners = [process.getuid?.(), ownerOf(cwd)]
   const folders: string[] = []
   for (let folder = cwd; ; folder = dirname(folder)) {

@@ -45,7 +45,10 @@ export function decidingText(path: string): string {
   return ''
 }
 
-/** Notepad adds `.txt`, and other mistakes concern the letter case, a plural or the first dot. */
+/**
+ * Throws if the folder has this file under a mistyped name: with the `.txt` that Notepad adds, in
+ * another letter case, with or without a plural s, or without its leading dot.
+ */
 export function refuseMisnamed(path: string): void {
   const folder = dirname(path)
   const name = basename(path)
@@ -59,7 +62,8 @@ export function refuseMisnamed(path: string): void {
   const isMeant = (one: string): boolean => {
     const path = join(folder, one)
     if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return false
-    // A site may have a fragment of its pages named `_header`, which has no line with a path.
+    // A site may have an HTML fragment named `_header`. Unlike `_headers`, that has no line with a
+    // path.
     return !/^_header\b/i.test(one) || /^[ \t]*(\/|https?:)/m.test(sourceText(path))
   }
   const near = readdirSync(folder).find(

@@ -119,7 +119,8 @@ export function projectOf(
 ): Project {
   const { name, path, config, configError } = plan
   const { source, compatibility, timersWarning } = code
-  // A mistake in the wrangler file must not take the bindings from a function that has them.
+  // If the wrangler file is broken, the deploy must not silently drop the bindings that the
+  // function has.
   if (configError !== undefined && hasBindings(deployed)) throw configError
   const classes = withData(deployed.workerd)
   if (source.workerd === undefined && classes.classes[0] !== undefined) {
@@ -196,7 +197,10 @@ function workerdBindingsOf(
   return { ...bindings, classes: [...bindings.classes, server] }
 }
 
-/** Continues with the classes of a removed function. Another project may take its name, too. */
+/**
+ * Like `workerdBindingsOf`, continuing with the classes of a removed function of this name. If the
+ * migrations do not fit those, this is another project, and it starts afresh.
+ */
 function resumedBindingsOf(
   config: Config | null,
   kept: Classes,

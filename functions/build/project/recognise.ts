@@ -35,7 +35,8 @@ export interface FolderRequest {
 }
 
 /**
- * The folder as one kind. With an error it has signs of that kind, but cannot be deployed as it.
+ * The result of reading the folder as a site or as a server. An error means that it looks like that
+ * kind, but cannot be deployed as it.
  */
 type Reading = Translation | Error | null
 
@@ -58,7 +59,7 @@ export async function recogniseFolder(request: FolderRequest): Promise<Translati
     throw new UsageError(`--kind ${kind} needs ${NEEDS[kind]}, but ${path} has none`)
   if (site === null) return taken(server ?? unfollowed(path, touch))
   const programs = await programsIn(path, touch, mode).catch((error) => {
-    // The files of Deno mean nothing to a Pages project, so they may be broken.
+    // A broken deno.json must not stop a Pages project, which does not use it.
     if (pages === null) throw error
     return []
   })
@@ -72,8 +73,9 @@ export async function recogniseFolder(request: FolderRequest): Promise<Translati
     server: server ?? (programs.length > 0 ? noServer(path) : null),
   }
   if (kind !== null || readings.server === null) return taken(readings[kind ?? 'site'])
-  // Platforms that run only servers need one for a static site too, which a Procfile then starts.
-  // Many sites also have a script that starts the command of a package, for a preview.
+  // A static site may have a server only for other purposes: a Procfile starts one on platforms
+  // that run only servers, and many sites have a script that runs a package's command as a preview.
+  // Neither makes the folder a server.
   const isServer = existsSync(join(path, 'index.html'))
     ? programs.some(({ isUsual }) => isUsual)
     : own !== null
@@ -101,7 +103,7 @@ async function chosen(
   }
   const translation = taken(reading)
   if (translation === null || !isUsable(readings[OTHER[kind]])) return translation
-  // Whoever adds a server to a deployed site needs to learn why it does not run.
+  // If a server was added to an app that is deployed as a site, warn that it does not run.
   const hasNewServer = translation.site?.functions === null && translation.serverCode?.length
   if (deployed !== null && !hasNewServer) return translation
   const what = deployed === null ? `is taken for a ${kind}` : `${app} stays a ${kind}`

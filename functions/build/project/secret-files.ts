@@ -30,7 +30,7 @@ const SECRET_NAME =
 const HASH_NAME =
   /version|build|commit|revision|release|latest|etag|digest|hash|checksum|fingerprint|integrity|manifest|verif|(?<![a-z])(id|rev|sha\d*)(?![a-z])/i
 const CHECKSUM_OR_PROOF = /(sha\d*|sums?|hash)(\.txt)?$|\/\.well-known\//i
-/** No command prints these characters beside a token, but hardly a page or script lacks them. */
+/** Syntax of a page or script. The output of a command that prints a token never has it. */
 const SYNTAX = /[<(;]|=\s*["'`{]|\bexport default\b/
 
 /** A library for cryptography has the first line too, but no key after it. */
@@ -40,7 +40,9 @@ const PEM_KEY =
 const PEM_CHARS_MIN = 64
 const OTHER_KEY = /^PuTTY-User-Key-File-|AGE-SECRET-KEY-1[A-Z\d]{58}/
 const PUBLIC_KEY = /-----BEGIN (CERTIFICATE|[A-Z ]{0,20}PUBLIC KEY)/
-/** A random topic has one letter case, unlike a piece of base64. */
+/**
+ * Matches a topic. A random one has only one letter case, which tells it from a piece of base64.
+ */
 const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58}|rp1phrase:[\w%])/
 /** `backup init` before 0.6.0 wrote such a key, which has no checksum. */
 const HEX_KEY = /^\W*([\da-f]{64})\s*$/
@@ -50,7 +52,10 @@ export const USER_TOKEN = new RegExp(String.raw`(?<![\w.])(user|(login|app)\.[\w
 const ROLE_TOKEN = new RegExp(
   String.raw`(RAFT_P2P_TOKEN\W{1,4}|/(\?[\w=]+)?#token=|"role":\s*"(read|write|admin)",\s*"token":\s*"|"(admin|write)Token":\s*")${TOKEN}`,
 )
-/** A word of one letter case is rather a name or a checksum. */
+/**
+ * Matches a token that is alone on its line. It must have both letter cases, or it is more likely a
+ * name or a checksum.
+ */
 const BARE_TOKEN = new RegExp(String.raw`^["']?(?=.*[a-z])(?=.*[A-Z])(${TOKEN})["']?\s*$`, 'm')
 
 /** An invitation with a self-chosen topic, which is any text. */
@@ -76,8 +81,8 @@ const NODE_KEYS_CHECKED_MAX = 100
 const ED25519_IN_PKCS8 = '302e020100300506032b657004220420'
 
 /**
- * What the nodes store, and what the commands print, apart from tokens and S3 keys. Each pattern
- * must take linear time, because a file may be one line of 32 MiB.
+ * The formats that nodes store and commands print, apart from tokens and S3 keys. Each pattern must
+ * take linear time, because a file may be one line of 32 MiB.
  */
 const FORMS: readonly (readonly [what: string, Secret['certainty'], RegExp])[] = [
   ["a cluster's snapshot", 'certain', /RP2SNP\r\n/],
@@ -100,7 +105,10 @@ export const SEARCHED_BYTES_MAX = 32 * 2 ** 20
 /** Babylon.js keeps textures in files named `*.env`, which begin with these bytes. */
 const TEXTURE = Buffer.from('86168796f6d69636', 'hex')
 
-/** Follows a symbolic link, but judges only the last name in `path`. */
+/**
+ * Judges a file or folder by its name and content. It follows a symbolic link, but judges only the
+ * last name in `path`.
+ */
 export function secretAt(path: string): Secret | null {
   return secretByName(path) ?? secretInFile(path)
 }
@@ -139,7 +147,10 @@ export function isProgram({ path, text }: Content): boolean {
   return PAGE_OR_CODE.test(path) && SYNTAX.test(text)
 }
 
-/** An archive of source code often has sample keys, so it can always be requested by name. */
+/**
+ * Searches a file and the entries of an archive. An archive of source code often has sample keys,
+ * so a secret inside one is never `certain`, and a `!` line can publish it.
+ */
 export function secretInFile(path: string): Secret | null {
   const stat = statSync(path, { throwIfNoEntry: false })
   if (!stat?.isFile() || stat.size > SEARCHED_BYTES_MAX) return null
@@ -194,16 +205,20 @@ export function mentionsS3Keys(text: string): boolean {
   return S3_SAMPLE.test(text) || S3_FORMS.some((form) => form.test(text))
 }
 
-/** A node's secret key is its seed and its public key. A sample has any digits. */
+/**
+ * Whether the two halves are a real key pair: a node's secret key is its seed and its public key. A
+ * sample in a manual has arbitrary digits.
+ */
 function isKeyPair([, seed, publicKey = '']: RegExpMatchArray): boolean {
   const key = Buffer.from(ED25519_IN_PKCS8 + seed, 'hex')
   const derived = createPublicKey(createPrivateKey({ key, type: 'pkcs8', format: 'der' }))
   return derived.export({ type: 'spki', format: 'der' }).toString('hex').endsWith(publicKey)
 }
 
-/** A manual cuts its sample short, or has a placeholder in its place. */
+/** Whether this is a complete PEM key. A manual cuts its sample short, or has a placeholder. */
 function isWholeKey(body: string): boolean {
-  // Without its last line the key is followed by any text, whose dots say nothing about it.
+  // If the END line is missing, other text follows the key. An ellipsis there must not make the key
+  // pass for a sample.
   const [key = ''] = body
     .slice(0, KEY_BYTES_MAX)
     .trimStart()
@@ -211,7 +226,10 @@ function isWholeKey(body: string): boolean {
   return body.length >= PEM_CHARS_MIN && !/\.\.\.|\xe2\x80\xa6/.test(key)
 }
 
-/** Finds a secret without a mark of its own, as a command writes it into a file. */
+/**
+ * Finds a secret that has no recognisable prefix, in a file to which a command's output was
+ * redirected.
+ */
 function bareSecretIn({ path, text }: Content): Secret | null {
   const name = basename(path)
   const found = (what: string, otherwise: Secret['certainty']): Secret => {
@@ -225,7 +243,8 @@ function bareSecretIn({ path, text }: Content): Secret | null {
   const [, token = name] = BARE_TOKEN.exec(text) ?? []
   if (!name.includes(token)) return found('a token', 'unlikely')
   const [, key = name] = HEX_KEY.exec(text) ?? []
-  // The cluster does not tell the key of its backups, so no comparison can follow.
+  // The cluster does not reveal its backup key, so own-secrets.ts cannot check this one later. It
+  // is therefore `possible` and not `unlikely`.
   return name.includes(key) ? null : found('a key', 'possible')
 }
 

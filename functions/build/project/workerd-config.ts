@@ -18,7 +18,9 @@ import { integer, type Kind, matching, oneOf, type Table, TEXT } from './wrangle
 export interface Database {
   readonly binding: string
   readonly database: string
-  /** What tells it from another project's database of that name, if anything does. */
+  /**
+   * What tells this database from another project's database of the same name, if anything does.
+   */
   readonly identity?: Pick<Store & { type: 'd1' }, 'id' | 'placeholder' | 'isUnnamed'>
   /** An absolute path, which may not exist. */
   readonly migrationsDirectory: string

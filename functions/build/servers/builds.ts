@@ -85,7 +85,7 @@ export function buildCommandIn(root: string): string {
 
 /**
  * Returns a warning if `main` is the output of a build, and a source has changed since. With
- * `isWary` every other module of the project counts as a source.
+ * `isWary`, every other module of the project counts as a source, also outside src/.
  */
 export function staleWarning(
   root: string,
@@ -100,7 +100,7 @@ export function staleWarning(
   const isBeside = /js$/.test(main) && isFile(main.replace(/js$/, 'ts'))
   const output = isBeside ? dirname(main) : outputs.find((one) => upwardsFrom(main).includes(one))
   if (output === undefined) return undefined
-  // An incremental build leaves most files as they are.
+  // An incremental build leaves most files as they are, so the newest output gives its time.
   const builtMs = filesBelow(output)
     .filter((path) => /\.([cm]?js|tsbuildinfo)$/.test(path))
     .reduce((newest, path) => Math.max(newest, statSync(path).mtimeMs), 0)

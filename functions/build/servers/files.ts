@@ -66,7 +66,10 @@ export function projectFiles(given: Search, warnings: Set<Text>): string[] {
   return [...found.files].sort()
 }
 
-/** Adds the files that may be read package by package, and names the packages without room. */
+/**
+ * Adds the files that packages may read, one package at a time, and warns of the packages whose
+ * files exceed the limit.
+ */
 function collectWhatFits(search: Reading, needed: readonly string[]): Found | null {
   const starts = [...needed]
   let found = collect(search, starts)

@@ -14,13 +14,18 @@ export const WRAPPER = /^(npx|bunx|cross-env|env|exec|-y|--yes)$/
 const QUOTED = /"((?:\\.|[^"\\])*)"|'([^']*)'|((?:\\.|[^"'\\])+)/gs
 const EXPANSION = /\\(.)|\$(\w+)|\$\{(\w+)(?::?[-=]([^}$]*))?\}|([^\\$]+|.)/gs
 const NEEDS_SHELL = /`|\$\(|\$\{(?!\w+(:?[-=][^}$]*)?\})/
-/** Node reads these before the program runs. */
+/**
+ * Node reads these variables before the program runs, so setting them in the program is too late.
+ */
 const OF_RUNTIME = /^(TZ=(?!UTC$)|NODE_(ENV|PATH|EXTRA_CA_CERTS|TLS_REJECT_UNAUTHORIZED)=)/
 const PRELOAD = /(?<=[\s=](?:-r|--require|--import|--preload)[ =])\S+/g
 const ENV_FILE = /(?<=--env-file(?:-if-exists)?[ =])\S+/g
-/** The bundle, the log and the settings do the work of these. */
+/**
+ * Preloading these packages is needless, because the build, the log and the app's settings do their
+ * work.
+ */
 const NEEDLESS = /^(ts-node|tsx|tsconfig-paths|esm|dotenv|source-map-support|@swc|esbuild|@babel)\b/
-/** workerd takes the place of these. Any other program before the main module is named. */
+/** workerd takes the place of these programs. Any other before the main module gets a warning. */
 const RUNTIME = /^(node|tsx|ts-node|bun|deno)$/
 const HARMLESS = /^(export|set|clear)\b|^echo\b[^>`$]*$/
 
@@ -102,7 +107,10 @@ function needsShell(word: string): boolean {
   return NEEDS_SHELL.test(word.replace(QUOTED, '$1$3'))
 }
 
-/** Variables expand in the deployed program, so that nothing of this machine's goes into it. */
+/**
+ * Converts a shell word to a JavaScript expression. Its variables expand in the deployed program,
+ * so that no value from this machine goes into it.
+ */
 function expressionOf(word: string): string {
   const parts = [...word.matchAll(QUOTED)].flatMap(([, double, single, bare]) => {
     if (single !== undefined) return JSON.stringify(single)

@@ -7,7 +7,7 @@ import type { Touch } from '../project/wrangler-file.ts'
 import { importMapIn } from './deno-imports.ts'
 
 export interface Outline {
-  /** The code as esbuild prints it: without types, and with top-level statements at the margin. */
+  /** The code as esbuild prints it: without types, and with top-level statements not indented. */
   readonly code: string
   readonly imports: readonly string[]
   /** The exports of an ES module. */
@@ -29,7 +29,7 @@ export async function outlineOf(main: string, root: string, touch: Touch): Promi
       platform: 'node',
       packages: 'external',
       loader: { '': 'js', '.js': 'jsx' },
-      // A text of several lines must not look like statements.
+      // The lines of a template literal must not look like top-level statements.
       supported: { 'template-literal': false },
       legalComments: 'none',
       logLevel: 'silent',

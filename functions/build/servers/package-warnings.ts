@@ -6,15 +6,19 @@ import { packageOf, type Sources, withoutComments } from './sources.ts'
 import { NO_WRITES, WRITE } from './unsupported.ts'
 
 /**
- * These common packages, and those that only they import, have such calls for options that are off
- * by default. unsupported.ts looks for the usual options in the project's own code.
+ * These common packages, and those that only they import, make such calls only for options that are
+ * off by default. So they get no warning. unsupported.ts looks for those options in the project's
+ * own code.
  */
 const ONLY_ON_REQUEST = new Set(
   `fastify fastify-cli pino pino-pretty winston multer formidable @fastify/multipart
   commander yargs opener jade pug uglify-js graceful-fs fs-extra mz mongodb axios consolidate
   node-cron got superagent http-proxy-middleware`.split(/\s+/),
 )
-/** Packages use the other missing calls mostly behind a feature test, or in a signal handler. */
+/**
+ * The missing modules that get a warning. Packages use the other missing calls mostly behind a
+ * feature test, or in a signal handler.
+ */
 const ESSENTIAL = /^(child_process|cluster|dgram|http2|vm|worker_threads)$/
 const USES_FILES = /['"](node:)?(fs|fs\/promises|graceful-fs|fs-extra|mz\/fs)['"]/
 

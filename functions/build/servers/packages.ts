@@ -12,7 +12,7 @@ import { alternativeTo } from './unsupported.ts'
 
 /** Bun lists these packages as built in. */
 const BUILT_IN = builtinModules.filter((name) => name !== 'ws' && name !== 'undici')
-/** Their users fall back to JavaScript. */
+/** The packages that use these native addons fall back to JavaScript without them. */
 const OPTIONAL_ADDONS = ['bufferutil', 'utf-8-validate', 'fsevents', 'msgpackr-extract']
 const ADDON_LOADER =
   /node-gyp-build|node-pre-gyp|prebuild-install|require-addon|^bindings$|-linux-x64/

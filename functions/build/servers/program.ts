@@ -70,8 +70,8 @@ export function programModule(name: string, program: Program): WorkerdModule {
 }
 
 /**
- * A local would hide the replacement of its global. The code is esbuild's output, whose spacing and
- * quotes are fixed, and a wrong match costs only speed.
+ * Whether the code may assign to the global of this name, which a local copy would not notice. The
+ * code is esbuild's output, whose spacing and quotes are fixed, and a wrong match costs only speed.
  */
 function mayReplace(code: string, name: string): boolean {
   const assigned = `\\b${name}(?<!(exports\\d*|prototype)\\.\\w+)("\\])? = `
@@ -103,7 +103,7 @@ ${SCOPE}.exported = Reflect.get(main, 'default')`
     supported: { 'dynamic-import': false },
     banner: { js: `async (${SCOPE}, require) => {` },
     footer: { js: '}' },
-    // A package that finds itself in a Worker would not expect to listen.
+    // A package that believed itself in a Worker would not open a port, so it sees its own runtime.
     define: { ...PLACE_NAMES, 'navigator.userAgent': `"${runtime.replace('Node', 'Node.js')}"` },
     logOverride: { 'assign-to-define': 'silent', 'direct-eval': 'silent' },
     ...(runtime === 'Bun' && { jsx: 'automatic' }),

@@ -212,7 +212,7 @@ function flawOf(outline: Outline, { root, main, touch }: Place): string | null {
 }
 
 function isMainModule(outline: Outline, runtime: Runtime, isScripted: boolean): boolean {
-  // A site's script may call a `listen()` too.
+  // A call of `listen()` alone proves nothing, because a site's browser script may have one too.
   const isProgram =
     isScripted ||
     runtimeOf(outline, null) !== 'Node' ||
@@ -237,7 +237,8 @@ export async function serverInModule(
   if (!isServer(outline)) return null
   const starts = startsIn(root, touch, mode).filter((one) => one.path === main)
   const [start] = starts
-  // A read token can read the deployed files, so the whole folder goes only where that is clear.
+  // Any read token can read the deployed files. So the whole folder is deployed only if it clearly
+  // belongs to this server.
   const isUsual = starts.find((one) => !one.isForProduction)?.isNamed === true
   const isAround = upwardsFrom(resolve()).includes(root) && upwardsFrom(main).includes(resolve())
   const server = {
@@ -286,7 +287,9 @@ function isServer(outline: Outline): boolean {
   return startsServer(outline) && imports(outline, SERVER_PACKAGES) && !isWorker(outline)
 }
 
-/** Whether a handler for `deno serve` or Bun uses its runtime without asking if that is there. */
+/**
+ * Whether a handler for `deno serve` or Bun uses that runtime's API without testing that it exists.
+ */
 function needsRuntime({ code, imports: all }: Outline): boolean {
   if (all.some((one) => /^(npm|jsr):|^hono\/(bun|deno)$/.test(one))) return true
   const isPortable =
@@ -313,7 +316,10 @@ function startsServer(outline: Outline): boolean {
   )
 }
 
-/** A Worker may have properties of these names too, but then it reads them itself. */
+/**
+ * Whether the default export is a server object for Bun, with `routes` or `websocket`. A Worker may
+ * have properties of these names too, but then it reads them itself.
+ */
 function isBunObject(outline: Outline): boolean {
   const { code } = outline
   const object = defaultObjectOf(outline)
@@ -348,8 +354,9 @@ function imports(outline: Outline, pattern: RegExp): boolean {
 }
 
 /**
- * Returns the build that runs in place of source with decorators. tsx emits no metadata either, and
- * only Nest depends on it so much that an old build is better than the source.
+ * Returns the build output that is deployed in place of source with decorators. A project that runs
+ * with tsx needs none, because tsx emits no decorator metadata either. An outdated build is used
+ * only for Nest, which cannot work without that metadata.
  */
 function buildFor(
   outline: Outline,

@@ -16,7 +16,10 @@ export interface Server {
   readonly runtime: Runtime
   /** The folder in which it would be started. */
   readonly cwd: string
-  /** Whether all files of the project are its own. A single file may lie anywhere. */
+  /**
+   * Whether all files in the project's folder belong to this server. A single module may lie in any
+   * folder.
+   */
   readonly ownsFolder: boolean
   /** Whether its default export has a `fetch`, which the built-in engine can run. */
   readonly isAlsoModule: boolean

@@ -1,6 +1,6 @@
 /**
  * Loads a server's source files. A bundle has one `import.meta` and no `__dirname`, so each file
- * that asks for its place gets a variable for it (functions/workerd/inside/server/scope.ts).
+ * that uses its own path gets a variable for it (functions/workerd/inside/server/scope.ts).
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -25,7 +25,10 @@ const OWN_REQUIRE =
   /\b(const|let|var) require = [\w.]*createRequire\((import\.meta\.(url|filename)|__filename)\)/
 /** esbuild cannot define this name, because it binds `module` itself. */
 const PARENT = /(?<=(!|if ?\())module\.parent\b/g
-/** The parameter would hide the module's calls of `require` from esbuild. */
+/**
+ * Matches the parameter `require` of an AMD module, which would hide the module's calls of
+ * `require` from esbuild.
+ */
 const AMD_REQUIRE = /(?<=^define\(function ?\()require\b/m
 /** Express requires a view engine by a computed name. */
 const VIEW_ENGINE = /(?<=view engine['"`],\s*['"`]\.?)[\w-]+|(?<=\w\.)(ejs|pug|hbs)(?=['"`])/g
@@ -35,7 +38,7 @@ const RESOLVED =
   /(?<=\brequire\.resolve\(\s*['"])[^'"]+|(?<=(?<!require\(|from )['"])\.\.?\/[\w./-]+(?=['"])/g
 const BESIDE_URL = /(?<=new URL\(['"])[^'":]+(?=['"],.{0,80}(import\.meta\.url|__filename))/g
 const BESIDE_TEMPLATE = /(?<=\$\{__dirname\})[^`$]+/g
-/** A package that hands out its folder, as swagger-ui-dist does, may have any file in it read. */
+/** A package that exports its own folder, as swagger-ui-dist does, may have any file in it read. */
 const WHOLE_FOLDER =
   /(\b(resolve|join|normalize|static)\(|\breturn |\bexports[\w.]* = )(__dirname|import\.meta\.dirname)[ \t]*([);}]|$)/m
 /** Bundlers give the result of `createRequire` a name such as `require$1`. */
@@ -74,7 +77,7 @@ export class Sources {
   readonly ofPackages = new Map<string, string>()
   /** What packages seem to read beside their code, such as a script for browsers. */
   readonly readByPackages = new Set<string>()
-  /** Further files that the code may read. They are deployed if there is room. */
+  /** Further files that the code may read. They are deployed if they fit within the limits. */
   readonly mayBeRead = new Set<string>()
 
   plugin(root: string, main: string): Plugin {
@@ -95,7 +98,8 @@ export class Sources {
             .replace(OWN_REQUIRE, '')
             .replace(AMD_REQUIRE, (name) => (text.includes('amdefine') ? '_unused' : name))
             .replace(PARENT, '__meta.parent')
-          // The file's own directive no longer comes first.
+          // The prefix goes before the file's own 'use strict', so that must be repeated at the
+          // top.
           const directive = /^\s*['"]use strict/.test(withoutComments(code)) ? "'use strict';" : ''
           return {
             contents:
@@ -157,7 +161,10 @@ function resolvedFrom(path: string, name: string): string {
   }
 }
 
-/** It has no line end, so that line numbers stay right. */
+/**
+ * Returns the code to put before the file's own. It has no line end, so that line numbers stay
+ * right.
+ */
 function prefixOf(root: string, main: string, path: string, text: string): string {
   const engines = new Set(isOwn(root, path) ? text.match(VIEW_ENGINE) : [])
   // Inside `try`, esbuild accepts a package that is not installed.

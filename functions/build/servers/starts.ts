@@ -17,9 +17,9 @@ export interface Start {
   /** The runtime that a script starts it with, or null if no script does. */
   readonly runtime: Runtime | null
   readonly launch?: Launch
-  /** Whether its script is for production, and stands beside the usual `start`. */
+  /** Whether its script is one for production, such as `start:prod`, and not the usual `start`. */
   readonly isForProduction?: boolean
-  /** Whether its script gives the file itself to a runtime. */
+  /** Whether its script passes this very file to a runtime, as `node server.js` does. */
   readonly isNamed?: boolean
 }
 
@@ -76,7 +76,10 @@ function commandIn(script: unknown): string {
   return `${Object(script).command ?? script}`.trim()
 }
 
-/** `followed` is the script that leads to the deployed module, as in `Launch`. */
+/**
+ * Returns a warning for each line of the Procfile that does not run. `followed` is the script that
+ * starts the deployed module, as in `Launch`.
+ */
 export function unrunProcesses(root: string, touch: Touch, followed = ''): string[] {
   return Object.entries(processesIn(root, touch))
     .filter(([name]) => name !== 'web' || followed !== 'Procfile')
@@ -87,7 +90,7 @@ export function unrunProcesses(root: string, touch: Touch, followed = ''): strin
 /** Like `unrunProcesses`, with the scripts of `npm start`. */
 export function unrunStarts(root: string, touch: Touch, followed = ''): string[] {
   const scripts = scriptsIn(root, touch)
-  // A script for production stands in for `start`, as a deploy does for wrangler.
+  // `start` needs no warning if a script for production replaces it, or if it only runs wrangler.
   const isReplaced =
     [...PRODUCTION, 'start'].includes(followed) || /^wrangler /.test(commandIn(scripts.start))
   const starts = (isReplaced ? [] : ['prestart', 'start', 'poststart'])
@@ -96,7 +99,10 @@ export function unrunStarts(root: string, touch: Touch, followed = ''): string[]
   return [...unrunProcesses(root, touch, followed), ...starts]
 }
 
-/** The variables for one mode, such as a database's address, must not reach the other. */
+/**
+ * Drops the variables and arguments of a script. Those for production, such as a database's
+ * address, must not be used in development.
+ */
 function bare({ launch: _, ...start }: Start): Start {
   return start
 }
@@ -205,7 +211,10 @@ function afterDashes(args: readonly string[]): string[] {
   return args.includes('--') ? args.slice(args.indexOf('--') + 1) : []
 }
 
-/** It reads the packages' manifests, because pnpm has shell scripts in node_modules/.bin. */
+/**
+ * Returns the module behind a package's command. It reads the packages' manifests, because pnpm has
+ * shell scripts in node_modules/.bin.
+ */
 function commandFileOf(root: string, command: string): string | undefined {
   for (const name of dependenciesOf(root)) {
     const folder = packageAt(root, name)

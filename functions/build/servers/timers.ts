@@ -13,7 +13,10 @@ const FUNCTION =
   /(?<![\w$])(?!(?:if|for|while|switch|catch|function|async)\b)([\w$]+)\s*(?:=\s*(?:async\s*)?(?:function\s*)?)?\([^()]*\)(?::[\w<> ]+)?\s*(?:=>\s*\{?|\{)/g
 const BODY_LENGTH_MAX = 10_000
 
-/** The timers of other packages only tidy up after requests, so they do not count. */
+/**
+ * Returns a warning if the project's code has timers, or uses a scheduler. The timers of other
+ * packages only tidy up after requests, so they do not count.
+ */
 export function timersWarning({ own, ofPackages }: Sources): string | undefined {
   const inCode = [...own].sort().flatMap(([path, text]) => {
     const code = withoutComments(text)

@@ -22,7 +22,10 @@ export const NO_WRITES = `can write only to /tmp, which does not last: ${STORE}`
 /** TypeScript's output calls an import as `(0, fs.writeFile)(...)`. */
 export const WRITE =
   /\b(?<!Deno\.)((write|append|output|copy)(File|Json|JSON)(Sync)?|createWriteStream|open(Sync)?(?=\)?\([^\n]{1,80}, ?['"][wa]x?\+?['"]))(?=\)?\(|\))/g
-/** These options make one of the packages write that package-warnings.ts passes over. */
+/**
+ * These options make a package write files. package-warnings.ts does not warn of those packages,
+ * because they write nothing by default.
+ */
 const WRITING_OPTION =
   /\b(diskStorage|uploadDir|logger(?=: ?\{[^{}]*\bfile:)|transports\.File|pino\.destination(?=\(['"])|(multer|MulterModule)(?=[\w.)]*\(\{\s*dest))\b/g
 const PINO_TRANSPORT = /\bpino\.transport\(|\btransport: ?\{\s*targets?:/g

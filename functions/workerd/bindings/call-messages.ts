@@ -23,8 +23,8 @@ export type ToHost = { readonly id: string } & (
 )
 
 /**
- * `work` grants a lock, and `lost` aborts its signal. `rethrow` ends a call with what its work has
- * thrown.
+ * A message of the host. `work` says that a lock is granted, and `lost` that it was lost. `rethrow`
+ * ends a call with the error that the function's own work has thrown.
  */
 export interface FromHost {
   readonly type: 'begun' | 'item' | 'work' | 'lost' | 'result' | 'error' | 'rethrow'

@@ -28,7 +28,10 @@ export interface BindingsParts {
   readonly name: string
   readonly targets: Plan['targets']
   readonly functions: Functions
-  /** A call may carry what the process has read, so it waits for the gate like an answer. */
+  /**
+   * A call may carry data that the process has read, so like an answer it is held back while that
+   * may be stale.
+   */
   readonly gate: Gate | undefined
   readonly openClient: () => Client
   readonly log: (line: string) => void

@@ -20,7 +20,7 @@ export interface BucketProxyParts {
   readonly unlisted: () => readonly string[]
   /** Whether a renewal of this version of a record need not be stored. */
   readonly isCurrent: (key: string, etag: string) => Promise<boolean>
-  /** It is called for each write of an object's owner. */
+  /** Called for each write of an object's owner record. */
   readonly claimed?: () => void
   /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
   readonly hidesAlarms?: boolean
@@ -64,7 +64,8 @@ export async function serveBucket({
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (claim) claimed?.()
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
-    // A restore brings back the epoch of a former owner, whose late write would then count.
+    // Hold writes back while the lease may have expired. A restore brings back the epoch of a
+    // former owner, so workerd's own fencing would then accept this instance's late write.
     if (method !== 'GET' && !gate.isOpen && !key.startsWith(RECORDS_PREFIX)) await gate.opened()
     child.failed.throwIfAborted()
     return 'pass'

@@ -44,7 +44,8 @@ export function relayHttp(
       begun = null
       const verdict = await judge(request.method, request.url, isSmall ? bytes : null)
       if (typeof verdict === 'object' && 'etag' in verdict) {
-        // The node has seen no request, and would soon answer that silence with a timeout.
+        // The node has seen no request on this connection, and would soon send a timeout, so close
+        // it.
         far.destroy()
         near.end(
           `HTTP/1.1 200 OK\r\netag: "${verdict.etag}"\r\ndate: ${new Date().toUTCString()}\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`,

@@ -3,10 +3,10 @@
  * instance's objects over once it has ended.
  *
  * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. workerd
- * on n1 still has the old value in memory, and would answer reads with it. So n1 lets an answer out
- * only while the lease cannot have expired: its age counts from when the last successful renewal
- * was sent. During a slow election the gate only pauses, because a renewal that succeeds proves
- * that nobody has taken over.
+ * on n1 still has the old value in memory, and would answer reads with it. So the lease is a
+ * *gate*: n1 lets an answer out only while the lease cannot have expired. Its age counts from when
+ * the last successful renewal was sent. During a slow election the answers only wait, because a
+ * renewal that succeeds proves that nobody has taken over.
  */
 import type { Client } from '../../../client/client.ts'
 import type { Clock } from '../../../client/coordination/clock.ts'
@@ -18,7 +18,7 @@ export interface LeaseParts {
   readonly clock: Clock
 }
 
-/** The rest of the TTL is a margin for clock drift. */
+/** Answers may leave during this share of the TTL. The rest is a margin for clock drift. */
 const SAFE_SHARE = 0.9
 const RENEW_SHARE = 0.15
 /** After this many TTLs without a renewal the lease is given up, so that callers get an error. */
@@ -53,7 +53,7 @@ export class HostLease implements Gate {
     return this.openMs > 0
   }
 
-  /** For how long the gate stays open without a further renewal. */
+  /** For how long answers may still leave without a further renewal. */
   get openMs(): number {
     return this.ended.aborted ? 0 : this.#parts.ttlMs * SAFE_SHARE - this.#ageMs()
   }
@@ -65,7 +65,7 @@ export class HostLease implements Gate {
     }
   }
 
-  /** Closes the gate for good, and then lets the other hosts take over. It never rejects. */
+  /** Stops all answers for good, and then lets the other hosts take over. It never rejects. */
   async release(): Promise<void> {
     if (this.ended.aborted) return
     const { client, ttlMs } = this.#parts

@@ -24,10 +24,14 @@ const OTHERS_START_MS_MAX = 8000
 const DRAIN_MS_MAX = 2000
 /** A stopping instance releases an object when its calls have ended. They get this long. */
 const CALLS_MS_MAX = 3000
-/** It releases them one by one, which for thousands takes too long. It is then killed. */
+/**
+ * An instance releases its objects one by one, which takes too long for thousands. It is killed
+ * after this time.
+ */
 const RELEASE_MS_MAX = 2000
 /**
- * A process that has released this many objects in that time, and is not done, is killed at once.
+ * A process that has released this many objects within CALLS_MS_MAX, and is not done, is killed at
+ * once.
  */
 const MANY_OBJECTS = 200
 /** The other hosts need this long to hold their queries back, and to end those under way. */
@@ -38,7 +42,10 @@ const HANDSHAKE_BYTES_MAX = 4096
 const RETRY_MS = 200
 
 export interface HandOver {
-  /** Unless a new version replaces it, the instance may be the last that can run the objects. */
+  /**
+   * Whether the instance has no open request. `isReplaced` says that a new version replaces it.
+   * Otherwise it may be the last instance that can run the objects.
+   */
   readonly isDrained: (isReplaced: boolean) => boolean
   readonly release: () => Promise<void>
   /** Resets the objects that are still busy. */
@@ -46,11 +53,16 @@ export interface HandOver {
 }
 
 export class Membership {
-  /** All that the process sends to callers and peers must pass it. */
+  /**
+   * Holds back all that the process sends to callers and peers while it might be stale (lease.ts).
+   */
   readonly gate: Gate
   /** The key of the function's workerd cluster, from `join` on. */
   key = ''
-  /** Returns where a connection leads that comes from a host, or null for one from workerd. */
+  /**
+   * Opens the onward connection for one that another host has made to this instance's address.
+   * Returns null for a connection from workerd.
+   */
   dialGuest = async (_head: string, _near: Socket): Promise<Socket | null> => null
   readonly #peers: Peers
   readonly #records: NodeRecords
@@ -97,9 +109,9 @@ export class Membership {
   }
 
   /**
-   * The keys of the records of the instances that this one replaces, while they run. It must not
-   * list them: it would remember them as live for 3 s, and fail calls to the objects that they
-   * left.
+   * The keys of the records of the old instances that this one replaces, while they run. They are
+   * hidden from its listings: it would remember them as live for 3 s, and fail calls to the objects
+   * that they have released.
    */
   get unlisted(): string[] {
     return this.#predecessors
@@ -108,8 +120,9 @@ export class Membership {
   }
 
   /**
-   * Until when the instance may trust a live record that it reads. Once it stops, it claims nothing
-   * and lists its peers no more. So version 1 finds version 3 only if the record of 2 expires.
+   * The expiry that the instance is shown in the live records of its peers. Normally they never
+   * expire. But once it is stopping, it no longer lists its peers. So version 1 would not find
+   * version 3 unless the record of version 2 expired.
    */
   get expiryMs(): number {
     return this.#isStopping ? Date.now() + TRUST_MS : Number.MAX_SAFE_INTEGER
@@ -143,8 +156,8 @@ export class Membership {
       if (this.#tunnel === null) continue
       this.#instance = { ...this.#instance, address }
       if (await this.#announce(STAGES.starting)) {
-        // Once this host sees its own key, it has tunnels to all earlier instances. Those that
-        // rest must wake or stop first (rest.ts).
+        // Once this host sees its own key, it has tunnels to all earlier instances. Any that are
+        // about to sleep must wake or stop first (rest.ts).
         await peers.until(
           () =>
             this.#all.some((one) => one.address === address) && !this.#all.some((one) => one.rest),
@@ -187,7 +200,9 @@ export class Membership {
     return rest
   }
 
-  /** Tells whenever an instance of this version on another host begins or ends its hand-over. */
+  /**
+   * Calls `tell` whenever an instance of this version on another host begins or ends its hand-over.
+   */
   followMoves(tell: (isMoving: boolean) => void): void {
     let wasMoving = false
     this.#follow(() => {
@@ -198,8 +213,8 @@ export class Membership {
   }
 
   /**
-   * Tells whenever such a hand-over moves objects. `callable` resolves when calls reach them again,
-   * which is when the process no longer takes their old instance for alive.
+   * Calls `tell` whenever such a hand-over moves objects. `callable` resolves when calls reach them
+   * again, which is when this process no longer takes their old instance for alive.
    */
   followObjects(tell: (callable: Promise<void>) => void): void {
     const seen = new Set<string>()
@@ -218,7 +233,9 @@ export class Membership {
     })
   }
 
-  /** Counts a write of an object's owner, by which the process claims or releases the object. */
+  /**
+   * Counts a write of an object's owner record, by which the process claims or releases the object.
+   */
   countClaim(): void {
     this.#claims++
   }
@@ -233,9 +250,9 @@ export class Membership {
   }
 
   /**
-   * Has the objects released once no host has an open request to this version, and announces when
-   * they are. Resolves with whether that has happened in time. The process can then still call
-   * them.
+   * Waits until no host has an open request to this version, makes the process release its objects,
+   * and announces that. Resolves with whether it happened in time. The process can still call the
+   * objects afterwards, at their new instances.
    */
   async handOver({ isDrained, release, cutCalls }: HandOver): Promise<boolean> {
     const peers = this.#peers

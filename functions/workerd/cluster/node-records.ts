@@ -16,7 +16,10 @@ export interface NodeRecord {
 }
 
 export const RECORDS_PREFIX = 'v1/nodes/'
-/** From this feature level on, every host ignores the time in a record. Those of 0.3.0 do not. */
+/**
+ * From this feature level on, every host ignores the expiry time in a record. Those of 0.3.0 do
+ * not.
+ */
 const TIMELESS_LEVEL = 4
 
 /**
@@ -98,8 +101,8 @@ export class NodeRecords {
     const addresses = await registered()
     for (const { key, text, address } of records) {
       if (addresses.includes(address)) continue
-      // An instance that still runs would take a record with its own number for a write whose
-      // answer was lost, and renew it.
+      // The instance's number is cleared. An instance that still runs would take a record with its
+      // own number for a write of its own whose answer was lost, and renew it.
       const marked = withExpiry(text, 0).replace(/"instance"\s*:\s*\d+/, '"instance":0')
       await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(marked))
     }

@@ -18,8 +18,8 @@ import { openTunnel, type Tunnel } from './tunnel.ts'
 const LEASE_ELECTIONS = 3
 const LEASE_MS_MIN = 3000
 /**
- * Without any change, records and taken ports are checked at this interval: an instance that lost
- * its lease while starting may write its record late.
+ * Records and blocked addresses are checked at this interval even without a change, because an
+ * instance that lost its lease while starting may write its record late.
  */
 const RECHECK_MS = 5000
 const RETRY_MS = 100
@@ -94,7 +94,8 @@ export class Peers {
   }
 
   /**
-   * `unstarted` is the address of an instance without a process, so its record is an older one's.
+   * Marks the records of instances that are not registered as expired. `unstarted` is the address
+   * of an instance that has no process yet, so a record with that address is an older instance's.
    */
   async expireDead(name: string, unstarted?: string): Promise<void> {
     await this.#functions.get(name)?.records.expireAllBut(async () => {
@@ -139,8 +140,8 @@ export class Peers {
   }
 
   /**
-   * An address in use is served by another host of this machine, if there is one. Otherwise its
-   * instance must move.
+   * Reports the instances whose address is in use on this machine, so that they move to another. If
+   * a second host runs on this machine, that one serves the address, and nothing is reported.
    */
   async #reportBlocked(instances: readonly Instance[]): Promise<void> {
     const others = instances.filter(({ member }) => member !== this.member)

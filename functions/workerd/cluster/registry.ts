@@ -24,7 +24,7 @@ export interface Instance {
   readonly isEmpty?: true
   /** It is absent while the instance takes work (rest.ts). */
   readonly rest?: 'quiet' | 'asleep' | undefined
-  /** It is equal for hosts that share their loopback addresses. */
+  /** Identifies the machine. It is equal for hosts that share their loopback addresses. */
   readonly machine: string
 }
 

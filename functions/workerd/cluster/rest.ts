@@ -30,13 +30,16 @@ export class Rest {
     this.#parts = parts
   }
 
-  /** Becomes or stays quiet if that is right. `isIdle` tells whether the host has given no work. */
+  /**
+   * Makes or keeps the instance quiet if it has no work, and otherwise wakes it. `isIdle` tells
+   * whether the host has given it no work.
+   */
   async examine(isIdle: () => boolean): Promise<void> {
     if (await this.#parts.isBusy().catch(() => true)) return this.rouse()
     return this.#inTurn(async () => {
       if (this.isQuiet || !isIdle()) return
       this.isQuiet = true
-      // After an unknown outcome it must count as quiet. `rouse` finds out.
+      // If the write may have been applied, the instance must count as quiet. `rouse` finds out.
       await this.#parts.announce('quiet').catch(({ maybeApplied }) => {
         this.isQuiet = maybeApplied !== false
       })

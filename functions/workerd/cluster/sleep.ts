@@ -11,10 +11,14 @@ import { SERVER_CLASS } from '../server-program.ts'
 import { type Registry, STAGES } from './registry.ts'
 
 /**
- * After a sleep each database and alarm is written again, so with more the function stays awake.
+ * A function with more data than this stays awake, because after a sleep each database and alarm is
+ * written again.
  */
 const DATABASE_BYTES_MAX = 8 * 2 ** 20
-/** Only a database that is used is written again, so many small ones do not slow a request. */
+/**
+ * Databases up to this size do not count. Only one that is used is written again, so many small
+ * ones do not slow a request.
+ */
 const SMALL_BYTES_MAX = 512 * 1024
 const WORKFLOWS_FOLDER = 'miniflare-workflows-'
 const ALARMS_MAX = 100
@@ -43,7 +47,11 @@ async function dueMsOf(client: Client, name: string): Promise<number> {
   return files.length > ALARMS_MAX ? 0 : Math.min(...times) - LEAD_MS
 }
 
-/** workerd deletes an object's WAL when it evicts the object, which a timer or socket prevents. */
+/**
+ * Whether an object is still in memory, the databases are too large, or an alarm is due within
+ * `withinMs`. An object in memory, as with a timer or a socket, has a WAL file, which workerd
+ * deletes when it evicts the object.
+ */
 export async function mustStayAwake(
   client: Client,
   name: string,

@@ -19,9 +19,15 @@ const CHECK_MS = 5000
 const PAUSE_FACTOR = 4
 /** An empty object takes up to this much of the state. */
 const OBJECT_BYTES = 1200
-/** In a state that is half full, a function's empty objects may take this share of the limit. */
+/**
+ * Once the state is half full, the empty objects that a function's running instances own may take
+ * this share of its limit. Beyond it, the instances are replaced.
+ */
 const OWNED_SHARE_MAX = 0.1
-/** Several hosts make objects, so each counts them when it has made this share of the most. */
+/**
+ * Several hosts create objects. So each counts the empty ones again after it has itself claimed
+ * this share of the allowed number.
+ */
 const RECOUNT_SHARE = 0.25
 
 export interface SweeperParts {
@@ -33,7 +39,7 @@ export interface SweeperParts {
 
 export class Sweeper {
   readonly #parts: SweeperParts
-  /** The set of instances for which the last sweep has ended. */
+  /** The set of instances with which the last sweep was completed. */
   #swept = ''
   /** The instance's count of claims at the last look at the state's size, and at the last sweep. */
   readonly #claims = { seen: 0, swept: 0 }
@@ -68,7 +74,10 @@ export class Sweeper {
     return `${all.map(({ address }) => address).sort()}`
   }
 
-  /** Only the end of an instance gives more to delete, so one host sweeps once for each set. */
+  /**
+   * New objects become deletable only when an instance ends, so one host sweeps once for each set
+   * of instances.
+   */
   async #sweepIfDue(instances: string): Promise<void> {
     const { instance, claims } = this.#parts.membership
     const ownedMax = claims > this.#claims.seen ? await this.#ownedMax() : Number.POSITIVE_INFINITY
@@ -109,7 +118,10 @@ export class Sweeper {
     return null
   }
 
-  /** A new version with the same code makes all hosts hand over without a failed request. */
+  /**
+   * Deploys the same code as a new version, which makes all hosts hand over without a failed
+   * request.
+   */
   async #replaceInstances(owned: number): Promise<void> {
     const { admin, membership, log } = this.#parts
     const { name, version } = membership.instance

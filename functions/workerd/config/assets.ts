@@ -48,9 +48,11 @@ export async function writeAssets(
     load(blob).then(
       (bytes) => write(name, blob, bytes),
       (error: Error) => {
-        // If the node does not answer for a key, it would fail each further one as slowly.
+        // If the node does not answer a read of keys, each further read would fail just as slowly,
+        // so give up.
         if (late === null || (error instanceof RaftError && !mayBeFile(blob))) throw error
-        // workerd runs by then, and must not see half of a file.
+        // workerd is running by then and must not see half a file, so it is written under another
+        // name first.
         late.add(name, error.message, async () =>
           write(name, blob, await load(blob), `${folder}.late`),
         )

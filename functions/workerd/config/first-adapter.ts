@@ -1,6 +1,7 @@
 /**
- * A server's bundle holds its adapter, and that of 0.5.0 cannot start the program without calling
- * its handler. The text of a release never changes, so the missing line is added when it is loaded.
+ * A server's bundle contains its adapter. That of 0.5.0 cannot start the program without calling
+ * its handler, so the missing line is patched in when it is loaded. That is safe, because the text
+ * of a released adapter never changes.
  */
 import type { WorkerdModule, WorkerdSource } from '../../store/source.ts'
 import { SERVER_CLASS, START_URL } from '../server-program.ts'

@@ -7,7 +7,10 @@ import { SERVER_CLASS } from '../server-program.ts'
 
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
-/** An earlier host would show the key of an alarm's retries in the object's lists. */
+/**
+ * From this feature level an alarm's retries may be stored in a key of the object. An earlier host
+ * would show that key in the object's lists.
+ */
 const RETRY_KEY_LEVEL = 6
 
 /**

@@ -33,8 +33,9 @@ export function outboundNetwork(own = ownAddresses()): Struct {
 }
 
 /**
- * `networkInterfaces` omits an interface that is down or has no carrier, such as an idle `docker0`.
- * Linux answers on its addresses all the same, and lists them in /proc.
+ * Returns this machine's addresses. `networkInterfaces` omits an interface that is down or has no
+ * link, such as an idle `docker0`. Linux answers on its addresses all the same, and lists them in
+ * /proc.
  */
 export function ownAddresses(read = textOf): string[] {
   const running = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? [])

@@ -7,7 +7,10 @@ import { basename, dirname, join } from 'node:path'
 import { roomBytesAt } from './work-folder.ts'
 
 const CACHE_BYTES_MAX = 1024 ** 3
-/** The cache shares its disk with the node's log, so it takes at most this share of the room. */
+/**
+ * The cache shares its disk with the node's log, so it takes at most this share of the space that
+ * would be free without it.
+ */
 const ROOM_SHARE = 0.25
 const TOMBSTONE = 'expired'
 
@@ -23,7 +26,8 @@ export async function sweepCache(root: string, bytesMax = CACHE_BYTES_MAX): Prom
   for (const cache of await readdir(root, { withFileTypes: true })) {
     const folder = join(root, cache.name)
     for (const file of cache.isDirectory() ? await readdir(folder, { withFileTypes: true }) : []) {
-      // Outside a cluster, a name with a dot is an entry that is still being written.
+      // A stateless instance gives an entry a name that begins with a dot while it writes it. In
+      // the cache of a stateful instance, the entries themselves have such names.
       if (!file.isFile() || file.name.startsWith('.') !== isClustered(folder)) continue
       // workerd may remove an entry at any time.
       const entry = await entryAt(join(folder, file.name)).catch(() => null)

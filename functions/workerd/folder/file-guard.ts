@@ -125,7 +125,10 @@ export class FileGuard {
     return entries.filter((one) => one.isDirectory()).map(({ name }) => join(folder, name))
   }
 
-  /** A takeover has restored the files of the facets too by the time that it opens the object. */
+  /**
+   * Records the files of an object that workerd has opened. By then a takeover has restored the
+   * files of the object's facets too.
+   */
   #opened(id: string, path: string): void {
     this.#note(id, path)
     for (const [one, facet] of this.#facets.get(id) ?? []) facet.known ??= databaseAt(one)
@@ -158,7 +161,10 @@ export class FileGuard {
     else if (isWal || (!isSame && this.#databases.has(id))) facet.known = present
   }
 
-  /** The announcement comes through another channel than the event, and may follow it. */
+  /**
+   * Reports a facet's changed file as lost, unless the instance announces the change. That
+   * announcement comes through the process's output, and may arrive after the file event.
+   */
   async #confirmFacet(facet: Facet): Promise<void> {
     for (; facet.known !== null && this.#facets.size > 0; await pause(POLL_MS)) {
       const { path, identity } = facet.known

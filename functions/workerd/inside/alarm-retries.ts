@@ -43,7 +43,10 @@ type Handler = (info: AlarmInfo) => unknown
 const RETRIES_MAX = 6
 const FIRST_DELAY_MS = 2000
 const JITTER = 0.25
-/** It exists only from a failure until the alarm ends. A key would show in the object's `list`. */
+/**
+ * The table that stores the next attempt. It exists only from a failure until the alarm ends. A
+ * key-value entry would show in the object's `list`.
+ */
 const TABLE = '__raft_p2p_alarm_retry'
 /** A class without SQL has no tables, so it gets this key, which `hideKey` keeps out of lists. */
 const KEY = TABLE
@@ -55,11 +58,15 @@ type RetryStore = 'table' | 'key' | 'memory'
 const unstored = new Map<string, Attempt>()
 
 /**
- * The `atMs` of the attempts that have begun and not ended. This outlasts a reset of the object.
+ * The `atMs` of each attempt that has begun and not ended, by the id of its object. As a module
+ * variable, it outlasts a reset of the object.
  */
 const begun = new Map<string, number>()
 
-/** The handler may be a field, or come from a library's proxy, so each instance is changed. */
+/**
+ * Wraps the `alarm` handler of each instance of the class. Wrapping the prototype would miss a
+ * handler that is a field, or that comes from a library's proxy.
+ */
 export function withAlarmRetries(given: ObjectClass, store: RetryStore): ObjectClass {
   if (typeof given !== 'function') return given
   return new Proxy(given, {
@@ -111,7 +118,8 @@ class Retries {
       this.#place === 'table'
         ? this.#loadRow()
         : (unstored.get(this.#id) ?? (await this.#storage.get(KEY)))
-    // After a takeover, workerd gives an overdue alarm the time of an earlier one.
+    // After a takeover, workerd gives an overdue alarm the time of an earlier one. So the stored
+    // attempt also belongs to this alarm if its time is later, but has passed.
     const isStored =
       stored !== undefined && atMs <= stored.atMs && stored.atMs <= Math.max(atMs, Date.now())
     const attempt = isStored ? stored : { atMs, retryCount: 0, scheduledTime: atMs }

@@ -20,7 +20,8 @@ const standIns = new WeakMap<object, Methods>()
 export function rerouteSockets(
   serviceOf: (url: string) => { readonly fetch: typeof fetch } | undefined,
 ): void {
-  // A subclass reaches these through `super`, so own properties would not do.
+  // A subclass calls these methods through `super`, so they are replaced on the prototype and not
+  // on the stand-in.
   for (const name of ['send', 'close'] as const) {
     WebSocket.prototype[name] = new Proxy(WebSocket.prototype[name], {
       apply: (native, self, args) =>
@@ -85,7 +86,8 @@ function standIn(
   }
   show({
     ...{ url: new URL(url).href.replace('http', 'ws'), readyState: CONNECTING, bufferedAmount: 0 },
-    // The default depends on the compatibility date.
+    // The default of `binaryType` depends on the compatibility date, so it is read from a real
+    // socket.
     ...{ protocol: '', extensions: '', binaryType: new WebSocketPair()[0].binaryType },
     // workerd's `dispatchEvent` calls these by their names.
     ...{ onopen: null, onmessage: null, onerror: null, onclose: null },

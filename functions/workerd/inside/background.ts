@@ -39,9 +39,11 @@ let countsContexts = false
 function countTasksOf(owner: typeof workers): void {
   const { waitUntil } = owner
   owner.waitUntil = function (work) {
-    // A query builder runs its query at each call of `then`, so there must be only one.
+    // The work may be a query builder, which runs its query at each call of `then`. Converting it
+    // to a promise calls `then` only once.
     const promise = Promise.resolve(work)
-    // This comes first, because workerd's own reaction logs the error.
+    // This handler adds the causes to the error's stack. It must be attached before workerd's own
+    // handler, which logs the error.
     promise.catch(fullStackOf)
     waitUntil.call(this, promise)
     lastStartMs = Date.now()
@@ -65,7 +67,8 @@ export const report = {
     if (untilMs) extendLease(Number(untilMs))
     if (path === '/leased') return untilLeased().then(() => new Response())
     const isListening = path === '/start' && (await startServer(ctx))
-    // Only an instance leads to this prototype. The first ping comes before any request.
+    // `ctx.waitUntil` must be wrapped too, and its prototype can be reached only from an instance.
+    // The first ping comes before any request, so no task is missed.
     if (!countsContexts) countTasksOf(Object.getPrototypeOf(ctx))
     countsContexts = true
     const nowMs = Date.now()

@@ -83,7 +83,7 @@ export async function putInParts(
   for (const item of items) {
     requireBytes(item.key)
     requireBytes(item.value)
-    // Counting twice leaves room for the options.
+    // Each item is counted twice, to leave a margin for the options of the call.
     if (size.add(item).add(item).fits) parts.at(-1)?.push(item)
     else {
       size = new Size().add(item).add(item)

@@ -6,7 +6,10 @@ import { CAUSE_LABEL, causesText } from '../../error-causes.ts'
 
 type Class = new (...args: unknown[]) => object
 
-/** Returns the stack with its causes, which the error keeps, or a thrown value that has none. */
+/**
+ * Appends the error's causes to its `stack`, and returns that. A thrown value without a stack is
+ * returned as it is.
+ */
 export function fullStackOf(error: unknown): unknown {
   const stack = (error as Error | null)?.stack
   if (typeof stack !== 'string' || stack.includes(`\n${CAUSE_LABEL}`)) return stack ?? error
@@ -32,7 +35,10 @@ export function keepingCauses(run: () => unknown): unknown {
   }
 }
 
-/** Only workerd gets the result, so the function's own calls of its methods are unchanged. */
+/**
+ * Wraps the handlers so that their errors include the causes. Only workerd gets the wrapper, so the
+ * function's own calls of its methods are unchanged.
+ */
 export function handlersWithCauses<T>(handlers: T): T {
   if (typeof handlers !== 'object' || handlers === null) return handlers
   return new Proxy(handlers, {

@@ -24,7 +24,10 @@ async function reportOf({ REPORT }: Env, path = '/'): Promise<string> {
   return (await REPORT?.fetch(`http://report${path}`))?.text() ?? '{}'
 }
 
-/** A stopping process takes no new connection, and exits once its open ones have ended. */
+/**
+ * Streams a report at each interval. A stopping process accepts no new connection, so it cannot be
+ * pinged, but it serves the open ones until they end.
+ */
 function reports(env: Env): ReadableStream {
   return new ReadableStream({
     async pull(stream) {

@@ -50,7 +50,8 @@ function counting({ DATABASE }: Env, database: string): Env {
     dump: (...options) => DATABASE.get(id).dump(...options),
     async run(...args) {
       const results = await DATABASE.get(id).run(...args)
-      // An instance of 0.4.0 does not name itself, and so gets no requests.
+      // An instance of 0.4.0 does not report its address, so no requests are moved to it
+      // (../placement/).
       if (results.owner !== undefined) console.log(queryLine({ database, owner: results.owner }))
       return results
     },

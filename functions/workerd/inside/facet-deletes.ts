@@ -11,7 +11,10 @@ type Methods = Record<string, ((...args: unknown[]) => unknown) | undefined>
 const print = console.log.bind(console)
 const changed = new WeakSet<object>()
 
-/** Only an instance leads to the prototypes, which an object shares with its facets. */
+/**
+ * Wraps the deleting methods when an object is constructed, because their prototypes can be reached
+ * only from an instance. An object shares those prototypes with its facets.
+ */
 export function withAnnouncedDeletes(given: ObjectClass): ObjectClass {
   if (typeof given !== 'function') return given
   return new Proxy(given, {

@@ -63,7 +63,8 @@ export async function transact<T>(
       // A reset opens the database anew, with foreign keys.
       await setEnforced(state, true).catch((error) => state.abort(error.message))
     }
-    // The script relies on a cascade. It can still run if nothing needs the foreign keys off.
+    // The script has failed without foreign keys, or relies on a cascade, so it is tried with them.
+    // That succeeds if none of its statements needs them off.
     try {
       return attempt(withKeys)
     } catch (error) {
@@ -99,7 +100,10 @@ async function setEnforced({ storage }: State, isOn: boolean): Promise<void> {
     throw new Error(`${pragma} has had no effect, because a transaction is still open`)
 }
 
-/** Follows one attempt at a script, and refuses a statement whose effect its author cannot mean. */
+/**
+ * Follows one attempt to run a script. It refuses a statement whose ON DELETE actions would differ
+ * from what the script's pragmas ask for.
+ */
 class Script {
   readonly isEnforced: boolean
   needsOtherMode = false
@@ -130,8 +134,8 @@ class Script {
     const { verb, table, sources } = tableUseOf(statement)
     for (const source of sources) if (source !== table) this.#copied.add(source)
     const isRebuild = verb === 'drop' && this.#copied.delete(table)
-    // Drizzle turns foreign keys on again after the first of several rebuilds in a file, so the
-    // pragmas do not count for a rebuild.
+    // Drizzle turns foreign keys on again after the first of several table rebuilds in a file. So a
+    // rebuild always counts as wanting them off, whatever the pragmas say.
     const isOtherMode = this.isEnforced !== (this.#isWanted && !isRebuild)
     if (isOtherMode && this.#isGuarded(verb, table, at))
       this.#refuseActions(table, at, isRebuild && this.#isWanted)
@@ -139,8 +143,8 @@ class Script {
   }
 
   /**
-   * A rebuild may empty its table before it drops it, or copy the rows away and back. It must keep
-   * the children then too.
+   * Whether the statement's ON DELETE actions must be checked. A rebuild may empty its table before
+   * it drops it, or copy the rows away and back. The rows of child tables must survive that too.
    */
   #isGuarded(verb: TableUse['verb'], table: string, at: number): boolean {
     if (verb !== 'delete' && verb !== 'replace') return verb === 'drop'

@@ -11,7 +11,10 @@ import {
 } from '../bindings/call-messages.ts'
 import { requireSmall } from './call-size.ts'
 
-/** The function keeps its error. The host gets only the start of the message. */
+/**
+ * When the work throws, the function gets its own error back, and the host needs only the start of
+ * the message.
+ */
 const THROWN_CHARS_MAX = 4096
 
 export interface Host {
@@ -87,7 +90,8 @@ async function* exchange(
   const abort = (): void => tell(host, { type: 'abort', id: request.id })
   const response = await send(host, request)
   if (!response.ok) throw new Error(await response.text())
-  // The host knows the call only now, so an earlier abort would not have found it.
+  // The host has only now registered the call, so it would have ignored an abort that was sent
+  // earlier.
   if (signal?.aborted) abort()
   signal?.addEventListener('abort', abort)
   try {

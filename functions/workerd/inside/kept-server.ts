@@ -28,7 +28,10 @@ type ServerClass = new (
   env: unknown,
 ) => { fetch(request: Request): Promise<Response> }
 
-/** It must be shorter than the margin of the lease (../cluster/lease.ts). */
+/**
+ * The interval at which the lease is checked. It must be shorter than the lease's safety margin
+ * (../cluster/lease.ts).
+ */
 const FENCE_MS = 250
 /** The program may replace the globals. */
 const { Response, setInterval, setTimeout } = globalThis

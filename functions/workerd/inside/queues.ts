@@ -11,7 +11,8 @@ const FREE_INTERRUPTIONS = 5
 
 export class QueueShard extends Bundled {
   constructor(ctx: State, env: unknown) {
-    // The bundled constructor fails each delivery that it finds.
+    // The bundled constructor counts each unfinished delivery as a failure, so these are released
+    // first.
     releaseInterrupted(ctx.storage.sql)
     super(ctx, env)
   }

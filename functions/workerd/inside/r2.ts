@@ -1,6 +1,7 @@
 /**
- * Runs inside workerd as its R2 service. An R2 key shares the length of an S3 key with its prefix,
- * and the bundled service calls the store's refusal of a longer one an internal error.
+ * Runs inside workerd as its R2 service. An R2 key is stored behind a prefix, and both together
+ * must fit into an S3 key. The bundled service would report a key that is too long as an internal
+ * error, so this wrapper gives a clear one.
  */
 import bundled, { type Context, type Env } from 'workerd-r2'
 

@@ -7,11 +7,15 @@
 import { UNCAUGHT_LINE } from '../uncaught-line.ts'
 import { fullStackOf } from './causes.ts'
 
-/** The adapter of a server sets this global, because it also runs on hosts that lack this file. */
+/**
+ * A server's adapter logs uncaught errors itself, because it also runs on older hosts that lack
+ * this file. It sets this global to say so.
+ */
 export const LOGS_ITSELF = Symbol.for('raft-p2p.logsUncaught')
 /**
- * With an older compatibility date, workerd also announces a promise that gets its handler a few
- * microtasks later. A timer cannot wait for that, because it ends with its request.
+ * With an older compatibility date, workerd also announces a rejection that gets its handler a few
+ * microtasks later. So the log waits for this many microtasks. It cannot use a timer, which would
+ * be cancelled when its request ends.
  */
 const GRACE_MICROTASKS = 100
 
@@ -52,7 +56,10 @@ function countThrowsOf(name: 'setTimeout' | 'setInterval'): void {
   Reflect.set(globalThis, name, new Proxy(globalThis[name], starting))
 }
 
-/** This is how the error of a service worker's handler reaches workerd. */
+/**
+ * Adds the causes to the errors of a service worker's handler, which reach workerd through
+ * `respondWith`.
+ */
 function keepCausesOfResponses(): void {
   const { prototype } = Reflect.get(globalThis, 'FetchEvent')
   const { respondWith } = prototype

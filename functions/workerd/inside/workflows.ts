@@ -39,10 +39,13 @@ const IDLE_CHECKS = 4
 const LEAVE_CHECKS = 12
 const CLOSED = 'raft-p2p has closed this Workflow'
 
-/** A Workflow that fails or is deleted cannot say so. It counts as closed after this time. */
+/**
+ * A Workflow whose object fails or is deleted cannot remove itself from `checkedMs`. It counts as
+ * closed after this time without a check.
+ */
 const SILENT_MS_MAX = 5000
 
-/** With more open Workflows, one that waits for long leaves memory sooner. */
+/** With more open Workflows than this, one that has a long wait leaves memory sooner. */
 const CROWD = 100
 
 /** When each open Workflow was last checked. */
@@ -130,7 +133,7 @@ export class Engine extends DurableObject {
       isCrowded: () => checkedMs.size > CROWD,
       warn: (text) => console.warn(`the Workflow ${id} ${text}`),
     })
-    // Its timer would keep the object from moving.
+    // The timer of `#closeWhenIdle` would keep the object from moving to another instance.
     if (!isLeaving) void this.#closeWhenIdle()
   }
 
@@ -229,7 +232,8 @@ export class Engine extends DurableObject {
     const key = Symbol()
     const close = (reason: string): void => {
       checkedMs.delete(key)
-      // This also forgets the silent ones, so that the map cannot grow.
+      // Counting also removes the stale entries of `checkedMs`, so that the map cannot grow without
+      // limit.
       countOpen()
       ctx.abort(reason)
     }

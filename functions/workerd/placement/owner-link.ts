@@ -16,7 +16,7 @@ export interface OwnerLinkParts {
   readonly member: number
   readonly dial: () => Promise<Socket>
   readonly greeting: Greeting
-  /** The gate of this host. The owner's answers have passed its own. */
+  /** This host's own output gate. The answers have already passed the gate of the owner's host. */
   readonly gate: Gate
 }
 
@@ -26,12 +26,18 @@ export interface Reply {
   readonly isStreamed: boolean
 }
 
-/** All functions together leave half of the tunnels to a member to workerd. */
+/**
+ * All functions together use at most this many tunnels to one member, which leaves the other half
+ * to workerd.
+ */
 const SOCKETS_MAX = 64
 const socketsByMember = new Map<number, number>()
 const GREETING_MS_MAX = 1500
 const AVOID_MS = 5000
-/** A new connection costs two round trips, so the last one stays open beyond this time. */
+/**
+ * An idle connection is closed after this time, except for the last one, because a new one costs
+ * two round trips.
+ */
 const IDLE_MS_MAX = 60_000
 
 export class OwnerLink {

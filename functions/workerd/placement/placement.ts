@@ -30,11 +30,17 @@ export interface PlacementParts {
 }
 
 const NOT_SENT = ['connection', 'keep-alive', 'expect', 'content-length', SCHEME_HEADER]
-/** A home's uplink carries about this much in a round trip. A larger request stays where it is. */
+/**
+ * A residential uplink carries about this much during one round trip. Moving a larger request would
+ * not pay, so it runs where it arrives.
+ */
 const ROUND_TRIP_BYTES = 64 * 1024
 /** A longer request is a stream or a poll, which should not depend on a second machine. */
 const REQUEST_MS_MAX = 10_000
-/** A streamed answer may query after its head, so a report of few queries counts this little. */
+/**
+ * A streamed answer may make queries after its head, which carries the report. So its report of too
+ * few queries costs the URL at most this much credit (routes.ts).
+ */
 const STREAM_LOSS_MAX = 0.1
 const DISTANCES_MS = 5000
 
@@ -138,11 +144,14 @@ export class Placement {
       // This opens a connection for the next request.
       if (saved > 0) this.#linkFor(database)
     }
-    // A report that cannot be read teaches nothing.
+    // A report that cannot be parsed is ignored.
     closed.then(learn).catch(() => {})
   }
 
-  /** A request that took `tookMs` here cannot have waited for more round trips than fit into it. */
+  /**
+   * Computes how many round trips running at an owner saves. The counts may include queries of
+   * other requests, so they are capped at the round trips that fit into `tookMs`.
+   */
   #lessonOf({ queries }: Usage, tookMs: number): Lesson {
     const rttOf = (owner: string): number | undefined =>
       this.#distances.get(this.#instanceAt(owner)?.member ?? 0)
@@ -188,7 +197,8 @@ export class Placement {
 
   #takeGuest(incoming: IncomingMessage, outgoing: ServerResponse): void {
     const usage = this.#watch(new Promise((resolve) => outgoing.once('close', resolve)))
-    // An answer of the function must never pass for a refusal, or the request would run twice.
+    // The function's own REPORT_HEADER is removed. If its answer passed for DECLINED, the request
+    // would run twice.
     const editHeaders = (headers: readonly string[]): string[] =>
       without(headers, [REPORT_HEADER]).concat(REPORT_HEADER, JSON.stringify(usage()))
     if (!this.#parts.runGuest(incoming, outgoing, { editHeaders }))
@@ -206,14 +216,17 @@ export class Placement {
     try {
       const { distances = [] } = await this.#parts.link.ports()
       if (distances.length > 0) await this.#count()
-      // A queue on the line lengthens single measurements.
+      // Congestion on the link inflates single measurements, so the lowest one is kept.
       this.#distances = new Map(
         distances.map(([member, ms]) => [member, Math.min(ms, this.#distances.get(member) ?? ms)]),
       )
     } catch {}
   }
 
-  /** Each counted query costs a line of output, which a LAN is spared. */
+  /**
+   * Turns the counting of queries on. Each counted query costs a line of output, so this happens
+   * only once a member is distant.
+   */
   async #count(): Promise<void> {
     if (this.#isCounting) return
     await this.#parts.child.ask('/locate', JSON.stringify({ isCounting: true }))

@@ -29,7 +29,10 @@ export class QueryCounts {
     return this.#databases.get(database)?.owner
   }
 
-  /** Returns a function that tells the usage since this call. Each call needs one of `end`. */
+  /**
+   * Returns a function that tells the usage since this call. Call `end` once for each call of
+   * `begin`.
+   */
   begin(): () => Usage {
     const before = new Map(this.#databases)
     const ended = this.#ended

@@ -15,7 +15,9 @@ export interface Lesson {
 }
 
 const ROUTES_MAX = 4096
-/** A URL that stops using its database returns after this many requests. */
+/**
+ * With this cap, a URL that stops using its database runs locally again after this many requests.
+ */
 const CREDIT_MAX = 3
 
 export class Routes {

@@ -38,7 +38,10 @@ export async function pagesProjectAt(path: string, touch: Touch): Promise<Transl
   )
 }
 
-/** The output of a project gets its functions, as with `wrangler pages deploy dist`. */
+/**
+ * Recognises the output folder of a Pages project, which is deployed with the project's functions,
+ * as with `wrangler pages deploy dist`.
+ */
 export async function pagesOutputAt(path: string, touch: Touch): Promise<Translation | null> {
   const output = resolve(path)
   const root = projectAround(output, touch)
@@ -77,7 +80,7 @@ export function staticSiteAt(path: string, touch: Touch): Translation | null {
 
 /** Returns the project of which this absolute path is the output, or else the path itself. */
 export function projectAround(folder: string, touch: Touch): string {
-  // A stranger's code in a shared folder such as /tmp does not count.
+  // Another user's code in a shared folder such as /tmp is ignored.
   const owners = [process.getuid?.(), ownerOf(folder)]
   for (let above = dirname(folder); above !== dirname(above); above = dirname(above)) {
     const marks = ['functions', 'package.json'].filter((one) => existsSync(join(above, one)))
@@ -95,7 +98,10 @@ async function hasHandlers(root: string, touch: Touch): Promise<boolean> {
   return isFolder(folder) && (await handlersIn(folder, touch)).length > 0
 }
 
-/** Returns null for a project that has only functions, whose own folder is not for the public. */
+/**
+ * Returns the folder of static files. A project with only functions gets null, because its own
+ * folder must not be published.
+ */
 function outputIn(root: string, script: string, touch: Touch): string | null {
   const named = /^wrangler\S* pages \w+ +["']?([\w.][\w./-]*)/m.exec(script)?.[1]
   if (named !== undefined) return resolve(root, named)

@@ -120,7 +120,7 @@ function bySpecificity(a: Handler, b: Handler): number {
 }
 
 function routeOf({ file, segments, method, isMiddleware }: Handler): Route {
-  // Repeated slashes must not lead around a middleware.
+  // Repeated slashes in a URL must not bypass a middleware.
   const slash = isMiddleware ? '/+' : '/'
   const params: Route['params'][number][] = []
   const patterns = segments.map((segment) => {

@@ -15,11 +15,14 @@ export interface Imports {
   readonly modules: readonly string[]
   /** The folders that `assets:` imports name, by the URL path at which they are expected. */
   readonly folders: ReadonlyMap<string, string>
-  /** The build needs it for those imports. */
+  /** The esbuild plugin that resolves those `assets:` imports. */
   readonly plugin: Plugin
 }
 
-/** Middleware may guard the files of a plugin, so nobody must be able to guess their place. */
+/**
+ * A random key for the URL paths of a plugin's files. Middleware may protect those files, so nobody
+ * must be able to guess the paths.
+ */
 const PLACE_KEY = randomBytes(16)
 const USE_OF_A_BINDING =
   /\benv\.(\w+)\.(?:prepare|get|put|list)\(|\benv(?:\.|\[["'])(DB|KV|BUCKET)\b/g
@@ -48,7 +51,10 @@ export function unboundWarnings({ modules }: Imports, config: Config): string[] 
   return names.length === 0 ? [] : [warning]
 }
 
-/** Only the build for an engine knows whether a package such as `fs` is missing. */
+/**
+ * An esbuild plugin that ignores packages that cannot be resolved. Only the later build for an
+ * engine knows whether one such as `fs` is really missing.
+ */
 const lenient: Plugin = {
   name: 'lenient',
   setup(build) {

@@ -44,8 +44,9 @@ export function workerFirstOf(file: string, included: readonly string[]): string
 }
 
 /**
- * A rule of Pages needs up to two globs. If those are too many, the code gets more paths than the
- * rules give it, but never fewer.
+ * Converts the rules to globs within the limits of `run_worker_first`. A rule of Pages needs up to
+ * two globs. If those are too many, the code runs for more paths than the rules say, but never for
+ * fewer.
  */
 function fitted(include: readonly string[], exclude: readonly string[]): string[] {
   const prefixOf = (rule: string): string =>

@@ -31,7 +31,7 @@ interface Execution {
 
 const WITHOUT_BODY = [101, 204, 205, 304]
 
-/** The most specific route comes first. */
+/** Returns the Worker. `routes` must have the most specific route first. */
 export function pagesWorker(routes: readonly [Route, Handler | Handler[]][]): object {
   const compiled = routes.map(([route, exported]) => {
     return { ...route, handlers: [exported].flat(), regex: new RegExp(route.pattern, 'i') }

@@ -13,7 +13,7 @@ export interface Withheld {
   readonly code: readonly string[]
   /** The real paths of the modules that the functions of Pages import. A page may load them too. */
   readonly imported: readonly string[]
-  /** The same for a server that lies in the site's project, with its main module. */
+  /** The real paths of the modules of a server in the site's project, its main module included. */
   readonly ofServer: readonly string[]
   /** The real path of the file from which the command takes its topic. */
   readonly topicFile: string | null
@@ -22,7 +22,7 @@ export interface Withheld {
 const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
 const PROBABLY_SERVER: Secret = { what: 'probably server code', certainty: 'possible' }
 const SCRIPT = /\.m?js$/i
-/** These are no assets by convention, so nobody needs to be told. */
+/** These files are left out by convention, so they cause no warning. */
 const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
   /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?))$|^(package(-lock)?\.json|netlify)$/i
@@ -92,8 +92,9 @@ function looksLikeServer(path: string, root: string): boolean {
 }
 
 /**
- * A server also reads files that it does not import. So the scripts and JSON files in the
- * subfolders of its modules are withheld too, unless a page leads to them.
+ * Returns the files to withhold because they belong to the server or the functions. A server also
+ * reads files that it does not import. So the scripts and JSON files in the subfolders of its
+ * modules are withheld too, unless a page loads them.
  */
 function serverFilesAmong(
   names: readonly string[],
@@ -115,8 +116,8 @@ function serverFilesAmong(
   const ofPages = among(imported)
   const scripts = paths.filter((one) => SCRIPT.test(one) && !ofPages.includes(one))
   const pages = paths.filter((one) => /\.html?$/i.test(one))
-  // A script that no page loads may be a tool of the server, so it makes none of its modules
-  // public.
+  // Only what a page loads counts as public. A script that no page loads may be a tool of the
+  // server, and so may the modules that it names.
   const loaded = own.length === 0 ? new Set() : namedFrom(pages, paths, root)
   const named = ofPages.length === 0 ? new Set() : namedFrom([...pages, ...scripts], ofPages, root)
   const withheld = (all: readonly string[], kept: ReadonlySet<unknown>, reason: Secret) =>

@@ -111,8 +111,8 @@ export async function sitePlanOf(
 }
 
 /**
- * These files tell a site from a server or a Worker, whose folder is not for the public. Throws
- * CommandError.
+ * Throws CommandError for a broken package.json or a misnamed wrangler file. These files tell a
+ * site from a server or a Worker, whose folder must not be published.
  */
 function checkProject(output: string, touch: Touch): void {
   const manifest = join(output, 'package.json')
@@ -122,7 +122,10 @@ function checkProject(output: string, touch: Touch): void {
     refuseMisnamed(join(output, name))
 }
 
-/** Netlify's file lies in the project, and is meant for its output. Throws CommandError. */
+/**
+ * Checks netlify.toml, which lies in the project but protects files of its output. Throws
+ * CommandError.
+ */
 function checkGuardAround(output: string, paths: readonly string[], touch: Touch): string[] {
   const project = USUAL_OUTPUTS.includes(basename(output))
     ? dirname(output)
@@ -174,8 +177,8 @@ function realPathsOf(paths: readonly (string | null)[]): string[] {
 }
 
 /**
- * A Worker gets the requests for which its assets have no answer. An empty 404 page keeps those
- * from it that its routes do not include.
+ * A Worker gets every request that no asset matches. A Pages project must get only those of its
+ * routes, so an empty 404 page is added to answer the rest.
  */
 function withFallback(all: AssetFiles, routes: false | readonly string[]): AssetFiles {
   const { files } = all.manifest

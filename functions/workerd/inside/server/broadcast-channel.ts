@@ -7,7 +7,7 @@ export function provideBroadcastChannel(): void {
   const open = new Set<BroadcastChannel>()
   class BroadcastChannel extends EventTarget {
     readonly name: string
-    /** workerd's EventTarget calls it. */
+    /** workerd's EventTarget calls this handler by itself. */
     onmessage: ((event: Event) => void) | null = null
 
     constructor(name: string) {

@@ -15,7 +15,8 @@ interface Part {
 const PARTS = new WeakMap<object, Part>()
 
 /**
- * As in Bun, a missing file fails only when it is read, which `new Response` does by `toString`.
+ * As in Bun, a missing file fails only when it is read. `new Response(file)` reads it by calling
+ * `toString`.
  */
 export function fileOf(path: string | URL, type: string, lastModified: number): object {
   const exists = fs.existsSync(path) && fs.statSync(path).isFile()

@@ -6,7 +6,10 @@ export type RouteHandler = (request: Request, server: unknown) => unknown
 
 interface Route {
   readonly segments: readonly string[]
-  /** It has a digit for each segment, so that a name sorts before a parameter and a wildcard. */
+  /**
+   * The sort key. It has a digit for each segment, so that a literal name sorts before a parameter,
+   * and that before a wildcard.
+   */
   readonly rank: string
   /** The key `*` stands for any method. A null handler leaves the request to `fetch`. */
   readonly methods: ReadonlyMap<string, RouteHandler | null>

@@ -122,7 +122,7 @@ export class BunSocket {
     return 0
   }
 
-  /** workerd cannot send a ping, so an open socket counts as an answer. */
+  /** workerd cannot send a ping, so the pong is simulated as long as the socket is open. */
   ping(payload = ''): void {
     setTimeout(() => this.#isClosed || this.#handlers.pong?.(this, Buffer.from(payload)))
   }

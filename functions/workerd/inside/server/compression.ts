@@ -12,7 +12,7 @@ const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY, BROTLI_PARAM
 /** The program's thread does the work, and each open stream keeps its window in memory. */
 const BROTLI = { [BROTLI_PARAM_QUALITY]: 4, [BROTLI_PARAM_LGWIN]: 18 }
 const BATCH_BYTES = 64 * 1024
-/** Further answers go out uncompressed. */
+/** While this many compressed streams are open, further answers go out uncompressed. */
 const OPEN_STREAMS_MAX = 64
 /** These headers describe the bytes as the program sent them. */
 const OF_THE_BYTES = [

@@ -60,7 +60,8 @@ function serve(listeners: Listeners, args: readonly unknown[]): object {
     const completed = new Promise<void>((resolve) => {
       complete = resolve
     })
-    // To follow a body costs a copy and its known length, so that is done only on demand.
+    // To notice the end of a body, it must be piped through a stream, which costs a copy and loses
+    // its Content-Length. So that is done only if the handler reads `completed`.
     let isFollowed = false
     const info = {
       remoteAddr,

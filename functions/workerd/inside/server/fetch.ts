@@ -28,7 +28,8 @@ export function completeFetch(runtime: Runtime, listeners: Listeners): void {
     const handler = own && listeners.on(Number(own[1] ?? 80))
     if (!handler) return outside(input, init)
     const request = new Request(input, init)
-    // The operator may have allowed a real service with the same port, which then comes first.
+    // The operator may have allowed a real service on the same port, so that is tried first. The
+    // program's own server gets the request only if the address is not allowed.
     return outside(request.clone()).catch(async (error) => {
       if (!/not allowed/.test(error.message)) throw error
       const response = await unlessAborted(request.signal, askItself(handler, request, hops))
@@ -74,7 +75,10 @@ function unlessAborted(signal: AbortSignal, answer: Promise<Response>): Promise<
   })
 }
 
-/** An answer with a URL comes from workerd's `fetch`, which decodes it. */
+/**
+ * Decompresses an answer of the program's own server. An answer that has a URL comes from workerd's
+ * `fetch`, which has decompressed it already.
+ */
 function decoded(response: Response): Response {
   const { body, status, statusText, url } = response
   const decoder = DECODERS.get(response.headers.get('content-encoding'))

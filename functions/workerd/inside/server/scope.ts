@@ -65,7 +65,8 @@ for (const owner of [paths, paths.posix]) {
 }
 
 export function prepareProcess(facts: ProgramFacts, exited: (error: Error) => void): void {
-  // An earlier run has left its listeners. That for `newListener` is workerd's own.
+  // Removes the listeners that an earlier run of the program has left. The one for `newListener` is
+  // workerd's own.
   for (const name of process.eventNames()) {
     if (name !== 'newListener') process.removeAllListeners(name)
   }

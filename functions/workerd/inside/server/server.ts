@@ -105,7 +105,8 @@ export function serverClass(
         prepareProcess(facts, (error) => fail(error))
         Object.assign(globalThis, NATIVE)
         run(facts, module, program, this.#listeners).catch((error) => fail(error))
-        // The runtime's globals are in place now, and the program has not begun.
+        // `run` has now installed the runtime's globals, and the program has not begun. These
+        // classes are restored once it listens.
         const classes = { Request, Response }
         // The program may never return, as with `await server.finished`. The timer lets the
         // statements after `listen()` run first.
@@ -153,9 +154,9 @@ function refusing(text: string): unknown {
 }
 
 /**
- * Answers the trial of a deploy (../../trial.ts) with the reason why the program does not start.
- * The trial has no network and no bindings, so a program that reaches for them passes. The hosts
- * check that one (functions/host/start-check.ts).
+ * Answers the trial start of a deploy (../../trial.ts) with the reason why the program does not
+ * start. The trial has no network and no bindings, so a program passes as soon as it uses either.
+ * The hosts check the start of such a program instead (functions/host/start-check.ts).
  */
 function tryOffline(start: (env: object) => Promise<void>, env: object): Promise<Response> {
   return new Promise<string>((resolve) => {

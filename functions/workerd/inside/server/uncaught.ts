@@ -12,7 +12,10 @@ import { LOGS_ITSELF, logUncaught } from '../uncaught-log.ts'
 export class Exit extends Error {}
 
 const events: EventEmitter = process
-/** A stream that an exception has destroyed throws it again, as its event `error`. */
+/**
+ * The errors that have just been reported. A stream that an exception has destroyed throws it again
+ * as its `error` event, which must not be reported twice.
+ */
 const rethrown = new WeakSet<object>()
 
 export function isReported(error: unknown): boolean {
@@ -78,7 +81,7 @@ export function catchUncaught(): void {
   Reflect.set(globalThis, LOGS_ITSELF, true)
   addEventListener('error', ({ error }) => report(error, 'uncaughtException'))
   addEventListener('unhandledrejection', ({ reason }) => {
-    // workerd itself calls these listeners.
+    // If the program listens for `unhandledRejection`, workerd calls those listeners itself.
     if (events.listenerCount('unhandledRejection') === 0) report(reason, 'unhandledRejection')
   })
   reportThrowsOf(Socket, ['connect', 'ready', 'secureConnect', 'data', 'readable'])

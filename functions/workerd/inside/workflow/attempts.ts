@@ -17,7 +17,7 @@ export interface AttemptsParts {
   readonly key: string
   readonly record: StepRecord
   readonly config: StepConfig
-  /** It begins the types of the log's entries. The result of a rollback is not stored. */
+  /** The prefix of the types of the log's entries. The result of a rollback is not stored. */
   readonly prefix: '' | 'rollback_'
   readonly call: (context: object) => unknown
   /** Stores the end of the step. `error` is the original of a failure. */
@@ -74,7 +74,10 @@ export class Attempts {
     this.#attempt().then(() => changed(), changed)
   }
 
-  /** The process is about to stop, so the running attempt is stored as not begun. */
+  /**
+   * Stores the running attempt as not begun, because the process is about to stop. It then counts
+   * neither as a failure nor as a crash.
+   */
   excuse(): void {
     const { history, key, record } = this.#parts
     if (!this.#isRunning || this.#isExcused || hasEnded(record)) return

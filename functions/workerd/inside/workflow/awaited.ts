@@ -43,7 +43,10 @@ interface Member {
 type Levels = Map<Source, number>
 type Combine = (members: unknown[]) => Promise<unknown>
 
-/** `SIDELINED`: it has lost, but code between it and the race could still react to its event. */
+/**
+ * The levels of a source, by how much the code still depends on it. A `SIDELINED` wait has lost its
+ * race, but code between it and the race could still react to its event.
+ */
 const LOST = 0
 const SIDELINED = 1
 const UNKNOWN = 2
@@ -121,8 +124,9 @@ export class Awaited {
   }
 
   /**
-   * `run` waits for one thing, and so does each open member of a combinator. If the uses are too
-   * few for that, something else is awaited.
+   * Whether the code also awaits something that is not a step, such as a timer. `run` awaits one
+   * thing, and so does each open member of a combinator. If the uses of steps are too few to
+   * explain all of these, one of them awaits something else.
    */
   #isBusy(sources: readonly Source[]): boolean {
     const open = new Set([this.#run, ...sources.flatMap(({ members }) => members)])
@@ -214,8 +218,9 @@ export class Awaited {
   }
 
   /**
-   * The code may await a member again after a timer, when no report is due. `await`, `then` and
-   * `return` all read a promise's `constructor`, so a getter there sees that.
+   * Triggers a report when the code awaits a member again. That may happen after a timer, when
+   * nothing else would trigger one. `await`, `then` and `return` all read a promise's
+   * `constructor`, so a getter there notices it.
    */
   #watch(promise: Promise<unknown>): void {
     if (Object.hasOwn(promise, 'constructor')) return

@@ -50,7 +50,8 @@ function sharedScopes(Storage: typeof AsyncLocalStorage): Scopes {
   if (shared !== undefined) return shared
   replaceCombinators((isRace) => {
     const { steps, isCallback } = shared?.getStore() ?? {}
-    // A callback may run many combinators of its own. Only a race matters before it has a wait.
+    // A step's callback may use many combinators for work of its own, which need no tracing. So in
+    // a callback only races are traced, until the Workflow has a wait for an event.
     return steps && (!isCallback || isRace || steps.awaited.hasWaits) ? steps.awaited : null
   })
   shared = new Storage()
@@ -85,7 +86,10 @@ class Steps {
     return Object.setPrototypeOf(target, own)
   }
 
-  /** The answer of `state` comes after the code's microtasks, so the report follows its calls. */
+  /**
+   * Tells the engine what the code waits for. The answer of `state` arrives after the code's
+   * pending microtasks have run, so the report comes after the calls that those make.
+   */
   report(): void {
     if (this.#isReporting) return
     this.#isReporting = true
@@ -93,11 +97,13 @@ class Steps {
       const calls = this.#calls
       const state = await this.#state()
       if (state === 'closed') return
-      // The engine has answered before it got the newest call, whose outcome it may have ready.
+      // The engine has answered before it got the newest call, and may have that call's outcome
+      // ready. So it is asked again.
       if (state === 'open' && calls !== this.#calls) return await send()
       this.#isReporting = false
       const seen = this.#seen.splice(0)
-      // A replay would otherwise trace each loser again after each of thousands of outcomes.
+      // If the next outcome is ready, no traces are taken. A replay would otherwise trace each wait
+      // that has lost its race again after each of thousands of outcomes.
       await this.#link.report({
         ...(state === 'ready' ? UNTRACED : await this.awaited.look()),
         seen,
@@ -111,7 +117,9 @@ class Steps {
     const scope = this.#scopes.getStore()
     const outcome = new Promise((resolve, reject) => {
       this.#open.set(call, resolve)
-      // An error cannot tell whose it is: a step may fail because another Workflow was closed.
+      // An error or an empty result may mean that this run was closed. The error itself cannot
+      // tell, because a step may also fail when another Workflow was closed. So the engine is
+      // asked.
       const settle = (how: (result: unknown) => void) => async (result: unknown) => {
         if ((how === reject || result === undefined) && (await this.#state()) === 'closed') return
         this.#open.delete(call)
@@ -132,7 +140,8 @@ class Steps {
   }
 
   /**
-   * A replay skips the callback of a finished step, so it must know which steps that has called.
+   * Runs a callback in a scope that marks the steps that it calls as nested. A replay skips the
+   * callback of a finished step, so it must not wait for those.
    */
   #watched(callback: unknown): unknown {
     if (typeof callback !== 'function') return callback
@@ -159,7 +168,9 @@ function likeCall(promise: Promise<unknown>): Promise<unknown> {
     const member: Promise<unknown> = promise
       .then((value) => Object(value)[key])
       .catch((error) => {
-        // A library may only probe for the member. An earlier `catch` would end the async traces.
+        // A library may read the member without awaiting it, which must not cause an unhandled
+        // rejection. This `catch` is added only now, because a second reaction would end the async
+        // stack traces (awaited.ts).
         member.catch(() => {})
         throw error
       })

@@ -30,7 +30,10 @@ export function terminatedAs(reason: string): Error {
   return fatal(`The execution of the Workflow instance was terminated, as ${reason}`)
 }
 
-/** The Workflow's code gets this error with a stack of its own, and may catch it. */
+/**
+ * Marks the error so that the log omits workerd's report of it as uncaught. The Workflow's code
+ * gets the error with a stack of its own, and may catch it.
+ */
 export function markPassedOn(error: unknown): void {
   if (error instanceof Error) Reflect.set(error, 'stack', `${error}${PASSED_ON_FRAME}`)
 }

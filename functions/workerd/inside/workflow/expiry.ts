@@ -41,7 +41,10 @@ export class ExpiryList {
     if (alarmMs === null || alarmMs > dueMs) await this.#arm(0)
   }
 
-  /** `remove` must delete the Workflow if it has expired. It may have been restarted instead. */
+  /**
+   * Calls `remove` for the entries that are due. It must check that the Workflow has expired,
+   * because that may have been restarted since it was listed.
+   */
   async expire(remove: (id: string) => Promise<void>): Promise<void> {
     const { kv } = this.#storage
     const due = [...kv.list({ end: timeKey(Date.now() + 1), limit: BATCH })]

@@ -63,7 +63,7 @@ export interface Meta {
   readonly params: unknown
   readonly created: number
   readonly status: Status
-  /** The bundled engine tells its runs apart by this. */
+  /** The bundled engine uses this id to tell the runs of a Workflow apart. */
   readonly generation: string
   readonly retention: { readonly success: number; readonly error: number }
   readonly started?: boolean | undefined
@@ -78,7 +78,7 @@ export interface Meta {
   readonly expires?: number
   /** An expiry list has the Workflow, so it needs no alarm of its own. */
   readonly isListed?: boolean
-  /** The bundled engine's form of a `Rest`. */
+  /** The field in which the bundled engine stores its equivalent of a `Rest`. */
   readonly dormant?: undefined
 }
 
@@ -129,7 +129,10 @@ export interface LogEntry {
   readonly stream?: string
 }
 
-/** The code need not run before `untilMs`, unless an event has one of the types. */
+/**
+ * Says that the Workflow's code need not run before `untilMs`, unless an event of one of the types
+ * arrives.
+ */
 export interface Rest {
   readonly untilMs: number
   readonly types: readonly string[]
@@ -261,12 +264,15 @@ export class History {
     return undefined
   }
 
-  /** Any later entry of the log ends the rest, also one by the bundled engine. */
+  /**
+   * Stores a `Rest`. Any later entry of the log invalidates it, also one that the bundled engine
+   * writes.
+   */
   rest(rest: Rest): void {
     this.#kv.put('rest', { ...rest, logs: this.#kv.get('logs') })
   }
 
-  /** Returns 0 unless the Workflow rests. */
+  /** Returns the time until which the code need not run, or 0 if no stored `Rest` applies. */
   restsUntilMs(): number {
     const rest = this.#kv.get<Rest & { readonly logs: number }>('rest')
     if (rest === undefined || rest.logs !== this.#kv.get('logs')) return 0

@@ -12,7 +12,9 @@ export interface Turn {
   readonly seen: readonly number[]
   /** The waits for events that have lost their races. */
   readonly lost: readonly number[]
-  /** Those that have lost too, but whose event would still reach other code before the race. */
+  /**
+   * The waits that have lost too, but whose event would still reach code between them and the race.
+   */
   readonly sidelined: readonly number[]
   /** Whether the code also waits for something that is no step, such as a timer or a `fetch`. */
   readonly isBusy: boolean
@@ -21,7 +23,9 @@ export interface Turn {
 export interface Link {
   /** When the run ends, open calls return nothing. */
   step(call: number, method: StepMethod, args: unknown[], isInCallback: boolean): Promise<unknown>
-  /** `ready`: the next outcome is stored, so only `seen` counts in the next report. */
+  /**
+   * `ready` means that the next outcome is stored already, so the next report needs only `seen`.
+   */
   state(): Promise<'closed' | 'open' | 'ready'>
   /** A report follows each call and each outcome. */
   report(turn: Turn): Promise<void>

@@ -16,7 +16,7 @@ export interface RollbackParts extends Pick<RunParts, 'history' | 'changed'> {
 }
 
 export class Rollback {
-  /** Those of the present handler. */
+  /** The attempts of the handler that is being run. */
   attempts: Attempts | null = null
   readonly #parts: RollbackParts
   /** The steps that are left. The next one is last. */
@@ -69,7 +69,7 @@ export class Rollback {
     const ctx = contextOf(step, config)
     const stepName = stepNameOf(step)
     const output = (): unknown => (stream ? storedStream(history.storage, stepKey, stream) : value)
-    // Only a timeout that the code has asked for may cut a handler.
+    // A rollback handler has no timeout unless the code has set one.
     const timeout = rollbackConfig?.timeout ?? '100 years'
     return new Attempts({
       ...{ history, key, record, changed, prefix: 'rollback_' },
@@ -80,7 +80,10 @@ export class Rollback {
   }
 }
 
-/** This reads the log, because the bundled engine keeps no other record of them. */
+/**
+ * Returns the steps that have been rolled back. It reads the log, because the bundled engine keeps
+ * no other record of them.
+ */
 function undoneSteps(history: History): Set<string | undefined> {
   const undone = new Set<string | undefined>()
   for (const [, { type, stepName }] of history.entries()) {

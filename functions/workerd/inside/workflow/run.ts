@@ -33,14 +33,14 @@ export type Mode = 'go' | 'replay' | 'hold'
 export interface Handler {
   readonly rollback: Callback
   readonly rollbackConfig: Partial<StepConfig> | undefined
-  /** That of the step itself. */
+  /** The configuration of the step itself. */
   readonly config: StepConfig
 }
 
 export interface RunParts {
   readonly history: History
   readonly stepsMax: number
-  /** Something has happened. An error ends the whole Workflow. */
+  /** Called when the run's state has changed. An error, if given, ends the whole Workflow. */
   readonly changed: (fatal?: unknown) => void
 }
 
@@ -61,7 +61,10 @@ interface Call {
  * as changed.
  */
 const GAP_MS = 1000
-/** The same for code that is known to be busy. Also see `#waits`. */
+/**
+ * Replaces GAP_MS while the code is known to await something that is not a step. `#waits` uses it
+ * too.
+ */
 const BUSY_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -150,7 +153,8 @@ export class Run implements Link {
   /** When a replay stops waiting for the code to reach another step. */
   get gapEndMs(): number {
     if (this.#turn === null) return NEVER
-    // Code that has skipped one step may skip thousands, so further gaps are shorter.
+    // Code that has skipped one stored step may skip thousands, so the replay waits less for
+    // further ones.
     const [busyMs, idleMs] = this.#hasSkipped && this.#next ? [GAP_MS, 0] : [BUSY_MS, GAP_MS]
     return this.activeMs + (this.#turn.isBusy ? busyMs : idleMs)
   }
@@ -206,8 +210,9 @@ export class Run implements Link {
   }
 
   /**
-   * The waits that may take an event, in the order in which they do. If no step explains for long
-   * what the code waits for, it may depend on what a loser does, as when it polls a variable.
+   * The waits that may take an event, in order of priority. A wait that has lost its race normally
+   * takes none. But if the code has long been awaiting something that is not a step, it may depend
+   * on such a wait, as when it polls a variable that the wait sets.
    */
   get #waits(): Call[] {
     const { lost = [], sidelined = [] } = this.#turn ?? {}
@@ -279,7 +284,10 @@ export class Run implements Link {
     })
   }
 
-  /** A time that has passed only during an outage is no mistake of the code. */
+  /**
+   * Returns the record of a new sleep. `sleepUntil` refuses a time in the past, unless that has
+   * passed only since the code's last outcome, as during an outage.
+   */
   #sleep(method: StepMethod, given: unknown): Partial<StepRecord> {
     const nowMs = this.#history.now()
     if (method === 'sleep') return { deadline: nowMs + Math.max(msOf(given), 0) }
@@ -292,7 +300,8 @@ export class Run implements Link {
 
   #waitForEvent(open: (type: StepType, first: () => object) => Call, options: unknown): void {
     const { type, timeout } = Object(options)
-    // Cloudflare gives 0 the default too, but programs of our releases may poll with it.
+    // Cloudflare treats a timeout of 0 as the default. Our earlier releases did not, so programs
+    // may use 0 to poll.
     const timeoutMs = timeout === 0 ? 0 : msOf(timeout || '24 hours')
     const first = (): object => ({ deadline: this.#history.now() + timeoutMs, eventType: type })
     open('waitForEvent', first).wait = { type, timeoutMs }
@@ -305,7 +314,10 @@ export class Run implements Link {
     this.hasAdvanced = true
   }
 
-  /** After an outage several may be due. They end in the order that they would have had. */
+  /**
+   * Ends the sleep or wait that is due first. After an outage several may be due, and they end in
+   * the order that they would have had without it.
+   */
   #endEarliest(): void {
     const history = this.#history
     const waits = this.#waits
@@ -349,8 +361,9 @@ export class Run implements Link {
   }
 
   /**
-   * Gives up the positions that the code has passed by, and keeps the later ones for later races.
-   * No gap is needed if the code has already called a step that followed from such a position.
+   * Stops expecting the stored outcomes that changed code has skipped, and keeps the later ones so
+   * that later races have the same winners. It normally waits until `gapEndMs` first. That is not
+   * needed if the code has already called a step that once followed such an outcome.
    */
   #skipUnreached(): void {
     if (this.#expected.length === 0) return

@@ -38,12 +38,21 @@ export interface StepAddress {
   readonly type?: string
 }
 
-/** While the code runs, the alarm is at most this far ahead, in case the process dies. */
+/**
+ * While the code runs, the alarm is at most this far ahead, so that the Workflow resumes if the
+ * process dies.
+ */
 const WATCH_MS = 5000
 const SILENT_WATCH_MS_MAX = 300_000
-/** A run leaves memory for a longer wait, and begins again after it. */
+/**
+ * If the code waits for longer than this, its run is dropped from memory, and is replayed after the
+ * wait.
+ */
 const REST_MS = 60_000
-/** It first stays this long, because the code may have work outside steps that no report shows. */
+/**
+ * Before that, the run stays in memory for this long, because the code may have work outside steps
+ * that no report shows.
+ */
 const LINGER_MS = { usual: 15_000, crowded: 1000 }
 const LATE_MS = 500
 const YEAR_MS = 365 * 86_400_000
@@ -90,7 +99,8 @@ export class Workflow {
     }
     // workerd drops an alarm that a handler sets to the time of the running one.
     const atMs = Math.ceil(Math.min(Math.max(dueMs, now() + 1), now() + YEAR_MS))
-    // An early alarm is harmless. One that is due is not relied on, because it may never come.
+    // An earlier alarm is kept, because waking early is harmless. An alarm that is overdue is set
+    // again, because it may never fire.
     if (atMs >= this.#alarmMs && this.#alarmMs > now()) return
     void storage.setAlarm(atMs)
     this.#alarmMs = atMs
@@ -184,7 +194,10 @@ export class Workflow {
     this.#alarmMs = NEVER
   }
 
-  /** An expiry list has taken over the alarm of the finished Workflow. */
+  /**
+   * Deletes the alarm of a finished Workflow, once an expiry list is responsible for deleting the
+   * Workflow.
+   */
   dropAlarm(): Promise<void> {
     this.history.update({ isListed: true })
     this.#alarmMs = NEVER
@@ -207,7 +220,7 @@ export class Workflow {
     this.wake()
   }
 
-  /** Returns when the alarm is needed. */
+  /** Does what is due, and returns the time for the next alarm. */
   #advance(): number {
     const { history } = this
     const { meta } = history
@@ -247,7 +260,8 @@ export class Workflow {
     if (status !== null && status !== this.#meta.status) this.history.setStatus(status)
     if (waiting === null) return Math.min(run.dueMs, nowMs + WATCH_MS)
     if (!run.isBusy) return this.#wait(waiting, run.activeMs)
-    // The code may await something that never ends, and each alarm is a replicated write.
+    // The code may await something that never ends, and each alarm is a replicated write. So the
+    // interval grows with the time for which the code has been silent.
     const watchMs = Math.min(Math.max(WATCH_MS, nowMs - run.activeMs), SILENT_WATCH_MS_MAX)
     return Math.min(waiting.untilMs, nowMs + watchMs)
   }

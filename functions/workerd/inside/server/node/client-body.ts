@@ -1,6 +1,7 @@
 /**
- * Sends the body of an `http.request` while it is written. workerd collects it, and calls `fetch`
- * in a listener of `finish`. A request that ends in the turn in which it begins is left to that.
+ * Streams the body of an `http.request` while the program writes it. workerd would collect the
+ * whole body, and call `fetch` in a listener of `finish`. That remains so for a request that is
+ * ended in the same turn of the event loop in which it begins.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { type Call, wrap } from '../patch.ts'

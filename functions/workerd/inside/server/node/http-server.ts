@@ -90,7 +90,8 @@ function complete(server: Server, incoming: Incoming): unknown {
   const headers = [...(cloudflare.env.headers as unknown as Iterable<[string, string]>)]
   incoming.rawHeaders = headers.flat()
   incoming.headers = Object.fromEntries(headers)
-  // Its own `remoteAddress` vanishes when the body has been read.
+  // The `remoteAddress` of workerd's socket vanishes when the body has been read, so it is
+  // replaced.
   define(socket, socketFieldsOf(cloudflare.env))
   for (const name of ['cork', 'uncork', 'pause', 'resume']) Reflect.set(socket, name, () => socket)
   const address = (): unknown => server.address()

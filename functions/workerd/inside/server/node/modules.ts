@@ -1,6 +1,6 @@
 /**
- * Completes workerd's modules of Node. What cannot be provided fails with the text of which
- * `deploy` has warned (../../../server-gaps.ts).
+ * Fills the gaps of workerd's Node modules. What cannot be provided throws an error with the same
+ * text as the warning of `deploy` (../../../server-gaps.ts).
  */
 import dgram from 'node:dgram'
 import hooks from 'node:perf_hooks'

@@ -33,7 +33,8 @@ export class Interface extends EventEmitter {
     this.output = options.output
     this.#prompt = options.prompt ?? '> '
     options.signal?.addEventListener('abort', () => this.close())
-    // A server with a console exits when that closes, so stdin is one at which nobody types.
+    // A server with an interactive console exits when its input ends. So stdin never ends here, and
+    // never gives a line.
     if (this.input === process.stdin) return
     const failed = (error: Error): boolean => this.emit('error', error)
     const take = (piece: Buffer): void => this.write(piece)

@@ -65,7 +65,12 @@ export function requireBlobSize(size: number): void {
  * Throws for a file that would not fit even if all restore points were removed. Its upload would
  * fill the disks and evict restore points, and then fail anyway.
  */
-export function refuseHopeless(host: Host, catalog: Catalog, to: Destination, size: number): void {
+export function refuseIfNeverFits(
+  host: Host,
+  catalog: Catalog,
+  to: Destination,
+  size: number,
+): void {
   if (size <= CHUNK_BYTES || isAppState(catalog, to)) return
   // Garbage collection is about to free an unknown amount. So while there is garbage, the bytes
   // that a member stores now are not counted.

@@ -179,7 +179,8 @@ function chunkRoomOf(
 ): Pick<RoomStatus, 'bytes' | 'memberIds'> {
   const roomOn = (id: number): number | undefined =>
     layout.isSound(id) ? disks.find(({ memberId }) => memberId === id)?.roomBytes : 0
-  if (layout.keepers.some((one) => roomOn(one) === undefined)) return { bytes: null, memberIds: [] }
+  if (layout.storingMembers.some((one) => roomOn(one) === undefined))
+    return { bytes: null, memberIds: [] }
   return layout.fitting((id) => roomOn(id) ?? 0)
 }
 

@@ -30,7 +30,7 @@ import {
   type ObjectSummary,
 } from '../node/state/catalog/records.ts'
 import { BUCKET_NAME_RULE, type BucketInfo, isBucketName } from '../protocol/objects.ts'
-import { admitChange, admitData, refuseHopeless, requireBlobSize } from './admission.ts'
+import { admitChange, admitData, refuseIfNeverFits, requireBlobSize } from './admission.ts'
 import { bucketsOf, guardAppStorage } from './app-buckets.ts'
 import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
@@ -300,7 +300,7 @@ export class ObjectStore {
       if (exceedsQuota(catalog, request, size ?? 0)) throw errorOfOutcome('QuotaExceeded')
       requireDone(failureOf(condition, catalog.summary(bucket, key)) ?? 'done')
       requireBlobSize(size ?? 0)
-      refuseHopeless(this.host, catalog, request, size ?? 0)
+      refuseIfNeverFits(this.host, catalog, request, size ?? 0)
     }
     const checkCurrent = (): Promise<void> => this.#readIf(bucket, isAllowed, check)
     if (size === null || size > PACKED_BYTES_MAX) return checkCurrent()

@@ -1,5 +1,6 @@
 /**
- * Stores chunks as files in a node's data directory. After a power cut a file is whole or absent.
+ * Stores chunks as files in a node's data directory. After a power cut a file is complete or
+ * absent.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
@@ -9,8 +10,8 @@ import type { FileEdit, Pieces } from '../host.ts'
 import { createFile, editFile, sizeOf } from './file-parts.ts'
 
 /**
- * Chunks leave this much of the disk to the node, which needs room in its log even to delete an
- * object.
+ * Chunks leave this much of the disk free, because the node must append to its log even to delete
+ * an object.
  */
 const RESERVE_SHARE = 0.05
 const RESERVE_BYTES_MAX = 1024 ** 3
@@ -23,7 +24,7 @@ export class ChunkFiles {
   /** Together these leave one of the runtime's four I/O threads free for the log. */
   readonly #writes = new Semaphore(2)
   readonly #reads = new Semaphore(1)
-  /** The folders whose own names are synced. */
+  /** The folders whose directory entries are known to be synced. */
   readonly #folders = new Set<string>()
   readonly #ownTemporary = `${TEMPORARY}${randomUUID()}-`
   #writeCount = 0
@@ -36,8 +37,8 @@ export class ChunkFiles {
   }
 
   /**
-   * Returns how much chunks may still take of the disk. It is negative within the reserve for the
-   * log.
+   * Returns the free space that chunks may still use. It is negative once the disk has less free
+   * than the reserve for the log.
    */
   async roomBytes(): Promise<number> {
     const disk = await statfs(this.#root)
@@ -74,7 +75,8 @@ export class ChunkFiles {
       await rename(temporary, target)
       await syncFolder(dirname(target))
     } catch (error) {
-      // The cause may be that a folder was deleted.
+      // The write may have failed because a folder was deleted, so the next one creates its folders
+      // again.
       this.#folders.clear()
       await rm(temporary, { force: true }).catch(() => {})
       throw error

@@ -1,6 +1,6 @@
 /**
- * Reads and writes this node's copies, and notes what repair must look at. Every read is checked
- * against the chunk's CRC.
+ * Reads and writes this node's copies of chunks, and records which ones repair must look at. Every
+ * read is checked against the chunk's CRC.
  */
 import { crc32 } from 'node:zlib'
 import { isDiskFull } from '../../base/files/disk-full.ts'
@@ -22,8 +22,8 @@ const SHARDS = 256
 const FREEING = { pollMs: 250, waitMsMax: 5000 }
 
 /**
- * A chunk with the id of its store. A question carries all of it, because the asked member's
- * catalog may lag.
+ * A chunk with the id of its store. A request to another member carries all these fields, because
+ * that member's catalog may lag.
  */
 export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
   readonly store: string
@@ -31,9 +31,9 @@ export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
 }
 
 export interface MemberRoom {
-  /** What chunks may still take. It is negative if the member is beyond its limit. */
+  /** The space that chunks may still use. It is negative if the member is beyond its limit. */
   readonly bytes: number
-  /** How long ago a chunk last found no room. */
+  /** How long ago a chunk was last refused for lack of space. */
   readonly refusedMsAgo: number | null
   readonly log: LogRoom
 }
@@ -58,11 +58,14 @@ export class OwnCopies {
   readonly changed = new Set<string>()
   /** The generation of the disk whose files repair has compared with the catalog. */
   comparedGeneration = -1
-  /** Whether repair has been through all chunks once, and so has reported the files it found. */
+  /**
+   * Whether repair has completed one pass over all chunks, and so has reported the files that it
+   * found.
+   */
   isReviewed = false
-  /** When a chunk last found no room. */
+  /** When a chunk was last refused for lack of space. */
   refusedMs = Number.NEGATIVE_INFINITY
-  /** What compaction is about to free of a disk that is short of room. */
+  /** The bytes that compaction is about to free on a disk that is short of space. */
   freeingBytes = 0
   readonly #host: Host
   readonly #packs = new Map<string, Packs>()
@@ -92,14 +95,15 @@ export class OwnCopies {
     return packs
   }
 
-  /** Has repair look at a copy. */
+  /** Marks a copy as possibly damaged, so that repair checks it. */
   suspect(name: string): void {
     if (!this.suspects.has(name)) this.changed.add(name)
     this.suspects.add(name)
   }
 
   /**
-   * It includes `freeingBytes`, so that no restore point is evicted for room that is on its way.
+   * Returns this member's free space. It includes `freeingBytes`, so that no restore point is
+   * evicted for space that compaction is about to free.
    */
   async room(): Promise<MemberRoom> {
     const host = this.#host
@@ -121,7 +125,7 @@ export class OwnCopies {
     }
   }
 
-  /** The caller has checked the bytes. */
+  /** Stores a copy. The caller must have checked the bytes against the CRC. */
   async write(file: ChunkFile, ...pieces: Pieces): Promise<void> {
     const host = this.#host
     await host.read((catalog) => {
@@ -165,7 +169,10 @@ export class OwnCopies {
     }
   }
 
-  /** Deletes a copy that is not listed. The compactor erases one in a pack. */
+  /**
+   * Deletes a copy that the catalog does not list. If it is in a pack, compaction erases its bytes
+   * later.
+   */
   async remove(file: Pick<ChunkFile, 'store' | 'name'>): Promise<void> {
     this.unlisted.delete(file.name)
     this.found.delete(file.name)
@@ -200,7 +207,10 @@ export class OwnCopies {
     }
   }
 
-  /** An upload right after a delete may be faster than the compaction that makes its room. */
+  /**
+   * Stores a chunk, and on a full disk waits briefly if compaction is about to free enough space.
+   * An upload right after a delete may be faster than that compaction.
+   */
   async #storeWhenFreed(file: ChunkFile, pieces: Pieces): Promise<void> {
     for (let waitedMs = 0; ; waitedMs += FREEING.pollMs) {
       try {
@@ -234,7 +244,8 @@ export class OwnCopies {
       const { table } = this.packsOf(file.store)
       const place = table?.find(file.name)
       const bytes = await fromFile().catch(() => Promise.reject(error))
-      // Repair sees a good copy, so the damaged record would hold up compaction for ever.
+      // The record in the pack is damaged, but the chunk also has a good file. Repair would never
+      // replace the record, and compaction could never move it, so it is dropped here.
       if (place && table?.isCurrent(place)) table.delete(file.name)
       return bytes
     }

@@ -53,7 +53,7 @@ export class Layout {
   readonly members: readonly PlacedMember[]
   readonly store: StoreRecord
   /** The members that are meant to hold chunks, whether or not they can at the moment. */
-  readonly keepers: readonly number[]
+  readonly storingMembers: readonly number[]
   /** The number of zones that the storing members are in. */
   readonly zoneCount: number
   readonly #byId: ReadonlyMap<number, PlacedMember>
@@ -71,10 +71,10 @@ export class Layout {
     this.members = members
     this.store = store
     this.#byId = new Map(members.map((one) => [one.memberId, one]))
-    this.keepers = members
+    this.storingMembers = members
       .filter((one) => takesChunks(one) && !one.isDraining)
       .map(({ memberId }) => memberId)
-    this.zoneCount = this.zonesOf(this.keepers).size
+    this.zoneCount = this.zonesOf(this.storingMembers).size
   }
 
   /** Two layouts with the same key give each chunk the same targets. */
@@ -83,7 +83,7 @@ export class Layout {
       this.store,
       this.copiesWanted(),
       this.copiesWanted(true),
-      this.keepers,
+      this.storingMembers,
       this.members.map(({ memberId, zone, fault, isGone, isDraining }) => [
         memberId,
         zone,
@@ -111,14 +111,14 @@ export class Layout {
    * members set that limit. The data needs all its copies, and two zones if the cluster has two.
    */
   fitting(roomOf: (id: number) => number): { bytes: number; memberIds: number[] } {
-    const { keepers } = this
-    const ofCopies = dataThatFits(keepers.map(roomOf), this.copiesWanted())
+    const { storingMembers } = this
+    const ofCopies = dataThatFits(storingMembers.map(roomOf), this.copiesWanted())
     let least = {
       bytes: Math.floor(ofCopies),
-      memberIds: keepers.filter((one) => roomOf(one) <= ofCopies),
+      memberIds: storingMembers.filter((one) => roomOf(one) <= ofCopies),
     }
-    for (const zone of this.zoneCount < 2 ? [] : this.zonesOf(keepers)) {
-      const memberIds = keepers.filter((one) => (this.member(one).zone || zone) !== zone)
+    for (const zone of this.zoneCount < 2 ? [] : this.zonesOf(storingMembers)) {
+      const memberIds = storingMembers.filter((one) => (this.member(one).zone || zone) !== zone)
       const bytes = memberIds.reduce((sum, one) => sum + roomOf(one), 0)
       if (bytes < least.bytes) least = { bytes, memberIds }
     }
@@ -127,7 +127,7 @@ export class Layout {
 
   /** How much data fits into the members' capacities and disks, or null while one is unknown. */
   get usableBytes(): number | null {
-    if (this.keepers.some((one) => this.capacityOf(one) === null)) return null
+    if (this.storingMembers.some((one) => this.capacityOf(one) === null)) return null
     const diskOf = (id: number): number => this.member(id).diskBytes || Number.POSITIVE_INFINITY
     return this.fitting((one) => Math.min(this.capacityOf(one) ?? 0, diskOf(one))).bytes
   }
@@ -175,10 +175,10 @@ export class Layout {
    * keys can be written while the other one is down too.
    */
   get soleHolders(): readonly number[] {
-    const { soleVoter, keepers } = this
-    if (soleVoter !== null) return keepers.includes(soleVoter) ? [soleVoter] : keepers
+    const { soleVoter, storingMembers } = this
+    if (soleVoter !== null) return storingMembers.includes(soleVoter) ? [soleVoter] : storingMembers
     const isPair = this.#copiesLikeKeys > 1 && this.copiesWanted() === 2
-    return isPair && this.#hasFallbacks ? keepers : []
+    return isPair && this.#hasFallbacks ? storingMembers : []
   }
 
   get soleVoter(): number | null {
@@ -244,7 +244,7 @@ export class Layout {
     const { away, full, leaving } = this.store
     const isPresent = (one: number): boolean =>
       this.#byId.has(one) && !away.includes(one) && !this.member(one).fault
-    const usable = this.keepers.filter((one) => {
+    const usable = this.storingMembers.filter((one) => {
       const { fault, isGone } = this.member(one)
       if (fault || isGone || leaving.includes(one)) return false
       if (away.includes(one)) return holders.includes(one) && holders.filter(isPresent).length > 1
@@ -279,10 +279,10 @@ export class Layout {
 
   /** Returns the members' odds for `ranked`. A member of unknown size counts as the smallest. */
   #weigh(): Map<number, number> {
-    const known = this.keepers.flatMap((one) => this.capacityOf(one) ?? [])
+    const known = this.storingMembers.flatMap((one) => this.capacityOf(one) ?? [])
     const assumed = known.length === 0 ? 1 : Math.min(...known)
     return oddsOf(
-      new Map(this.keepers.map((one) => [one, this.capacityOf(one) ?? assumed])),
+      new Map(this.storingMembers.map((one) => [one, this.capacityOf(one) ?? assumed])),
       COPIES,
     )
   }

@@ -1,12 +1,14 @@
 /**
  * The quorum write of a new chunk.
  *
- * Guarantee: `spread` resolves only when the required copies (`copiesRequired`)
- * are synced on distinct members, in the required number of zones. With one voter, the copy of a
- * sole holder is enough once the others have failed or are overdue. With more voters it is
- * enough only once they have failed, so a cluster without a fault never has one copy. It rejects
- * only when every member that could help has been tried, and no write is in flight. Repair makes
- * the copies that are still missing.
+ * Guarantee: `spread` resolves only when the required copies (`copiesRequired`) are synced on
+ * distinct members, in the required number of zones. The exception is a member whose copy may
+ * suffice alone (`Layout.soleHolders`). With one voter, such a copy is enough once the other writes
+ * have failed or are overdue. With more voters it is enough only once they have failed, so a
+ * cluster without a fault never has just one copy.
+ *
+ * `spread` rejects only when every member that could help has been tried, and no write is in
+ * flight. Repair makes the copies that are still missing.
  */
 
 import { isDiskFull } from '../../base/files/disk-full.ts'
@@ -20,24 +22,34 @@ import type { ChunkFile } from './own-copies.ts'
 import { type Layout, reachableIds, takesChunks } from './placement.ts'
 
 /**
- * A member with this many bytes of copies that no upload waits for gets only copies that an upload
- * requires. Repair makes the others later.
+ * A *late* copy is one that is still being written after its upload has moved on. A member with
+ * this many late bytes gets only the copies that an upload requires. Repair makes the others later.
  */
 const LATE_BYTES_MAX = 16 * 1024 * 1024
 
-/** If all wanted copies are required, a further member is tried each time that this has passed. */
+/**
+ * If all wanted copies are required, a slow write is hedged: after each such interval, one more
+ * member is tried.
+ */
 const HEDGE_MS = 500
 
 /**
- * After a sole holder has synced its copy, an upload waits this long for the second. So on a LAN
- * the stand-by has each acknowledged file, and a slow or hung one holds nothing up for long.
+ * After a sole holder has synced its copy, an upload waits this long for the second copy. So on a
+ * LAN the stand-by has each acknowledged file, and a slow or hung stand-by does not delay uploads
+ * for long.
  */
 const SECOND_COPY_MS = 1000
 
-/** A chunk of up to this size goes to all its members at once: repair would cost as much. */
+/**
+ * A chunk of up to this size is sent directly to all its members, even distant ones, because
+ * leaving a copy to repair would cost as much.
+ */
 const SMALL_BYTES = 32 * 1024
 
-/** A write may hang after this time, plus what all open chunks take at the least rate of a link. */
+/**
+ * A write is suspected of hanging after `ms`. For a distant member, the time to send all open
+ * chunks at the rate of a slow link is added.
+ */
 const HANGING = { ms: 1500, bytesPerMs: 200 }
 
 export interface Demands {
@@ -66,8 +78,8 @@ export interface Spread {
  * Had n3 failed in the last step, n5 would not have been tried.
  *
  * Another zone gets a second copy only if that is required. Repair makes it within that zone, so
- * the chunk crosses the line once. Likewise a second distant member fetches its copy from the
- * first, which spares this node's uplink.
+ * the chunk crosses the link between the zones once. Likewise a second distant member fetches its
+ * copy from the first, which spares this node's uplink.
  */
 class QuorumWrite {
   /** Invariant: the holders are distinct. */
@@ -157,14 +169,20 @@ class QuorumWrite {
     return this.needsHedge ? this.#takeNext() : []
   }
 
-  /** Whether every write in flight is needed, because a distant member was spared. */
+  /**
+   * Whether every write in flight is required, because a distant member was skipped to spare the
+   * uplink.
+   */
   get lacksSpare(): boolean {
     const isSpared = this.#untried.some((one) => this.#layout.member(one).isDistant)
     const isTight = this.holders.length + this.inflight.size <= this.#required
     return this.#sparesUplink && isSpared && isTight && this.phase === 'writing'
   }
 
-  /** Returns that member, for a write that takes longer than the line explains. */
+  /**
+   * Returns the skipped member to write to after all. Call it when a write takes longer than a slow
+   * link would explain.
+   */
   addSpare(): number[] {
     if (!this.lacksSpare) return []
     this.#sparesUplink = false
@@ -219,11 +237,13 @@ class QuorumWrite {
     return [member]
   }
 
-  /** Any other member gets a copy only if that copy is required. */
+  /**
+   * Whether the member should get copies. One that is not fit gets a copy only if that is required.
+   */
   #isFit(member: number): boolean {
-    const { keepers, store } = this.#layout
+    const { storingMembers, store } = this.#layout
     return (
-      keepers.includes(member) &&
+      storingMembers.includes(member) &&
       this.#layout.isSound(member) &&
       !store.full.includes(member) &&
       !store.leaving.includes(member)
@@ -243,7 +263,7 @@ export class Spreader {
   readonly #lateBytes = new Map<number, number>()
   /** The members that have missed SECOND_COPY_MS, until all their late copies have ended. */
   readonly #overdue = new Set<number>()
-  /** The size of the chunks that are being written without a spare member. */
+  /** The total size of the chunks whose writes have no spare member (`lacksSpare`). */
   #tightBytes = 0
 
   constructor(host: Host, copies: Pick<Copies, 'writeNew'>) {

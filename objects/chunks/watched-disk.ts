@@ -1,6 +1,7 @@
 /**
- * This node's disk for chunks, which may fail or hang while the node lives. A disk has *failed*
- * while a call hangs, or from a failed examination until one succeeds. A failed disk is only read.
+ * Watches this node's disk for chunks, which may fail or hang while the node keeps running. A disk
+ * has *failed* while a call hangs, or from a failed examination until one succeeds. A failed disk
+ * is only read.
  *
  * The calls that run at a time, hanging ones included, always leave the log an I/O thread:
  *
@@ -53,7 +54,7 @@ export class WatchedDisk {
   readonly #waiting = new Set<Call>()
   readonly #running = new Set<{ readonly lane: Semaphore; ticks: number }>()
   #fault: string | null = null
-  /** The folder of the last failed call, in which the next examination tries a write. */
+  /** The folder of the last failed call. The next examination tests it with a write. */
   #doubted: string | null = null
   /** The required folders that could not be listed, which each examination tries again. */
   readonly #unlistable = new Set<string>()
@@ -94,14 +95,20 @@ export class WatchedDisk {
     )
   }
 
-  /** Repair cannot work without a required folder, so the disk has failed until it is listed. */
+  /**
+   * Lists a folder. Repair cannot work without a required one, so if that cannot be listed, the
+   * disk counts as failed until it can.
+   */
   list(folder: string, { isRequired = false } = {}): Promise<string[]> {
     const names = this.#run(this.#reads, () => this.#host.disk.list(folder))
     if (isRequired) names.catch(() => this.#unlistable.add(folder))
     return this.#doubting(`${folder}/`, names)
   }
 
-  /** Uses the disk that is there now, if the former one has failed. Returns whether it had. */
+  /**
+   * If the disk has failed, accepts whichever disk is now at its path as its replacement. Returns
+   * whether it had failed.
+   */
   async accept(): Promise<boolean> {
     await this.examineAnew()
     if (this.#fault === null) return false
@@ -116,7 +123,8 @@ export class WatchedDisk {
     for (const call of this.#running) call.ticks++
     if (this.#isHung) {
       mark('disk: a call hangs')
-      // Their callers are about to give up, so the disk stays failed until all of them have ended.
+      // The callers of all running calls are about to get an error. Marking each call as hung keeps
+      // the disk failed until the last one has ended.
       for (const call of this.#running) call.ticks = HUNG_TICKS
       this.#doubted ??= ''
       this.#noteFault(`it has not answered for ${HUNG_TICKS} s`)
@@ -187,8 +195,8 @@ export class WatchedDisk {
   }
 
   #noteFault(reason: string): void {
-    // An error of the system goes on with its call and a path, which differ from one try to the
-    // next.
+    // A system error's message ends with the system call and a path. These differ from one try to
+    // the next, so they are cut off.
     const fault = `${this.#host.disk.path}: ${reason.replace(/^(E[A-Z]+: [^,]*|.*\(os error \d+\)).*/s, '$1')}`
     if (this.#fault === null) this.generation++
     if (this.#fault !== fault) this.#host.warn('the disk for chunks has failed', fault)

@@ -1,6 +1,7 @@
 /**
- * A file that holds some room on the disk for chunks. Compaction must write a record before it can
- * free one, so on a disk that another program has filled, it begins with this room.
+ * A file that reserves some space on the disk for chunks. Compaction must write a record before it
+ * can free one. So when another program has filled the disk, this file is deleted to let compaction
+ * begin.
  */
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -19,11 +20,11 @@ export class Ballast {
     this.#path = join(folder, 'raft-p2p-ballast')
   }
 
-  /** Writes the file once, if it takes little of the room that is left. It never rejects. */
+  /** Writes the file once, if it takes at most half of the free space. It never rejects. */
   async keep(roomBytes: number): Promise<void> {
     if (this.#isWritten || roomBytes < 2 * BALLAST_BYTES) return
     this.#isWritten = true
-    // Zeros would take no room on a disk that compresses.
+    // The bytes are random, because zeros would take no space on a disk that compresses.
     await fillFile(this.#path, [randomBytes(BALLAST_BYTES)]).catch((error) =>
       isDiskFull(error) ? this.drop() : undefined,
     )

@@ -75,8 +75,8 @@ export class MarkedDisk implements ChunkDisk {
   }
 
   /**
-   * Opening the marker for writing fails on a read-only disk, and is served from the kernel's
-   * caches.
+   * Opening the marker for writing detects a read-only disk. It is cheap, because the kernel's
+   * caches serve it.
    */
   async check(expected: string | null): Promise<DiskSpace> {
     const found = await open(this.#marker, 'r+').catch(nullIfAbsent)
@@ -96,13 +96,17 @@ export class MarkedDisk implements ChunkDisk {
     return join(this.path, `${MARKER}${this.#notes.disk?.id}`)
   }
 
-  /** Marks a folder that lacks this node's marker, or throws why an operator must decide. */
+  /**
+   * Marks a folder that lacks this node's marker. If that may be unsafe, it throws an error that
+   * tells the operator why.
+   */
   async #adopt(expected: string | null): Promise<void> {
     const known = this.#notes.disk
     const names = await this.#names()
     const wasElsewhere = known?.isApart === true && known.path !== this.path
     if (this.#isDefault && !wasElsewhere) {
-      // The folder was copied here for a restore, or was deleted. A mount point would still exist.
+      // The default folder was deleted, or was copied here with another marker for a restore. It is
+      // not an unmounted disk, whose mount point would still exist.
       const isDeleted = !known?.isApart && (await lstat(this.path).catch(nullIfAbsent)) === null
       if (isDeleted || names.some(isMarker)) return this.accept()
     }
@@ -146,12 +150,15 @@ export class MarkedDisk implements ChunkDisk {
     return (await readdir(this.path).catch(nullIfAbsent)) ?? []
   }
 
-  /** The folder may be another node's by now. The default one may be too full to get its marker. */
+  /**
+   * Rejects if the marker is gone, because the folder may be another node's by now. The default
+   * folder is exempt, because its disk may have been too full to create the marker.
+   */
   async #requireOwn(): Promise<void> {
     if (!this.#isDefault) await stat(this.#marker)
   }
 
-  /** Calls `write` with the room of this claim. */
+  /** Calls `write` with the free space that a write with this claim may use. */
   async #claiming(
     path: string,
     claim: RoomClaim,

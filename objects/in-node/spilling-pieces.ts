@@ -1,6 +1,7 @@
 /**
- * Hands out the pieces of a cloned state at the pace of a slow reader. A clone keeps all that is
- * overwritten meanwhile, so `spill` moves the remaining pieces to a file and thereby releases it.
+ * Hands out the pieces of a cloned state at the pace of a slow reader. As long as the clone exists,
+ * it keeps all overwritten data in memory. So `spill` can move the remaining pieces to a file,
+ * which releases the clone.
  */
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'
@@ -82,7 +83,9 @@ interface NamelessFile extends Pick<FileHandle, 'read' | 'datasync' | 'close'> {
   append(bytes: Uint8Array): Promise<void>
 }
 
-/** The file loses its name before it gets data, so a crash leaves none behind. */
+/**
+ * Opens a temporary file and unlinks it before it gets data, so that a crash leaves no data behind.
+ */
 export async function openNameless(directory: string): Promise<NamelessFile> {
   const path = join(directory, `state-${randomUUID()}.tmp`)
   const file = await open(path, 'wx+', 0o600)
@@ -90,7 +93,8 @@ export async function openNameless(directory: string): Promise<NamelessFile> {
   let size = 0
   let appended = Promise.resolve()
   let closed: Promise<void> | undefined
-  // Another file may get the descriptor's number, so no write may outlast it or follow its end.
+  // The system may reuse the descriptor's number for another file. So closing waits for the pending
+  // write, and no write may follow it.
   const close = (): Promise<void> => {
     closed ??= appended.catch(() => {}).then(() => file.close().finally(writer.release))
     return closed

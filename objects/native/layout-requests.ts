@@ -90,7 +90,7 @@ async function layoutsOf(
       ? { ...store, isWeighted: true, full: store.full.filter((one) => !grows(one)) }
       : store,
   )
-  const left = after.keepers.length
+  const left = after.storingMembers.length
   const wanted = after.copiesWanted()
   if (isDraining && left < wanted)
     throw unsafe(

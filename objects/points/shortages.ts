@@ -98,7 +98,7 @@ function stateBytesNeeded(host: Host, catalog: Catalog): number {
  */
 export function shareBytesOf(layout: Layout, percent: number): number {
   const sizeOf = (id: number): number => layout.capacityOf(id) ?? Number.POSITIVE_INFINITY
-  const sizes = layout.keepers.map(sizeOf)
+  const sizes = layout.storingMembers.map(sizeOf)
   const capacity = Math.max(
     dataThatFits(sizes, Math.min(layout.copiesWanted(), sizes.length)),
     sizes.toSorted((a, b) => b - a)[layout.copiesRequired(false) - 1] ?? 0,

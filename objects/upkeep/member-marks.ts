@@ -36,7 +36,7 @@ const REFILL = { share: 0.01, bytesMin: 4 * CHUNK_BYTES, bytesMax: 1024 ** 3 }
 
 export const REFUSING_MS = 10_000
 
-interface News {
+interface UnreportedFacts {
   readonly initial: MemberSettings
   readonly observed: MemberRecord
   /** Whether any of these facts changes which chunks belong on this node. */
@@ -44,7 +44,11 @@ interface News {
 }
 
 /** Returns the facts about this node that its record in the catalog does not have yet. */
-export function ownNews(host: Host, { disk, comparedGeneration }: OwnCopies, layout: Layout): News {
+export function unreportedFacts(
+  host: Host,
+  { disk, comparedGeneration }: OwnCopies,
+  layout: Layout,
+): UnreportedFacts {
   const { featureLevel, initial: flags } = host.settings()
   if (featureLevel < LAYOUT_LEVEL) return { initial: {}, observed: {}, isPlacing: false }
   const known = layout.member(layout.self)
@@ -84,7 +88,7 @@ export class MemberMarks {
     const host = this.#host
     const layout = await host.read((catalog) => layoutOf(catalog, host))
     const { self, members, store } = layout
-    const { initial, observed } = ownNews(host, this.#own, layout)
+    const { initial, observed } = unreportedFacts(host, this.#own, layout)
     await this.#describe(self, initial, true)
     await this.#describe(self, observed)
     if (store.id === '') return

@@ -22,7 +22,7 @@ import type { Copies } from '../chunks/copies.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, reachableIds } from '../chunks/placement.ts'
 import type { Host } from '../host.ts'
-import { ownNews } from './member-marks.ts'
+import { unreportedFacts } from './member-marks.ts'
 import { RepairStep } from './repair-step.ts'
 import type { Throttle } from './throttle.ts'
 
@@ -77,7 +77,7 @@ export class Repair {
     if (this.#isFullPassDue) await this.#passFully(store)
     const layout = await host.read((catalog) => this.#observe(catalog))
     // A new member would fetch the wrong share before its zone and size are in the catalog.
-    if (ownNews(host, this.#own, layout).isPlacing) return
+    if (unreportedFacts(host, this.#own, layout).isPlacing) return
     await this.#tendChanged()
     const isOutdated =
       this.#reviewed === '' || [...this.#blockedWith].some((links) => links !== this.#links)

@@ -14,7 +14,10 @@ import type { Output } from '../output.ts'
 import { sweepCache } from './cache-sweep.ts'
 import { removeLeftovers, roomBytesAt } from './work-folder.ts'
 
-/** A stateful instance is stopped with less room than the first, and starts with the second. */
+/**
+ * A stateful instance is stopped when its disk has less free space than the first value. It needs
+ * the second to start.
+ */
 const ROOM_BYTES_MIN = 2 ** 20
 const START_BYTES_MIN = 4 * 2 ** 20
 /** Stopping an instance frees its files. It stays down for this long, so that others take over. */
@@ -45,9 +48,9 @@ export class Folders {
   }
 
   /**
-   * Returns where the function's next folder goes, which begins with files of `sizeBytes`. On a
-   * full disk a function without state runs from a folder for temporary files. A stateful one is
-   * refused, because its databases could fill the memory there.
+   * Returns the parent for the function's next folder, whose first files take `sizeBytes`. If the
+   * disk is full, a stateless function runs from a system folder for temporary files. A stateful
+   * one is refused, because such a folder may be in memory, which its databases could fill.
    */
   async parentFor(
     { name, bindings }: FunctionRecord,
@@ -129,7 +132,7 @@ function isWritable(folder: string): boolean {
   }
 }
 
-/** A check that fails is simply repeated. */
+/** Runs a check periodically until `end` aborts. Its failures are ignored. */
 async function repeat(
   check: () => Promise<void>,
   pauseMs: number,

@@ -267,8 +267,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: growth: the copy of a stand-by is enough',
     file: 'objects/chunks/placement.ts',
-    find: '? [soleVoter] : keepers',
-    replace: '? keepers : []',
+    find: '? [soleVoter] : storingMembers',
+    replace: '? storingMembers : []',
     breaks,
     objectTroubles: ['growth'],
     seed: 1,

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { type Change, decodeOutcomes, encodeChange } from '../../../node/state/catalog/changes.ts'
 import { blobOf, KEYS } from '../../../node/state/catalog/records.ts'
 import { Dice } from '../../../node/testing/dice.ts'
-import { refuseHopeless } from '../../../objects/admission.ts'
+import { refuseIfNeverFits } from '../../../objects/admission.ts'
 import type { MemberRoom } from '../../../objects/chunks/own-copies.ts'
 import { PointKeeper } from '../../../objects/points/keeper.ts'
 import { storedPoints } from '../../../objects/points/taking.ts'
@@ -288,7 +288,7 @@ test('a running backup outlasts the share, and yields only to full disks, as the
 test('a file that no eviction would make room for is refused before it fills the disks', () => {
   const { host } = withDeletedFiles()
   const check = (size: number) =>
-    refuseHopeless(host, host.catalog, { bucket: 'bucket', key: 'k' }, size)
+    refuseIfNeverFits(host, host.catalog, { bucket: 'bucket', key: 'k' }, size)
   check(150e6)
   assert.throws(() => check(151e6), /take at most 150000000/)
 })

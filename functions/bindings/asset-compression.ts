@@ -22,6 +22,7 @@ const FILE_BYTES_MIN = 256
  * The limit on the bytes of all answers that wait to be compressed, or to be read by their callers.
  */
 const OPEN_BYTES_MAX = 32 * 2 ** 20
+/** The compressed forms of assets that a host keeps in memory. */
 const CACHE_BYTES_MAX = 16 * 2 ** 20
 /** The memory overhead of one cache entry. */
 const ENTRY_BYTES = 512

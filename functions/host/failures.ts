@@ -5,9 +5,11 @@ import { isServer, type WorkerdBindings } from '../store/workerd-bindings.ts'
 
 /** Failures count for this long. */
 const WINDOW_MS = 5 * 60_000
+/** An app counts as down after this many exits, or failed background runs. */
 const REPEATS_MIN = 3
 /** The share of errors is computed over at least this many of the latest requests. */
 const REQUESTS_MIN = 20
+/** It also counts as down if this many requests have failed, and they are this share of all. */
 const ERRORS_MIN = 5
 const ERROR_SHARE_MIN = 0.25
 /**

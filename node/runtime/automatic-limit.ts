@@ -7,6 +7,7 @@
  * the state has grown. From then on only more room can raise it.
  */
 
+/** The limit begins a quarter above the present state, or 32 MiB above it if that is less. */
 const HEADROOM_SHARE = 1 / 4
 const HEADROOM_BYTES_MAX = 32 * 1024 * 1024
 /** Uploads need this much free room for each byte of the catalog (objects/admission.ts). */

@@ -82,7 +82,7 @@ function findingBlocks(): string[] {
     '## Findings',
     'A finding is a problem or a notable condition of the cluster, and lasts as long as its cause. `raft-p2p status` and the dashboard show it with its remedy. It is also in ' +
       '`status --json`, and in the [metric](../operating/metrics.md) `raft_p2p_finding`. ' +
-      '[Troubleshooting](../operating/troubleshooting.md) has the background.',
+      '[Troubleshooting](../operating/troubleshooting.md) covers the faults that `status` cannot report.',
     '`critical` means that writes fail or data is in danger, and `warning` that you should act soon. Both make the cluster ' +
       'degraded, and go to the [webhook](../guide/production.md#4-alerts). A `notice` is only for your information. If a finding can have several severities, the usual one is listed first.',
     table(['kind', 'severity', 'alarm', 'meaning'], rows),

@@ -1,12 +1,13 @@
 /**
- * Says when a file of a target is damaged (rule 67): it is missing, fails its seal, or cannot be
- * read while the target serves other files. A failure of the whole target is never damage.
+ * Decides when a file on a target is damaged (rule 67): it is missing, fails its integrity check
+ * (sealing.ts), or cannot be read while the target serves other files. A failure of the whole
+ * target never counts as damage.
  */
 import { CommandError } from '../base/command-error.ts'
 import { CONFIG_FILES } from '../protocol/backup-files.ts'
 import type { Target } from './target.ts'
 
-/** In this order they say ever less about the content. */
+/** The kinds of damage, from most to least certain. An unreadable file may still be intact. */
 export const FAULTS = ['missing', 'damaged', 'unreadable'] as const
 
 export class DamagedFileError extends CommandError {
@@ -35,11 +36,14 @@ export function nullIfDamaged(error: CommandError): null {
   return null
 }
 
-/** Returns null for a missing file. One counts as unreadable after two failures. */
+/**
+ * Reads a file, or returns null if it is missing. It throws DamagedFileError only if two reads fail
+ * while the target serves other files.
+ */
 export function readFrom(target: Target, path: string): Promise<Buffer | null> {
   return target.read(path).catch(async (first: Error) => {
     if (!(await isServing(target))) throw ofTarget(first)
-    // The target may have been away, and have returned just now.
+    // Read once more, because the target may have been down and have recovered just now.
     return target.read(path, { isOnce: true }).catch(async (error: Error) => {
       throw (await isServing(target))
         ? new DamagedFileError(path, 'unreadable', error)

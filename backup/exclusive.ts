@@ -1,4 +1,4 @@
-/** The lock in the cluster that keeps the runs and prunes of one target apart. */
+/** A lock in the cluster that lets only one backup run or prune use a target at a time. */
 import { CommandError } from '../base/command-error.ts'
 import { currentStatus, isPassing, persistently } from '../client/admin/cluster-calls.ts'
 import type { Client } from '../client/client.ts'
@@ -13,8 +13,8 @@ export interface Turn {
   /** Aborts when the lock is lost, or the work is stopped. */
   readonly signal: AbortSignal
   /**
-   * False without the lock: a custom state machine has none, and a state without a reserve refuses
-   * it.
+   * Whether the lock is held. The work runs without it on a custom state machine, which has no
+   * locks, and if the state is too full to store one.
    */
   readonly isAlone: boolean
 }
@@ -41,7 +41,8 @@ export async function exclusively<T>(
         isLost = signal.aborted
       })
     }
-    // A claim is retried for all of its wait, even if the state refuses it.
+    // If the state is full, make the first attempt short. `lock` retries for its whole wait, even
+    // if the state refuses each request.
     const isFull = failedClaims === 0 && status.alarms.some(({ kind }) => kind === 'quota')
     try {
       return await client.lock(lockOf(repository), locked, {
@@ -54,13 +55,17 @@ export async function exclusively<T>(
       if (isLost || code === 'lock-lost') continue
       if (!hasBegun && cause?.code === 'quota') return work({ signal: stop, isAlone: false })
       if (hasBegun || !isPassing(error) || ++failedClaims > FAILED_CLAIMS_MAX) throw error
-      // The first wait may have passed in an outage, after which this run's old claim lingers.
+      // Give up only after a second failure. The first wait may have fallen into an outage, after
+      // which this run's own old claim still holds the lock.
       if (failedClaims > 1 && (await isLocked(client, repository))) throw inUse(repository)
     }
   }
 }
 
-/** Resolves when every prune that began with the lock has ended. It needs no room in the state. */
+/**
+ * Resolves when nobody holds the lock, so that every prune which began under it has ended. It only
+ * reads, and so works while the state is full.
+ */
 export function untilUnlocked(
   client: Client,
   repository: Repository,

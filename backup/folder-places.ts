@@ -1,7 +1,7 @@
 /**
- * Finds out where the folders with this cluster's backups are, so that `status` counts only those
- * that can outlast the machines (rule 67). Each member looks on its own machine, and notes what it
- * finds for all.
+ * Finds out which machine and disk each backup folder is on, so that `status` can warn of backups
+ * that would be lost with the cluster's data (rule 67). Each member checks its own machine, and
+ * records the result in a replicated note.
  */
 
 import { readFile, stat } from 'node:fs/promises'
@@ -17,8 +17,9 @@ interface Looking {
 }
 
 /**
- * Returns the places of the targets, with what this member sees. Its view replaces that of another
- * member only if it is worse, as when n1 mounts a folder of n2's data disk.
+ * Returns the known places, updated with what this member sees. It overrides another member's entry
+ * only if it sees a greater risk. For example, n1 mounts a folder over the network, and n2 finds
+ * that the folder is on its own data disk.
  */
 export async function withOwnPlaces(
   known: readonly Place[],
@@ -42,10 +43,14 @@ export async function withOwnPlaces(
   return places
 }
 
-/** Returns null unless this machine has the target. Another one may have the same path. */
+/**
+ * Returns the device of the target's folder, or null if it is not on this machine. The repository
+ * id is compared, because another target may have the same path here.
+ */
 async function deviceOf({ location, repository = '' }: UsedTarget): Promise<number | null> {
   for (const name of CONFIG_FILES) {
-    // The folder of a backup by hand may belong to another user.
+    // An unreadable folder counts as the target, because another user may have made a manual
+    // backup.
     const isHere = await readFile(join(location, name)).then(
       (bytes) => `${decodeJsonObject(bytes)?.salt}`.startsWith(repository),
       ({ code }: NodeJS.ErrnoException) => code === 'EACCES',

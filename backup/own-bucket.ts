@@ -1,4 +1,7 @@
-/** Tells a bucket of the cluster itself from a real target, behind whichever name or proxy. */
+/**
+ * Detects that a backup target is a bucket of the cluster itself, even behind another host name or
+ * a proxy.
+ */
 
 import { createHash, randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
@@ -11,8 +14,9 @@ import { kindOf } from './targets/kinds.ts'
 export const PROBE_FILE = 'raft-p2p-backup.probe'
 
 /**
- * Returns the cluster's buckets that the target's URL names in its path or its host, each with the
- * prefix that the target would have there. It writes nothing.
+ * Returns the cluster's buckets whose name appears in the target's URL, as its first path segment
+ * or in its host name. Each comes with the prefix that the target would have in it. Nothing is
+ * written.
  */
 export async function sameBuckets(
   client: Client,
@@ -30,7 +34,10 @@ export async function sameBuckets(
   ])
 }
 
-/** If the cluster has a bucket of that name, it looks there for a file written to the target. */
+/**
+ * Throws if the target is the cluster's own bucket. If the cluster has a bucket of that name, this
+ * writes a probe file to the target, and looks for it in that bucket.
+ */
 export async function refuseOwnBucket(
   client: Client,
   { location, target }: { readonly location: string; readonly target: Target },
@@ -45,7 +52,7 @@ export async function refuseOwnBucket(
     const { files } = (await persistently(() => askFiles(client, 'list', query))).head
     if (files[0]?.etag.includes(createHash('md5').update(content).digest('hex'))) own = bucket
   }
-  // A key that may not delete leaves this one file.
+  // If the S3 keys may not delete, the probe file stays, which is harmless.
   await target.remove(PROBE_FILE).catch(() => {})
   if (own === undefined) return
   throw new CommandError(

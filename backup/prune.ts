@@ -10,6 +10,7 @@ import { nullIfDamaged } from './damage.ts'
 import type { Turn } from './exclusive.ts'
 import {
   absentChunks,
+  copiesOf,
   hasState,
   type Listing,
   namesWithState,
@@ -17,14 +18,16 @@ import {
   PATHS,
   type Repository,
   type StoredBackup,
-  withTwin,
 } from './repository.ts'
 import { type Dated, keptBackups } from './retention.ts'
 import { UNKNOWN_SIZE } from './target.ts'
 
 export interface PrunePlan {
   readonly removed: readonly StoredBackup[]
-  /** The listed manifests with their twins. The backups of earlier versions have no twin. */
+  /**
+   * The paths of all manifests on the target, and of their second copies. The backups of earlier
+   * versions have no second copy.
+   */
   readonly manifests: ReadonlySet<string>
   /** The other files to remove, with their sizes. */
   readonly unused: readonly (readonly [path: string, size: number])[]
@@ -39,27 +42,33 @@ export interface Pruned {
 
 interface Planning {
   /**
-   * Without the lock, only the states of the removed backups go, as far as no other shares them.
+   * Whether the target's lock is held. Without it, only the state files of the removed backups are
+   * deleted, and only those that no other backup shares.
    */
   readonly isAlone: boolean
-  /** The cluster, which says what a run may still count on. A plan that is carried out needs it. */
+  /**
+   * Used to ask which files a running backup may still need. Required if the plan is to be
+   * executed.
+   */
   readonly client?: Client
   /** On a full target, a recent backup stays only if it is the last of its period. */
   readonly isFull?: boolean
-  /** The paths of files that were found damaged. Each counts only if its seal still fails. */
+  /** The paths of files that were found damaged earlier. Each is checked again. */
   readonly damaged?: readonly string[] | undefined
   /** A backup that will be made before the prune. */
   readonly next?: Dated
-  /** The listing of the run before, which saves another one. */
+  /** The listing that the preceding backup run has made, which saves listing the target again. */
   readonly listing?: Listing | undefined
-  /** If given, only the backups of these names may go. */
+  /** If given, only the backups with these names may be removed. */
   readonly only?: readonly string[]
 }
 
 /**
- * It fails unless it can read what every remaining backup names. A backup that lacks files never
- * displaces a whole one, nor does that of a restored cluster displace the last one from before the
- * restore. One whose manifest is damaged has no known time, and stays.
+ * Decides what to remove. It fails unless it can read which files each remaining backup needs.
+ *
+ * An incomplete backup never takes the place of a complete one in the retention. Nor does a backup
+ * of a restored cluster take the place of the last one from before the restore. A backup with a
+ * damaged manifest has no known time, and is kept.
  */
 export async function planPrune(
   opened: Repository,
@@ -68,11 +77,13 @@ export async function planPrune(
 ): Promise<PrunePlan> {
   const { isAlone, client, isFull = false, damaged = [], next, only } = planning
   const repository = opened.forPrune()
-  // The files are listed first, so that none is newer than the list of backups.
+  // List the files before the backups. Otherwise the files of a backup that finishes in between
+  // would look unused.
   const files = await repository.filesAfter(isAlone ? planning.listing : undefined)
   for (const [path, size] of files)
     if (size === UNKNOWN_SIZE) throw new CommandError('io', `the size of ${path} cannot be read`)
-  // An unreadable file may be intact, so its backup stays, but it displaces no other.
+  // An unreadable file may be intact. So its backup is kept, but does not count as a reason to
+  // remove another.
   const doubtful = new Set<string | undefined>()
   for (const path of damaged.filter((one) => files.has(one))) {
     const fault = (await repository.damageOf(path))?.fault
@@ -105,8 +116,9 @@ export async function planPrune(
     const segments = await repository.segmentsOf(backup).catch(nullIfDamaged)
     const blobs = await repository.blobsOf(backup, known).catch(nullIfDamaged)
     const isStored = segments !== null && hasState(files, backup, segments)
-    // A delayed write of a manifest leaves one without a state, and an interrupted prune of an
-    // earlier version leaves only the twin. Either goes as soon as a whole backup follows it.
+    // Detect the remnants of a pruned backup. A delayed write can leave a manifest without a state,
+    // and an interrupted prune of an earlier version leaves only the manifest's second copy. A
+    // remnant is removed as soon as a complete backup follows it.
     if (!isStored && !(begun.has(backup.name) && files.has(PATHS.manifest(backup.name))))
       remnants.push(backup)
     if (segments === null || blobs === null) continue
@@ -121,7 +133,7 @@ export async function planPrune(
   const gone = new Set(removed.map(({ name }) => name))
   for (const name of names) {
     if (gone.has(name) || needed.has(name)) continue
-    const isSegmented = withTwin(PATHS.index(name)).some((path) => files.has(path))
+    const isSegmented = copiesOf(PATHS.index(name)).some((path) => files.has(path))
     const backup = all.find((one) => one.name === name) ?? { name, isSegmented }
     const listed = isAlone ? await repository.blobsOf(backup).catch(nullIfDamaged) : []
     const blobs = listed ?? (await repository.stateOf(await repository.backup(name)).blobs())
@@ -132,7 +144,7 @@ export async function planPrune(
       if (!needed.has(id)) gone.add(id)
   const isUnused = (path: string, owner: string): boolean =>
     isAlone ? !needed.has(owner) || path.endsWith('.tmp') : gone.has(owner)
-  const ofBackups = new Set(names.flatMap((name) => withTwin(PATHS.manifest(name))))
+  const ofBackups = new Set(names.flatMap((name) => copiesOf(PATHS.manifest(name))))
   const unused = [...files].filter(([path]) => {
     const owner = ownerOf(path)
     return owner !== undefined && !ofBackups.has(path) && isUnused(path, owner)
@@ -144,16 +156,18 @@ export async function planPrune(
     unused.map(([path]) => path),
     gone,
   )
-  // A run without the lock may have ended before the cluster was asked.
+  // Plan again if a new backup has appeared. A run without the lock may have finished after the
+  // listing, but before the cluster was asked for running backups.
   if ((await repository.names()).some((name) => !names.includes(name)))
     return planPrune(repository, tiers, planning)
   return { removed, manifests, unused: unused.filter(([path]) => !spared.has(path)) }
 }
 
 /**
- * A target cannot fence a delete, so one may arrive at any later time. A prune therefore never asks
- * for the removal of a file on which a run may count (rule 67): a chunk that the cluster still has,
- * and while a run is under way, the states and segments that belong to no backup yet.
+ * Returns the files that must not be deleted although no backup names them. A target has no
+ * fencing, so a delete request may take effect at any later time. A prune therefore never deletes a
+ * file that a run may rely on (rule 67): a chunk that the cluster still has, and, while a run is in
+ * progress, the states and segments that belong to no backup yet.
  */
 async function sparedFiles(
   client: Client,
@@ -171,7 +185,7 @@ async function sparedFiles(
   )
 }
 
-/** Call it with a plan from the same turn of `exclusively`. */
+/** Executes a plan, which must have been made under the same hold of the lock (`exclusively`). */
 export async function prune(
   { target }: Repository,
   { removed, manifests, unused }: PrunePlan,
@@ -180,7 +194,7 @@ export async function prune(
   const pruned = { removed: removed.map(({ id }) => id), freedBytes: 0, versionedBytes: 0 }
   const gone: number[] = []
   const withdraw = async ({ name, id }: StoredBackup): Promise<void> => {
-    for (const path of withTwin(PATHS.manifest(name)))
+    for (const path of copiesOf(PATHS.manifest(name)))
       if (manifests.has(path) || path === PATHS.manifest(name)) await target.remove(path, signal)
     gone.push(id)
   }

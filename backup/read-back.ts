@@ -1,7 +1,7 @@
 /**
- * Reads a rotating share of a target's files back, and replaces each damaged one from its twin or
- * from the cluster. A run sends only what the target lacks, so nothing else would notice changed
- * bytes in a chunk.
+ * Reads a rotating share of a target's files back, and replaces each damaged one from its other
+ * copy or from the cluster. A run sends only what the target lacks, so nothing else would notice
+ * corrupted bytes in a chunk.
  */
 import { basename } from 'node:path'
 import { inParallel } from '../base/in-parallel.ts'
@@ -10,20 +10,23 @@ import type { Client } from '../client/client.ts'
 import { encodeExtents } from '../node/state/catalog/records.ts'
 import { isChunkName } from '../protocol/object-names.ts'
 import { nullIfDamaged } from './damage.ts'
-import { type Listing, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
+import { type Listing, otherCopyOf, ownerOf, PATHS, type Repository } from './repository.ts'
 import { pacer } from './run.ts'
 import { DAMAGED_LISTED_MAX, type ReadBack } from './schedule.ts'
 
 /** All files are read once in this time, unless runs are so rare that `SHARE_MAX` applies. */
 const ROUND_MS = 30 * 86_400_000
 const SHARE_MAX = 1 / 4
-/** A run reads at least this much, or with a rate what that allows in so many seconds. */
+/**
+ * The minimum that a run reads: `bytes`, or what the rate limit allows in `seconds` if that is
+ * less.
+ */
 const LEAST = { bytes: 32 * 1024 * 1024, seconds: 5 }
 
 interface Reading {
   readonly before: ReadBack | undefined
   readonly listing?: Listing | undefined
-  /** It suits a run that has just read the state itself. */
+  /** Skips the files of the state, for a run that has just read those itself. */
   readonly readsOnlyChunks?: boolean
   readonly bytesPerSecond: number | undefined
   readonly signal: AbortSignal
@@ -50,7 +53,8 @@ export async function readBack(
     await pace(files.get(path) ?? 0, signal)
     const damage = await repository.damageOf(path)
     if (damage === null) return void damaged.delete(path)
-    // The access is at fault, as with keys that may only write, so more uploads would not help.
+    // If a file was unreadable even after it was rewritten, the cause is access, such as S3 keys
+    // that may only write. Rewriting more files would not help.
     if (unreadable && damage.fault === 'unreadable') return
     // A prune may have removed the file since the run has listed it.
     present ??= reading.listing ? repository.files() : Promise.resolve(files)
@@ -75,7 +79,10 @@ export async function readBack(
   }
 }
 
-/** Returns the paths that follow those of the last run, in a circle. */
+/**
+ * Chooses the files to read. It continues after the last path of the previous run, and wraps around
+ * at the end.
+ */
 function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[] {
   const { before, bytesPerSecond = Infinity, readsOnlyChunks } = reading
   const { after = '', atMs = Date.now() } = before ?? {}
@@ -83,7 +90,7 @@ function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[]
     .filter(
       (path) =>
         path.length < 200 &&
-        (twinOf(path) === null ? isChunkName(basename(path)) : !readsOnlyChunks),
+        (otherCopyOf(path) === null ? isChunkName(basename(path)) : !readsOnlyChunks),
     )
     .sort()
   const totalBytes = paths.reduce((sum, path) => sum + (files.get(path) ?? 0), 0)
@@ -103,7 +110,7 @@ function shareOf(files: ReadonlyMap<string, number>, reading: Reading): string[]
   return share
 }
 
-/** Writes a damaged file anew. Returns false, or throws, if nothing else has its content. */
+/** Rewrites a damaged file. Returns false, or throws, if its content is not available anywhere. */
 export async function replaceFile(
   client: Client,
   repository: Repository,
@@ -115,7 +122,10 @@ export async function replaceFile(
   return content !== null
 }
 
-/** Returns null, or throws, if nothing else has the content of the file. */
+/**
+ * Gets a file's content from the cluster, from its other copy, or by deriving it from the state.
+ * Returns null, or throws, if none of these works.
+ */
 async function contentOf(
   client: Client,
   repository: Repository,

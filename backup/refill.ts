@@ -9,7 +9,10 @@ import type { Repository } from './repository.ts'
 
 const LISTING_MS = { max: 15_000, step: 100 }
 
-/** `lost` counts the chunks that the target lacks too. The client must stay with its node. */
+/**
+ * `lost` counts the chunks that the target lacks too. The client must not follow the leader,
+ * because the pieces of a chunk must all go to one node.
+ */
 export async function refillChunks(
   client: Client,
   repository: Repository,
@@ -40,7 +43,10 @@ export async function refillChunks(
   return counts
 }
 
-/** Members list themselves as holders a moment later, and until then the files seem unreadable. */
+/**
+ * Waits until the catalog lists holders for the sent chunks. That takes a moment, and until then
+ * their files seem unreadable.
+ */
 async function untilListed(
   client: Client,
   after: string,

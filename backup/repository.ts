@@ -1,7 +1,7 @@
 /**
  * The files of all backups on one target (docs/internals/backups.md). A backup exists once its
- * manifest does. That is written last and removed first. Every file but a chunk has a *twin* with
- * the same content, which is read in its place if it is damaged (rule 67).
+ * manifest does, which is written last and removed first. Every file except a chunk has a second
+ * copy, which is read if the first is damaged (rule 67).
  */
 
 import { randomBytes } from 'node:crypto'
@@ -42,12 +42,14 @@ import { nullIfRefused, type Target } from './target.ts'
 import { type Config, FORMAT, masterKeys, openConfig, ownerIn } from './target-config.ts'
 import { type TargetAddress, targetAt } from './targets/kinds.ts'
 
-/** The file of a segment is padded to a multiple of this, so that its size says little. */
+/**
+ * A segment's file is padded to a multiple of this, so that its size reveals little of its content.
+ */
 const PADDING_BYTES = 4096
-/** The listing of a large target takes about this long itself. */
+/** A listing may be reused for this long, which is about what listing a large target takes. */
 const LISTING_MS_MAX = 600_000
 export const MISSING_LISTED_MAX = 1000
-/** The reason of the configuration that a salvage makes in place of a lost one. */
+/** The `reason` of the configuration that a salvage creates if the original one is lost. */
 export const SALVAGED = 'salvaged'
 const isManifest = objectOf({
   atMs: integer(0),
@@ -56,28 +58,28 @@ const isManifest = objectOf({
   stateBytes: integer(1),
   /** The size of the chunks that the state names. */
   chunkBytes: integer(0),
-  /** The chunks of which the cluster had no copy, or the first of them. */
+  /** The chunks of which the cluster had no copy, up to MISSING_LISTED_MAX. */
   missing: listOf(text(64), MISSING_LISTED_MAX),
-  /** Their number. Absent in the backups of 0.4.0, which list all. */
+  /** The total number of such chunks. Absent in the backups of 0.4.0, which list them all. */
   missingCount: optional(integer(0)),
-  /** The admin tokens that open the secrets of functions, under whichever topic. */
+  /** The admin tokens that decrypt the secrets of apps, so that a restore works under any topic. */
   tokens: listOf(text(200), 1000),
-  /** The tick of the schedule that has made it. */
+  /** The scheduled time of the run that made this backup. Absent for a manual backup. */
   tickMs: optional(integer(0)),
   /**
-   * Whether its run has written each file with a twin. It is absent before 0.6.0, and false if the
-   * target lacked room, in which case earlier backups may have lost twins too.
+   * Whether the run wrote a second copy of each file. Absent before 0.6.0. False if the target was
+   * full, in which case the run may also have removed second copies of earlier backups.
    */
   hasTwins: optional(flag),
 })
 export type Manifest = Checked<typeof isManifest> & { readonly isSegmented: boolean }
-/** `name` is its number in eight digits, a hyphen and random digits. */
+/** `name` is the backup's id in eight digits, a hyphen, and random hex digits. */
 export type StoredBackup = Manifest & { readonly name: string; readonly id: number }
 
 /** What a run has found on the target just before it wrote its manifest, with the lock held. */
 export interface Listing {
   readonly files: ReadonlyMap<string, number>
-  /** The names of all backups, with its own. */
+  /** The names of all backups, including the run's own. */
   readonly names: readonly string[]
   /** The time on the monotonic clock. */
   readonly atMs: number
@@ -103,10 +105,10 @@ export const PATHS = {
 } as const
 
 /**
- * Each row has the pattern of a file and the name of its twin, or the reverse. The prunes of
- * earlier versions keep and remove a twin with its backup or segment, because of these names.
+ * Maps the path of a file to that of its second copy, and back. The names are chosen so that the
+ * prune of an earlier version keeps or removes a second copy together with its backup or segment.
  */
-const TWINS: readonly (readonly [RegExp, string])[] = [
+const COPY_PATHS: readonly (readonly [RegExp, string])[] = [
   [/^backups\/(\d{8}-[0-9a-f]+)$/, 'states/$1.manifest'],
   [/^states\/(\d{8}-[0-9a-f]+)\.manifest$/, 'backups/$1'],
   [/^(states\/\d{8}-[0-9a-f]+\.index)$/, '$1-copy'],
@@ -115,26 +117,32 @@ const TWINS: readonly (readonly [RegExp, string])[] = [
   [/^(settings|segments\/..\/[0-9a-f]{24}|states\/\d{8}-[0-9a-f]+\.(?:\d+|blobs))\.copy$/, '$1'],
 ]
 
-/** Returns null for a chunk, and for a file that is no part of the format. */
-export function twinOf(path: string): string | null {
-  const row = TWINS.find(([pattern]) => pattern.test(path))
+/**
+ * Returns the path of the other copy of a file. Returns null for a chunk, and for a file that is
+ * not part of the format.
+ */
+export function otherCopyOf(path: string): string | null {
+  const row = COPY_PATHS.find(([pattern]) => pattern.test(path))
   return row ? path.replace(...row) : null
 }
 
-/** Whether a backup is whole without this twin. Format 2 has always had the copy of an index. */
-export function isSpareTwin(path: string): boolean {
-  return /\.(copy|manifest)$/.test(path) && twinOf(path) !== null
+/**
+ * Whether the path is a second copy that may be dropped to free space. The copy of an index may
+ * not, because format 2 has always had it.
+ */
+export function isOptionalCopy(path: string): boolean {
+  return /\.(copy|manifest)$/.test(path) && otherCopyOf(path) !== null
 }
 
-/** Returns a file and its twin in the order in which they are written and removed. */
-export function withTwin(path: string): string[] {
-  const twin = twinOf(path)
-  return twin === null ? [path] : [twin, path]
+/** Returns the paths of a file's copies, in the order in which they are written and removed. */
+export function copiesOf(path: string): string[] {
+  const otherCopy = otherCopyOf(path)
+  return otherCopy === null ? [path] : [otherCopy, path]
 }
 
 /**
- * Format 2 has another name for `stateBytes`. A prune of 0.4.0 that opened the target before its
- * format rose thus cannot read the backup, and stops.
+ * Format 2 stores `stateBytes` under another name on purpose. A prune of 0.4.0 that opened the
+ * target before its format was raised then cannot read the manifest, and stops.
  */
 export function encodeManifest({ isSegmented, stateBytes, ...rest }: Manifest): Uint8Array {
   return encodeJson({ ...rest, [isSegmented ? 'snapshotBytes' : 'stateBytes']: stateBytes })
@@ -161,14 +169,17 @@ export function ownerOf(path: string): string | undefined {
   return patterns.map((one) => one.exec(path)?.[1]).find(Boolean)
 }
 
-/** Whether a listing has the whole state of a backup, whose segments these are, at least once. */
+/**
+ * Whether a listing has at least one copy of each file of a backup's state. `segments` are the
+ * backup's segments.
+ */
 export function hasState(
   files: ReadonlyMap<string, number>,
   { name, stateBytes, isSegmented }: NamedBackup & Pick<StoredBackup, 'stateBytes'>,
   segments: readonly Segment[],
 ): boolean {
   const has = (path: string, size?: number): boolean =>
-    withTwin(path).some((one) =>
+    copiesOf(path).some((one) =>
       size === undefined ? files.get(one) : files.get(one) === size + SEAL_BYTES,
     )
   if (isSegmented)
@@ -198,7 +209,10 @@ export function absentChunks(
   )
 }
 
-/** A file with a valid seal is as it was written, so content that we cannot parse is no damage. */
+/**
+ * Returns the error for a file that passes its integrity check but cannot be parsed. Such a file is
+ * not damaged, but was written by a newer version.
+ */
 function newerFile(path: string): CommandError {
   return new CommandError(
     'version',
@@ -207,7 +221,7 @@ function newerFile(path: string): CommandError {
   )
 }
 
-/** Neither file of a part of a backup's snapshot is whole. The other parts can be salvaged. */
+/** Both copies of a part of a backup's snapshot are damaged. The other parts can be salvaged. */
 export class DamagedStateError extends CommandError {
   constructor(message: string) {
     super(
@@ -270,7 +284,7 @@ export class Repository {
     return repository
   }
 
-  /** It is the same under every name of the target. */
+  /** Identifies the repository, regardless of the path or URL by which it is reached. */
   get id(): string {
     return this.#config.salt.slice(0, 12)
   }
@@ -285,8 +299,11 @@ export class Repository {
     return (await openConfig(this.location, this.target, this.#masterOf))?.differing ?? null
   }
 
-  /** It reads the configuration anew, so that it never takes back a take-over. */
-  async mendConfig(): Promise<void> {
+  /**
+   * Repairs a missing or damaged copy of the configuration. It reads the configuration again first,
+   * so that it cannot undo a take-over by another cluster.
+   */
+  async repairConfig(): Promise<void> {
     const opened = await openConfig(this.location, this.target, this.#masterOf)
     if (opened?.differing) await this.target.write(opened.differing, [opened.bytes])
   }
@@ -314,7 +331,10 @@ export class Repository {
     return this.#config.format >= FORMAT.segmented
   }
 
-  /** Lets 0.4.0 open the target again. Its prune stops at a backup with segments. */
+  /**
+   * Lowers the format, so that 0.4.0 can open the target again. The prune of 0.4.0 still stops when
+   * it meets a backup with segments.
+   */
   async downgrade(): Promise<void> {
     if (this.allowsSegments) await this.#setFormat(FORMAT.first)
   }
@@ -342,8 +362,8 @@ export class Repository {
   }
 
   /**
-   * Returns a view in which an unreadable file is an error of the target, and no damage. It may be
-   * intact, so nothing must be deleted because of it.
+   * Returns a view of the repository in which an unreadable file is an I/O error, and not damage.
+   * The file may be intact, so a prune must not delete anything because of it.
    */
   forPrune(): Repository {
     const opened = { master: this.#master, config: this.#config }
@@ -352,10 +372,10 @@ export class Repository {
     return view
   }
 
-  /** Like `readOne`, but it throws only if the file's twin is damaged too. */
+  /** Like `readOne`, but falls back to the file's other copy if the first is damaged. */
   async read(path: string): Promise<Buffer> {
     let worst: DamagedFileError | undefined
-    for (const one of withTwin(path).reverse()) {
+    for (const one of copiesOf(path).reverse()) {
       const found = await this.readOne(one).catch(damageIn)
       if (!(found instanceof DamagedFileError)) return found as Buffer
       if (!worst || FAULTS.indexOf(found.fault) > FAULTS.indexOf(worst.fault)) worst = found
@@ -365,7 +385,10 @@ export class Repository {
     throw worst
   }
 
-  /** Throws DamagedFileError if the file is at fault, and the target's error otherwise. */
+  /**
+   * Reads one copy. Throws DamagedFileError if the file is at fault, and the target's error
+   * otherwise.
+   */
   async readOne(path: string): Promise<Buffer> {
     const file = await readFrom(this.target, path)
     const content = file && unseal(this.#master, path, file)
@@ -384,15 +407,15 @@ export class Repository {
   }
 
   /**
-   * Returns the names of the backups, the oldest first. The twin of a manifest counts only beside a
-   * state, because its write may have been delayed until a prune had removed the rest.
+   * Returns the names of the backups, the oldest first. The second copy of a manifest counts only
+   * if the backup has a state too, because a delayed write may have recreated it after a prune.
    */
   async names(): Promise<string[]> {
     const first = await this.target.list('backups/')
     const states = await this.target.list('states/')
-    const names = [...first.keys()].flatMap((path) => (twinOf(path) && ownerOf(path)) || [])
+    const names = [...first.keys()].flatMap((path) => (otherCopyOf(path) && ownerOf(path)) || [])
     const others = [...namesWithState(states.keys())].filter((name) =>
-      states.has(`${twinOf(PATHS.manifest(name))}`),
+      states.has(`${otherCopyOf(PATHS.manifest(name))}`),
     )
     return [...new Set([...names, ...others])].sort()
   }
@@ -418,7 +441,7 @@ export class Repository {
     return all.filter((one) => one !== null)
   }
 
-  /** Returns the size of each file of a backup, by its path. */
+  /** Lists the files of all backups, with the size of each by its path. */
   async files(): Promise<Map<string, number>> {
     const files = await this.target.list('chunks/')
     for (const folder of ['segments/', 'states/', 'backups/'])
@@ -427,9 +450,9 @@ export class Repository {
   }
 
   /**
-   * Like `files`, but it takes the chunks and segments from a run's listing while that can stand in
-   * for a new one: it is recent, and no backup has come or gone since. A prune may still have
-   * removed leftovers meanwhile.
+   * Like `files`, but it reuses the chunks and segments in a run's listing, if that is recent and
+   * no backup was added or removed since. The result may still list unused files that a prune has
+   * removed meanwhile.
    */
   async filesAfter(listing: Listing | undefined): Promise<Map<string, number>> {
     if (listing === undefined || performance.now() - listing.atMs > LISTING_MS_MAX)
@@ -456,8 +479,8 @@ export class Repository {
   }
 
   /**
-   * Successive backups share most of their list. `known` has the segments that the last call has
-   * read, and gets those of this one.
+   * Returns the blobs that a backup needs. Successive backups share most segments of that list, so
+   * `known` caches the segments from one call to the next.
    */
   async blobsOf(backup: NamedBackup, known = new Map<string, Uint8Array>()): Promise<Extent[]> {
     if (!backup.isSegmented) return decodeExtents(await this.read(PATHS.blobs(backup.name)))
@@ -489,7 +512,7 @@ export class Repository {
       const bytes = this.#readPart(PATHS.segment(segment.id)).then((content) =>
         framed(segment, content),
       )
-      // A failure counts only when its turn comes, because the reader may stop before.
+      // Avoid an unhandled rejection. The error is thrown only if the reader gets to this segment.
       bytes.catch(() => {})
       if (ahead.push(bytes) === PARALLEL_SEGMENTS) yield await (ahead.shift() as typeof bytes)
     }

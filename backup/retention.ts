@@ -4,14 +4,19 @@ import type { StoredBackup } from './repository.ts'
 
 export type Dated = Pick<StoredBackup, 'atMs' | 'clusterId' | 'tickMs'>
 
-/** Within so many periods, the last backups stay, and more of those that were made by hand. */
+/**
+ * Within the latest `periods` periods, the `last` newest backups are kept too, and so are the
+ * `byHand` newest manual ones.
+ */
 const RECENT = { periods: 7, last: 3, byHand: 10 }
 
 /**
- * `all` are in the order of their making. Each pair of the retention keeps the last backup of a
- * period, which may be from after a mistake. So in the recent periods of the shortest pair the
- * first one stays too, and so do those of RECENT. A pair that keeps a single backup has no such
- * period, because an erasure relies on it.
+ * Returns the backups to keep. `all` must be ordered from oldest to newest.
+ *
+ * Each tier of the retention, such as `1d:14d`, keeps the last backup of each period. That backup
+ * may be from just after a mistake. So in the recent periods of the shortest tier, the first backup
+ * is kept too, and so are those that RECENT describes. These extras are not kept on a full target,
+ * or if the tier keeps only one backup, which is how an operator erases old data.
  */
 export function keptBackups(
   all: readonly Dated[],

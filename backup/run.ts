@@ -1,6 +1,7 @@
 /**
- * Copies the cluster to a repository, as a client. A point holds the chunks while it runs, and only
- * those that the target lacks are sent. So the next run continues an interrupted one.
+ * Copies the cluster to a repository, as a client of the cluster. During the run, a *hold* (a
+ * temporary restore point) keeps the cluster from deleting chunks. Only the chunks that the target
+ * lacks are sent, so the next run continues an interrupted one.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -26,34 +27,40 @@ import type { EarlierTokens } from '../protocol/host-answers.ts'
 import { ID_DIGITS } from '../protocol/object-names.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
-import { mendListed } from './mending.ts'
 import { PROBE_FILE, refuseOwnBucket } from './own-bucket.ts'
+import { repairListed } from './repair.ts'
 import {
   absentChunks,
+  copiesOf,
   encodeManifest,
   hasState,
   type Listing,
   type Manifest,
   MISSING_LISTED_MAX,
+  otherCopyOf,
   PATHS,
   paddedSize,
   type Repository,
   type StoredBackup,
-  twinOf,
-  withTwin,
 } from './repository.ts'
-import { isTargetFull, Room } from './room.ts'
 import { SEAL_BYTES } from './sealing.ts'
 import { type CopiedState, type Copying, copyChanged, copyWhole, type Stage } from './state-copy.ts'
+import { isTargetFull, TargetSpace } from './target-space.ts'
 
-/** How often a run begins with a new snapshot, because its hold or its files were removed. */
+/**
+ * How many attempts a run makes. It starts over with a new snapshot if its hold or its files on the
+ * target were removed.
+ */
 const ATTEMPTS_MAX = 3
-/** All chunks without a reachable copy share one wait, which lasts while a member is down. */
+/** While a member is down, a run waits up to `max` in total for chunks without a reachable copy. */
 const HOLDER_MS = { step: 2000, max: 60_000 }
-/** A command of 0.4.0 counts as in use for this long after its backup, for weekly jobs. */
+/**
+ * After a manual backup by 0.4.0, that version is assumed to be in use for this long. Eight days
+ * cover a weekly cron job.
+ */
 const OLD_COMMAND_MS = 8 * 24 * 3_600_000
 
-/** A state that is on the target. */
+/** A snapshot of the state that has been copied to the target. */
 type Copied = CopiedState & Pick<StoredBackup, 'id' | 'name' | 'atMs'>
 
 export interface RunOptions {
@@ -61,11 +68,11 @@ export interface RunOptions {
   readonly bytesPerSecond?: number | undefined
   readonly tickMs?: number
   /**
-   * It reads only a share of the shared segments back, and takes the others from the node. That
-   * suits a run inside the node, which a read-back follows.
+   * Reads back only a share of the segments that the previous backup has too, and gets the others
+   * from the node. This is for scheduled runs, which are followed by a read-back (read-back.ts).
    */
   readonly readsShare?: boolean
-  /** It removes no twin to make room. */
+  /** If true, the run never removes second copies to free space. */
   readonly isAppendOnly?: boolean | undefined
   readonly stage?: Stage
 }
@@ -84,11 +91,11 @@ export function pacer(
 
 export class BackupRun {
   sentBytes = 0
-  /** Whether files on the target are left without their twins, because it is full. */
+  /** Whether some files were left without a second copy, because the target is full. */
   lacksRoom = false
-  /** Why else files could not be given their twins, if so. */
-  mendFailure: Error | undefined
-  /** What follows the run may use it in place of a listing of its own. */
+  /** The error if second copies could not be repaired for another reason. */
+  repairFailure: Error | undefined
+  /** The run's listing of the target. The read-back and the prune that follow may reuse it. */
   listing: Listing | undefined
   /** Whether the backup has chunks that the target lacked. */
   hasNewChunks = false
@@ -99,10 +106,12 @@ export class BackupRun {
   readonly #options: RunOptions
   readonly #stage: Stage
   readonly #pace: ReturnType<typeof pacer>
-  /** The point that holds the chunks. A custom state machine has neither. */
+  /**
+   * The id of the hold that protects the chunks. A custom state machine has no chunks and no hold.
+   */
   #hold: string | null = null
   #readsAll: boolean
-  #room: Room
+  #space: TargetSpace
   /** The size of the chunks that are still to be sent. */
   #dueBytes = 0
 
@@ -111,33 +120,33 @@ export class BackupRun {
     this.#repository = repository
     this.#options = options
     this.#readsAll = !options.readsShare
-    this.#room = new Room(repository, !options.isAppendOnly)
+    this.#space = new TargetSpace(repository, !options.isAppendOnly)
     this.#pace = pacer(options.bytesPerSecond)
     this.#stage = options.stage ?? ((_label, _total, work) => work(() => {}))
   }
 
-  /** The backup may lack chunks that the cluster has lost: see `requireWhole`. */
+  /** Makes the backup. It may lack chunks that the cluster has lost: see `requireWhole`. */
   async run(): Promise<StoredBackup> {
     const status = await currentStatus(this.#client, { signal: this.#options.stop })
     this.#repository.requireOwner(status)
     const probe = (): Promise<void> => refuseOwnBucket(this.#client, this.#repository)
-    await this.#room.store(PROBE_FILE, probe, { signal: this.#options.stop })
+    await this.#space.store(PROBE_FILE, probe, { signal: this.#options.stop })
     for (let attempt = 1; ; attempt++) {
       try {
         return await (status.machine === null ? this.#copyHeld() : this.#copy(async () => []))
       } catch (error) {
         if ((error as CommandError).code !== 'not-found' || attempt === ATTEMPTS_MAX) throw error
-        // A shared segment may be lost, and only a run that reads it writes it again.
+        // A shared segment may be missing. The next attempt reads all of them, and so rewrites it.
         this.#readsAll = true
       } finally {
-        // A prune may make room before the next attempt.
-        this.#room = new Room(this.#repository, !this.#options.isAppendOnly)
+        // Forget that the target was full, because a prune may free space before the next attempt.
+        this.#space = new TargetSpace(this.#repository, !this.#options.isAppendOnly)
         await this.release()
       }
     }
   }
 
-  /** Removes the hold. One that cannot be removed expires. */
+  /** Removes the hold. A failure is ignored, because the hold expires by itself. */
   async release(): Promise<void> {
     const blob = this.#hold
     if (blob !== null) await askFiles(this.#client, 'removePoint', { blob }).catch(() => {})
@@ -165,8 +174,9 @@ export class BackupRun {
   }
 
   /**
-   * `taken` runs after the snapshot, and returns the manifest's tokens. After a lost lock the copy
-   * goes on with the state that it has.
+   * Copies the state and the chunks under the target's lock. If the lock is lost and taken again, a
+   * state that is already copied is kept. `taken` is called after the snapshot, and returns the
+   * tokens for the manifest.
    */
   #copy(taken: () => Promise<string[]>): Promise<StoredBackup> {
     const repository = this.#repository
@@ -181,7 +191,8 @@ export class BackupRun {
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
         this.previousMs = last?.atMs
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
-        // An unread segment needs its twin, which that backup may lack.
+        // A segment may go unread only if it has two copies, and the last backup may lack second
+        // ones.
         if (last && !last.hasTwins) this.#readsAll = true
         copied = await persistently(() => this.#copyState(id, last, turn.signal), turn).catch(
           (error) => this.#giveUp(error, turn.signal),
@@ -198,7 +209,7 @@ export class BackupRun {
     const { signal } = turn
     const { id, name, blobs, segments: _, ...state } = copied
     let listed = await this.#list()
-    if (!this.#readsAll) requireTwins(copied.segments, listed.files, this.#room.omitted)
+    if (!this.#readsAll) requireBothCopies(copied.segments, listed.files, this.#space.omitted)
     const absent = absentChunks(listed.files, blobs)
     const missing = await this.#copyChunks(absent, signal).catch((error) =>
       this.#giveUp(error, signal),
@@ -212,56 +223,63 @@ export class BackupRun {
       missing: missing.slice(0, MISSING_LISTED_MAX),
       missingCount: missing.length,
       tokens,
-      hasTwins: this.#room.omitted.size === 0,
+      hasTwins: this.#space.omitted.size === 0,
       ...(tickMs !== undefined && { tickMs }),
     }
     await this.#requireStored(copied, missing, listed.files)
     const names = await this.#requireNewest(copied)
-    this.#room.own(PATHS.manifest(name))
+    this.#space.own(PATHS.manifest(name))
     await this.#send(PATHS.manifest(name), encodeManifest(manifest), signal).catch((error) =>
       this.#giveUp(error, signal),
     )
-    this.#room.keepOwn()
-    if (manifest.hasTwins && this.#room.omitted.size > 0) {
-      // The manifest itself has cost twins, which `backup verify` must not take for damage.
+    this.#space.keepOwn()
+    if (manifest.hasTwins && this.#space.omitted.size > 0) {
+      // Second copies were dropped to make space for the manifest itself. Rewrite it to say so, or
+      // `backup verify` would report them as damage.
       manifest = { ...manifest, hasTwins: false }
-      // Its twin is replaced too, or mending might prefer the outdated one.
+      // Replace the manifest's second copy too, or a repair might restore the outdated content.
       const path = PATHS.manifest(name)
       const bytes = encodeManifest(manifest)
       await this.#sendOne(path, bytes, signal)
-        .then(() => this.#write(`${twinOf(path)}`, bytes, signal))
+        .then(() => this.#write(`${otherCopyOf(path)}`, bytes, signal))
         .catch(() => {})
     }
     if (!turn.isAlone && copied.isSegmented) {
-      // A whole backup stays even beside a rival, because a prune may have kept no other.
+      // Without the lock, a prune or another run may have interfered. If another run has taken the
+      // same id, this complete backup is left in place, because a prune may have kept no other.
       await this.#requireStored(copied, missing, await repository.files())
       await this.#requireNewest(copied)
     }
     if (!turn.isAlone && this.#hold !== null) {
-      // A prune that began before the manifest was there takes these files for leftovers.
+      // A prune that began before the manifest existed treats this backup's files as unused. Wait
+      // for it to end, and check that they are still there.
       await untilUnlocked(this.#client, repository, signal)
       await this.#requireStored(copied, missing, await repository.files())
     }
-    // The listing may still have twins that were removed for the manifest.
-    const isCurrent = turn.isAlone && this.#room.omitted.size === 0
+    // Do not pass on the listing if second copies were dropped, because it may still show them.
+    const isCurrent = turn.isAlone && this.#space.omitted.size === 0
     this.listing = isCurrent ? { ...listed, names: [...new Set([...names, name])] } : undefined
-    // The new backup is whole, so a target without room for this does not fail the run.
-    const mend = async (): Promise<void> =>
-      mendListed(repository, await repository.filesAfter(this.listing), (path, bytes) =>
+    // Add missing second copies. The new backup is complete, so a failure here does not fail the
+    // run.
+    const repair = async (): Promise<void> =>
+      repairListed(repository, await repository.filesAfter(this.listing), (path, bytes) =>
         this.#write(path, bytes, signal),
       )
-    await mend().catch((error: Error) => {
+    await repair().catch((error: Error) => {
       if (isTargetFull(error)) this.lacksRoom = true
-      else this.mendFailure = error
+      else this.repairFailure = error
     })
     return { ...manifest, name, id }
   }
 
-  /** Throws the error of a run that has no manifest yet. */
+  /**
+   * Throws the error of a run that has no manifest yet. If the target is full, it first restores
+   * the second copies that the run has removed.
+   */
   async #giveUp(error: unknown, signal: AbortSignal): Promise<never> {
     const write = (path: string, bytes: Uint8Array): Promise<void> =>
       this.#write(path, bytes, signal)
-    throw isTargetFull(error) ? await this.#room.giveBack(error as Error, write, signal) : error
+    throw isTargetFull(error) ? await this.#space.giveBack(error as Error, write, signal) : error
   }
 
   async #list(): Promise<Omit<Listing, 'names'>> {
@@ -269,8 +287,9 @@ export class BackupRun {
   }
 
   /**
-   * Another run may have taken the number while this one had no lock. A prune may then be removing
-   * the backup before, with segments that this one shares. Returns the names of all backups.
+   * Throws if another run has taken this backup's id while this one had no lock. A prune may then
+   * be removing the previous backup, with segments that this one shares. Returns the names of all
+   * backups.
    */
   async #requireNewest({ id, name }: Copied): Promise<string[]> {
     const names = await this.#repository.names()
@@ -279,7 +298,10 @@ export class BackupRun {
     return names
   }
 
-  /** Withdraws the backup, and throws `not-found`, unless the target has all that was sent. */
+  /**
+   * Checks that the target still has all that was sent. If not, it removes the manifest and throws
+   * `not-found`.
+   */
   async #requireStored(
     copied: Copied,
     missing: readonly string[],
@@ -290,7 +312,7 @@ export class BackupRun {
     const absent = absentChunks(files, copied.blobs)
     if (hasState(files, copied, copied.segments) && absent.every(({ name }) => excused.has(name)))
       return
-    for (const path of withTwin(PATHS.manifest(copied.name)))
+    for (const path of copiesOf(PATHS.manifest(copied.name)))
       if (files.has(path)) await target.remove(path)
     throw new CommandError(
       'not-found',
@@ -313,7 +335,7 @@ export class BackupRun {
       readsAll: this.#readsAll,
       pace: (bytes) => this.#pace(bytes, signal),
       send: (path, bytes) => {
-        this.#room.own(path)
+        this.#space.own(path)
         return this.#send(path, bytes, signal)
       },
       sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
@@ -322,7 +344,7 @@ export class BackupRun {
   }
 
   async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
-    // Below that level, a member of 0.4.0 may have to make the next backup.
+    // Below this level, a member of 0.4.0 may have to make the next backup, so keep format 1.
     if (
       (await currentStatus(this.#client, { signal: this.#options.stop })).featureLevel <
       SEGMENTS_LEVEL
@@ -332,15 +354,19 @@ export class BackupRun {
       try {
         return await copyWhole(copying, POINTS_LEVEL)
       } catch (error) {
-        // The cluster refuses that command too, so nothing is gained by keeping its format.
+        // The cluster can no longer produce a snapshot for 0.4.0. That version's `backup run` fails
+        // anyway then, so there is no reason to keep its format.
         if ((error as CommandError).code !== 'unsupported') throw error
       }
     }
-    await this.#room.store(CONFIG_FILE, () => this.#repository.allowSegments(), copying)
+    await this.#space.store(CONFIG_FILE, () => this.#repository.allowSegments(), copying)
     return this.#repository.allowsSegments ? copyChanged(copying, newest) : copyWhole(copying)
   }
 
-  /** The schedule must not lock a cron job with the `backup run` of 0.4.0 out of their target. */
+  /**
+   * Whether `backup run` of 0.4.0 has recently used this target, as a cron job might. A scheduled
+   * run must then keep format 1, or that command could no longer open the target.
+   */
   async #sharesWithOldCommand(): Promise<boolean> {
     const repository = this.#repository
     if (this.#options.tickMs === undefined || repository.allowsSegments) return false
@@ -383,12 +409,12 @@ export class BackupRun {
   }
 
   async #send(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
-    for (const one of withTwin(path)) await this.#sendOne(one, bytes, signal)
+    for (const one of copiesOf(path)) await this.#sendOne(one, bytes, signal)
   }
 
   #sendOne(path: string, bytes: Uint8Array, signal: AbortSignal): Promise<void> {
     const write = (): Promise<void> => this.#write(path, bytes, signal)
-    return this.#room.store(path, write, {
+    return this.#space.store(path, write, {
       signal,
       bytes: bytes.length,
       dueBytes: () => this.#dueBytes,
@@ -403,16 +429,17 @@ export class BackupRun {
 }
 
 /**
- * A segment that was not read counts only if the listing has both of its files whole. A twin is
- * `omitted` only beside a file that this run has written or read.
+ * Throws unless the listing has both copies of each segment, at the right size. This is for runs
+ * that have not read all segments. A copy in `omitted` may be missing, because this run has written
+ * or read its other copy.
  */
-function requireTwins(
+function requireBothCopies(
   segments: readonly Segment[],
   files: Listing['files'],
   omitted: ReadonlySet<string>,
 ): void {
   for (const segment of segments)
-    for (const path of withTwin(PATHS.segment(segment.id)))
+    for (const path of copiesOf(PATHS.segment(segment.id)))
       if (!omitted.has(path) && files.get(path) !== paddedSize(segment) + SEAL_BYTES)
         throw new CommandError('not-found', `${path} is missing or cut`)
 }

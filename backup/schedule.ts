@@ -15,9 +15,10 @@ import { isSameLocation } from './target.ts'
 import { ADDRESS_FIELDS, findKind } from './targets/kinds.ts'
 
 /**
- * The names of the notes (protocol/notes.ts). `good` has the time of the last whole backup on the
- * scheduled target, or without a schedule on any. `targets` has the other targets, and `places`
- * says where the folders among all of them are. `verified` has the result of `backup verify`.
+ * The names of the replicated notes (protocol/notes.ts). `good` has the time of the last complete
+ * backup to the scheduled target, or to any target if there is no schedule. `targets` lists the
+ * other targets, and `places` says which member has each folder. `verified` has the result of
+ * `backup verify`.
  */
 export const BACKUP_NOTES = {
   schedule: 'backup schedule',
@@ -47,7 +48,10 @@ const WANTED = {
   key: orNull(text(1024)),
   ...SETTINGS,
 }
-/** `member` keeps the folder with that member, in place of the one that is asked. */
+/**
+ * A requested schedule. `member` is the member that has the folder, if it is not the one that
+ * receives the request.
+ */
 export const isWanted = objectOf({ ...WANTED, member: optional(integer(1)) })
 export const isSchedule = objectOf({
   ...WANTED,
@@ -59,7 +63,7 @@ export const isSchedule = objectOf({
 })
 export type Schedule = Checked<typeof isSchedule>
 
-/** A target that the cluster has used, with the time of its last whole backup. */
+/** A target that the cluster has used, with the time of its last complete backup. */
 export const isUsedTarget = objectOf({
   location: text(2048),
   repository: optional(text(32)),
@@ -68,7 +72,7 @@ export const isUsedTarget = objectOf({
 export type UsedTarget = Checked<typeof isUsedTarget>
 export const isUsedTargets = listOf(isUsedTarget, TARGETS_MAX)
 
-/** The member whose machine has a folder, and whether that is on the disk of its data. */
+/** The member whose machine has a backup folder, and whether the folder is on its data disk. */
 const isPlace = objectOf({
   location: text(2048),
   repository: optional(text(32)),
@@ -78,7 +82,10 @@ const isPlace = objectOf({
 export type Place = Checked<typeof isPlace>
 export const isPlaces = listOf(isPlace, TARGETS_MAX + 1)
 
-/** Two machines may have different folders under one path, and a copy keeps its id. */
+/**
+ * Compares both location and repository id. Two machines may have different folders under one path,
+ * and a copied folder keeps its id.
+ */
 export function isSameTarget(one: UsedTarget, other: UsedTarget): boolean {
   const ids = [one.repository, other.repository]
   return (
@@ -102,7 +109,7 @@ const isReadBack = objectOf({
 })
 export type ReadBack = Checked<typeof isReadBack>
 
-/** The end of the last run of the schedule that has this `sinceMs`. */
+/** The outcome of the last scheduled run. `sinceMs` identifies the schedule that it belongs to. */
 export const isOutcome = objectOf({
   sinceMs: integer(0),
   endedMs: integer(0),
@@ -110,9 +117,9 @@ export const isOutcome = objectOf({
   failure: optional(text(FAILURE_CHARS_MAX)),
   pruneFailure: optional(text(FAILURE_CHARS_MAX)),
   readFailure: optional(text(FAILURE_CHARS_MAX)),
-  /** Whether the target had no room for all twins. */
+  /** Whether the target was too full for all second copies. */
   lacksRoom: optional(flag),
-  /** Whether the files that a prune has last deleted have kept their room. */
+  /** Whether the deletes of the last prune freed no space, as in a versioned bucket. */
   isVersioned: optional(flag),
   readBack: optional(isReadBack),
   /** Whether a file was added to `readBack.damaged` since the schedule was set. */
@@ -120,16 +127,18 @@ export const isOutcome = objectOf({
 })
 export type Outcome = Checked<typeof isOutcome>
 
-/** What `backup verify` has last found on the target of the schedule that has this `sinceMs`. */
+/**
+ * The last result of `backup verify` for the scheduled target. `sinceMs` identifies the schedule.
+ */
 export const isVerified = objectOf({ sinceMs: integer(0), damagedFiles: integer(1) })
 
 /** A member below this level ignores `isAppendOnly`, and prunes. */
 const APPEND_ONLY_LEVEL = 5
 
 /**
- * Returns why the schedule must be refused, or null. Any member may become the leader, which backs
- * up to a shared target. A folder is safe with the asked member, provided that it knows the
- * setting.
+ * Returns why the cluster's feature level is too low for this schedule, or null. With a shared
+ * target, all members must know `isAppendOnly`, because any of them may become the leader. A folder
+ * on the member that receives the request needs only that member to know it.
  */
 export function levelProblem(
   {

@@ -7,7 +7,7 @@ import { decodeJson, encodeJson } from '../base/json.ts'
 import { parseRetention, RETENTION_RULE, type Tier } from '../base/retention.ts'
 import { noteValue } from '../protocol/notes.ts'
 import { DamagedFileError, damageIn } from './damage.ts'
-import { PATHS, type Repository, withTwin } from './repository.ts'
+import { copiesOf, PATHS, type Repository } from './repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings, type Settings } from './schedule.ts'
 
 /** Returns null for a target that has none. Throws `bad-file` if they are damaged. */
@@ -22,7 +22,10 @@ export async function settingsOn(repository: Repository): Promise<Settings | nul
   )
 }
 
-/** 0.4.0 wrote no file, but the state of its last scheduled backup has the schedule. */
+/**
+ * Reads the settings from the schedule in the state of the last scheduled backup. This is for
+ * targets of 0.4.0, which wrote no settings file.
+ */
 export async function settingsInBackup(repository: Repository): Promise<Settings | null> {
   const all = await repository.backups(await repository.names())
   const backup = all.findLast(({ tickMs }) => tickMs !== undefined)
@@ -35,7 +38,7 @@ export async function settingsInBackup(repository: Repository): Promise<Settings
 
 export async function storeSettings(repository: Repository, settings: Settings): Promise<void> {
   const bytes = encodeJson(isSettings.pick(settings))
-  for (const path of withTwin(PATHS.settings)) {
+  for (const path of copiesOf(PATHS.settings)) {
     const stored = await repository.readOne(path).catch(() => null)
     if (!stored?.equals(bytes)) await repository.write(path, bytes)
   }

@@ -21,18 +21,21 @@ import { ID_DIGITS } from '../protocol/object-names.ts'
 import type { Cutting } from '../protocol/points.ts'
 import { nullIfDamaged } from './damage.ts'
 import {
+  copiesOf,
   encodeBackupIndex,
   PATHS,
   paddedSize,
   type Repository,
   type StoredBackup,
-  withTwin,
 } from './repository.ts'
 import { StateReader } from './state-reader.ts'
 import { nullIfRefused } from './target.ts'
 
 const SNAPSHOT_MS_MAX = 600_000
-/** Unless it reads all, a run reads this much of the shared segments, or else a thirtieth. */
+/**
+ * Unless `readsAll` is set, a run reads back about `bytes` of the shared segments, but at least a
+ * thirtieth of them.
+ */
 const SHARE = { bytes: 32 * 2 ** 20, runsMax: 30 }
 const LABEL = 'copying the state'
 
@@ -50,13 +53,13 @@ export interface Copying {
   readonly name: string
   readonly signal: AbortSignal
   readonly stage: Stage
-  /** Whether each shared segment is read back. */
+  /** Whether every segment that is shared with the previous backup is read back. */
   readonly readsAll: boolean
   /** Waits until the rate allows so many bytes. `send` does that by itself. */
   readonly pace: (bytes: number) => Promise<void>
-  /** Writes a file and its twin. */
+  /** Writes both copies of a file. */
   readonly send: (path: string, bytes: Uint8Array) => Promise<void>
-  /** Writes only that file. */
+  /** Writes only the copy at this path. */
   readonly sendOne: Copying['send']
 }
 
@@ -156,7 +159,10 @@ export async function copyChanged(
   return { clusterId, index, stateBytes: framedSize(state), isSegmented: true, blobs, segments }
 }
 
-/** The runs take turns, by their numbers, so that each segment is read once in a few runs. */
+/**
+ * Chooses which shared segments this run reads back. The choice rotates with the backup's id, so
+ * that each segment is read once every few runs.
+ */
 function sharedOf({ name, readsAll }: Copying, segments: readonly Segment[]): Shared {
   const bytes = segments.reduce((sum, { size }) => sum + 2 * size, 0)
   const runs = readsAll ? 1 : Math.min(SHARE.runsMax, Math.ceil(bytes / SHARE.bytes))
@@ -181,9 +187,9 @@ async function storeList(
 }
 
 /**
- * Returns each segment under its id on the target, with its content. Both files of a shared
- * segment that `isRead` are read back, because their damage would ruin every backup that
- * shares it. A damaged one is written again, which repairs the earlier backups too.
+ * Stores the segments, and returns each with its id on the target and its content. For a shared
+ * segment with `isRead`, both copies are read back, because damage would ruin every backup that
+ * shares it. A damaged copy is rewritten, which repairs the earlier backups too.
  */
 async function storeSegments<Offered extends Segment>(
   { repository, pace, send, sendOne }: Copying,
@@ -195,14 +201,14 @@ async function storeSegments<Offered extends Segment>(
     const { id: old, isRead } = known.get(segment.hash) ?? {}
     const bad: string[] = []
     let content: Uint8Array | null = null
-    for (const path of old !== undefined && isRead ? withTwin(PATHS.segment(old)) : []) {
+    for (const path of old !== undefined && isRead ? copiesOf(PATHS.segment(old)) : []) {
       await pace(segment.size)
       const found = await repository.readOne(path).catch(nullIfDamaged)
       if (found === null) bad.push(path)
       content ??= found
     }
     content ??= Buffer.concat([await contentOf(segment)], paddedSize(segment))
-    // A target may refuse to replace a file.
+    // If the target refuses to replace a damaged copy, the segment is stored under a new id.
     let isShared = true
     for (const path of bad)
       isShared &&= (await sendOne(path, content).catch(nullIfRefused)) !== null
@@ -214,7 +220,7 @@ async function storeSegments<Offered extends Segment>(
   await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, segment]) => {
     const { hash, size, framing } = segment
     const [id, content] = await store(segment)
-    // A view of the framing would keep a whole network buffer alive.
+    // Copy the framing, because a view of it would keep a whole network buffer alive.
     stored[at] = [{ id, hash, size, framing: new Uint8Array(framing) }, content]
   })
   return stored

@@ -100,14 +100,15 @@ export class StateReader {
   }
 
   /**
-   * Decoding is most of the cost, so a record is passed over if the next one begins at or before
-   * the key `from`.
+   * Yields the decoded items of each record of this type. Decoding is most of the cost, so a record
+   * is skipped if the next one begins at or before the key `from`.
    */
   async *#pages(type: number, from = ''): AsyncGenerator<KvItem[]> {
     let earlier: Uint8Array | null = null
     try {
       for await (const record of this.records()) {
-        // `blobs` must read to the end, whatever follows the catalog.
+        // Stop early only for keys. `blobs` reads the catalog, and must check the snapshot to its
+        // end.
         if (type === ITEMS && Number(record[0]) > type) break
         if (record[0] !== type) continue
         const isBefore = keyText(itemFrom(new ByteReader(record, 1)).key) <= from

@@ -9,10 +9,12 @@ import { damageIn, readFrom } from './damage.ts'
 import { masterKeyOf, unseal } from './sealing.ts'
 import type { Target } from './target.ts'
 
-/** A target has the first format until it gets a backup with segments. */
+/** A target has format 1 until it gets a backup with segments. */
 export const FORMAT = { first: 1, segmented: 2 }
 
-/** `owner` is the sealed id of the cluster, in base64. Opening it proves the key. */
+/**
+ * `owner` is the cluster's id, sealed (sealing.ts) and in base64. Unsealing it verifies the key.
+ */
 const isConfig = objectOf({
   format: integer(1),
   isEncrypted: flag,
@@ -64,8 +66,8 @@ export async function openConfig(
     files.push(bytes ?? null)
   }
   const [first, second] = files.map((bytes) => bytes && decodeJson(bytes))
-  // A version that raises the format writes the copy first, so a higher number in only the first
-  // file is damage.
+  // A version that raises the format writes the second file first. So an unknown format in only the
+  // first file is damage, and not the work of a newer version.
   const isFlipped = isConfig(first) && isConfig(second) && second.format <= FORMAT.segmented
   for (const [at, bytes] of files.entries()) {
     if (bytes === null) continue

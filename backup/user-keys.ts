@@ -1,22 +1,33 @@
-/** Which keys are data: `undo` brings only these back, and only their changes cause a point. */
+/**
+ * Decides which keys are user data. `undo` restores only these, and only changes to them cause a
+ * scheduled restore point.
+ */
 
 import type { Client } from '../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../protocol/app-storage.ts'
 import { isSharedLease, type KvItem } from '../protocol/protocol.ts'
 
-/** A key of a client's lease, such as a lock, ends with its owner. One with a TTL is data. */
+/**
+ * Whether the key is user data. A key that is attached to a client's lease, such as a lock, is not,
+ * because it ends with that client. A key with a TTL is.
+ */
 export function isLasting({ lease }: KvItem): boolean {
   return lease === 0 || isSharedLease(lease)
 }
 
-/** These record which jobs have run, so bringing them back would run the jobs again. */
+/**
+ * The keys under these prefixes record which jobs have run. Restoring them would run jobs again.
+ */
 export const JOB_PREFIXES = ['once/', 'schedule/']
 
 export function keyText(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
 }
 
-/** A write raises the highest revision, and a delete alone lowers the count. */
+/**
+ * Returns a string that changes whenever a user's key does. A write raises the highest revision,
+ * and a delete without a write lowers the count.
+ */
 export async function keysFingerprint(client: Client): Promise<string> {
   let count = 0
   let revision = 0
@@ -30,7 +41,8 @@ export async function keysFingerprint(client: Client): Promise<string> {
 }
 
 /**
- * An undo of keys leaves those of jobs and functions alone, unless its prefix lies within theirs.
+ * Whether an undo of the keys under `prefix` leaves this key alone. It does so for the keys of jobs
+ * and apps, unless `prefix` lies within theirs.
  */
 export function isSpared(key: Uint8Array, prefix: string): boolean {
   return [...JOB_PREFIXES, FUNCTIONS_PREFIX].some(

@@ -12,7 +12,7 @@ import './exact-arguments.ts'
 import './hide-arguments.ts'
 import { CommanderError } from 'commander'
 import { unwritable } from '../base/files/file-errors.ts'
-import { aimOf } from './advice.ts'
+import { clusterFlagAdder } from './advice.ts'
 import { EXIT, type Io, reportFailure, UsageError } from './command.ts'
 import { parseCommandLine } from './program.ts'
 import { closeOutput, IN_SHELL, isHarmless, standardInput, standardOutput } from './stdio.ts'
@@ -23,7 +23,7 @@ import { TABLE } from './table.ts'
 // CommonJS, because the loader of ES modules would do such an operation before this line runs.
 process.env.UV_THREADPOOL_SIZE ??= '32'
 
-// A command that the shell runs must not outlive it.
+// The REPL runs some commands as child processes, which must end when the REPL does.
 if (process.env[IN_SHELL]) process.once('disconnect', () => process.kill(process.pid, 'SIGINT'))
 
 const io: Io = {
@@ -35,15 +35,16 @@ const io: Io = {
   stdout: standardOutput(),
   stderr: process.stderr,
   env: process.env,
-  ...(!process.env[IN_SHELL] && { aim: aimOf({ flags: {} }, process.env) }),
+  ...(!process.env[IN_SHELL] && { addClusterFlags: clusterFlagAdder({ flags: {} }, process.env) }),
 }
 
 async function perform(argv: readonly string[]): Promise<number> {
   const { spec, invocation } = await parseCommandLine(argv, io)
   const run = await spec.load(TABLE)
   if (!('context NAME' in spec.flags) || spec.isOffline?.(invocation)) return run(invocation)
-  // The shell runs a pasted hint on its own cluster, and refuses these flags.
-  if (!io.env[IN_SHELL]) io.aim = aimOf(invocation, io.env)
+  // In the REPL, hints get no cluster flags. The REPL runs a pasted hint on the cluster that it is
+  // connected to, and refuses those flags.
+  if (!io.env[IN_SHELL]) io.addClusterFlags = clusterFlagAdder(invocation, io.env)
   const { withContext } = await import('../client/locate/saved-contexts.ts')
   return run(withContext(invocation))
 }

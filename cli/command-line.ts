@@ -52,7 +52,8 @@ export async function invocationOf(
       const owners = ownersText(long, entry)
       if (!ignored.includes(long.slice(2)))
         throw new UsageError(`${long} is for ${owners}, not for ${nameOf(spec)}`)
-      // A script may pass --yes to every command, and loses nothing where no question is asked.
+      // A script may pass --yes to every command. That is harmless for a command that asks nothing,
+      // so it gets no warning.
       if (long !== '--yes') warn(io, `${long} has no effect here: it is for ${owners}`)
     }
   }

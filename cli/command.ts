@@ -7,7 +7,7 @@ import { EXIT, type Failure, failureOf, failureText, shownFailure } from '../bas
 import { isAdvice, plain, type Text, textIn } from '../base/pure/advice.ts'
 import { escapeControls } from '../base/text/escape.ts'
 import type { ConfigFile } from '../options/config.ts'
-import type { Aim } from './output/types.ts'
+import type { AddClusterFlags } from './output/types.ts'
 
 export { CommandError, EXIT, failureOf, UsageError } from '../base/command-error.ts'
 export { textFlag, warn } from '../client/locate/wanted.ts'
@@ -36,8 +36,10 @@ export interface Io {
   readonly stdout: NodeJS.WriteStream
   readonly stderr: NodeJS.WriteStream
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Set once the command line is parsed. */
-  aim?: Aim
+  /**
+   * Adds the user's cluster flags to the commands in a hint. Set once the command line is parsed.
+   */
+  addClusterFlags?: AddClusterFlags
   /** The steps that `markDone` has recorded. */
   done?: readonly string[]
 }
@@ -55,14 +57,15 @@ export function reportFailure(
 ): ExitCode {
   const { io, json, debug } = where
   const { code, message, hint, ...rest } = afterSteps(
-    shownFailure(error, (text) => aimed(io, text)),
+    shownFailure(error, (text) => withClusterFlags(io, text)),
     io.done ?? [],
   )
   const failure = { code, message, hint, ...rest }
   const { exitCode, ...shown } = failure
   if (json) printJson(io, shown)
   else {
-    // The doubt in the text is about the failed step alone.
+    // Say "may have been applied" only if the failed step itself may have been. `failure` also has
+    // `maybeApplied` set if an earlier step succeeded.
     const text = failureText({ ...failure, maybeApplied: failureOf(error).maybeApplied })
     io.stderr.write(`raft-p2p: ${escapeControls(text, 'layout')}`)
   }
@@ -78,7 +81,10 @@ export function markDone({ io }: Pick<Invocation, 'io'>, step: string): void {
   io.done = [...(io.done ?? []), step]
 }
 
-/** An error's "nothing was changed" is true only of the request that has failed. */
+/**
+ * Adds the steps that succeeded before the failure to its hint. An error's "nothing was changed" is
+ * true only of the failed request, so it becomes "nothing more was changed".
+ */
 function afterSteps(failure: Failure, done: readonly string[]): Failure & Pick<Io, 'done'> {
   if (done.length === 0) return failure
   const corrected = (text: string): string =>
@@ -88,8 +94,11 @@ function afterSteps(failure: Failure, done: readonly string[]): Failure & Pick<I
   return { ...failure, message: corrected(failure.message), hint, maybeApplied: true, done }
 }
 
-export function aimed({ aim }: { readonly aim?: Aim | undefined }, text: Text): string {
-  return aim?.(text) ?? plain(text)
+export function withClusterFlags(
+  { addClusterFlags }: { readonly addClusterFlags?: AddClusterFlags | undefined },
+  text: Text,
+): string {
+  return addClusterFlags?.(text) ?? plain(text)
 }
 
 /** Prints the result of a successful command: `value` with --json, and otherwise `lines`. */
@@ -99,20 +108,23 @@ export function report(
   lines: readonly Text[],
 ): ExitCode {
   if (json) printJson(io, value)
-  else for (const line of lines) io.stdout.write(`${aimed(io, line)}\n`)
+  else for (const line of lines) io.stdout.write(`${withClusterFlags(io, line)}\n`)
   return EXIT.ok
 }
 
-/** Like `JSON.stringify`, but the commands in advice are completed as they are in text. */
-export function aimedJson(where: Parameters<typeof aimed>[0], value: unknown): string {
+/** Like `JSON.stringify`, but commands in hints get the user's cluster flags, as in text output. */
+export function jsonWithClusterFlags(
+  where: Parameters<typeof withClusterFlags>[0],
+  value: unknown,
+): string {
   return JSON.stringify(value, function (this: Record<string, unknown>, name, field) {
     const text = typeof field === 'string' ? textIn(this, name) : null
-    return isAdvice(text) ? aimed(where, text) : field
+    return isAdvice(text) ? withClusterFlags(where, text) : field
   })
 }
 
 export function printJson(io: Io, value: unknown): void {
-  io.stdout.write(`${aimedJson(io, value)}\n`)
+  io.stdout.write(`${jsonWithClusterFlags(io, value)}\n`)
 }
 
 export function switchFlag(invocation: Invocation, flag: string): boolean {

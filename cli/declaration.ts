@@ -1,7 +1,7 @@
 /**
- * How a command is declared. Each folder of cli/ lists its commands in its `commands.ts`; `--help`,
- * completion and the shell follow from that. Every start loads all declarations, so they import the
- * code of a command only when it runs.
+ * How a command is declared. Each folder of cli/ lists its commands in its `commands.ts`, from
+ * which `--help`, completion and the REPL are derived. All declarations are loaded at every start,
+ * so they import the code of a command only when it runs.
  */
 
 import { joined, plain } from '../base/pure/advice.ts'
@@ -48,9 +48,15 @@ export interface CommandSpec extends Described {
    */
   readonly forms?: Readonly<Record<string, string>>
   readonly flags: Flags
-  /** What to warn of when the line has this word in the place of the action, and no `--`. */
+  /**
+   * Warnings by word. One is printed if the command line has that word where the action stands, and
+   * has no `--`.
+   */
   readonly warnings?: Readonly<Record<string, string>>
-  /** Whether this line needs no cluster. A broken config file or context then cannot stop it. */
+  /**
+   * Whether this invocation needs no cluster. If so, the config file and the saved context are not
+   * loaded, so a broken one cannot stop it.
+   */
   readonly isOffline?: (invocation: Invocation) => boolean
   /** The headings under which `--help` lists many flags, each with the names of its flags. */
   readonly flagHeadings?: Readonly<Record<string, readonly string[]>>
@@ -121,12 +127,15 @@ export interface ClientCommand<Given> extends Omit<CommandSpec, 'flags' | 'load'
   readonly run: Action<Given>
   /** See `ClientChoices`. */
   readonly prefersAdmin?: (given: Given) => boolean
-  /** Says what `run` would destroy. It gives the command `--dry-run`, `--yes` and the question. */
+  /**
+   * Describes what `run` would destroy. A command with a plan gets the flags `--dry-run` and
+   * `--yes`, and a confirmation prompt.
+   */
   readonly plan?: (client: ShellClient, given: Given, view: View) => Promise<ClientPlan>
 }
 
 export interface ClientPlan extends Omit<Plan, 'losses'> {
-  /** Carries out this plan and no more. It takes the place of the command's `run`. */
+  /** Runs in place of the command's `run`, and does exactly what the user has confirmed. */
   readonly run?: Work
 }
 

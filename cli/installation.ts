@@ -1,4 +1,7 @@
-/** How units and printed commands name this installation of raft-p2p. */
+/**
+ * Works out how systemd units and printed commands must call this installation of raft-p2p. An
+ * "archive" is the standalone bundle that scripts/archives/install.sh installs.
+ */
 import { existsSync, realpathSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { ARCHIVE_ROOT } from '../base/archive-root.ts'
@@ -8,19 +11,24 @@ import type { Io } from './command.ts'
 import { commandFromHost, composeCommand } from './container.ts'
 import { runnerCommand } from './package-runner.ts'
 
-/** sudo replaces the PATH, on RHEL by one without /usr/local/bin. */
+/** The PATH that can be relied on under sudo. On RHEL, sudo's PATH lacks /usr/local/bin. */
 const SUDO_PATH = '/usr/bin'
 /** `deno run npm:raft-p2p` keeps the package in <DENO_DIR>/npm/<registry>/raft-p2p/<version>. */
 const DENO_CACHE = /\/npm\/[^/]+\/raft-p2p\/\d[^/]*\//
 /** scripts/archives/install.sh makes this layout. */
 const VERSION_FOLDER = /\/lib\/raft-p2p\/versions\/[^/]+(?=\/|$)/
 
-/** Returns the path under which a file of an installed archive is found after an upgrade too. */
+/**
+ * Replaces the version folder in an archive's path by `current`, so that the path survives an
+ * upgrade. Other paths are unchanged.
+ */
 export function lasting(path: string): string {
   return path.replace(VERSION_FOLDER, '/lib/raft-p2p/current')
 }
 
-/** Returns what starts an archive's command in a shell, or null if this is no archive. */
+/**
+ * Returns the shell command that starts raft-p2p, or null if it was not installed from an archive.
+ */
 function archiveCommand(env: Io['env']): string | null {
   if (ARCHIVE_ROOT === null) return null
   const [link, launcher] = [ARCHIVE_ROOT.replace(VERSION_FOLDER, ''), lasting(ARCHIVE_ROOT)].map(
@@ -32,7 +40,10 @@ function archiveCommand(env: Io['env']): string | null {
   return isFound ? 'raft-p2p' : pastablePath(path, env)
 }
 
-/** Returns what starts this program for an advised command, in the place where that runs. */
+/**
+ * Returns the words that start raft-p2p in a suggested command. They depend on where that command
+ * is to be run: here, under sudo, or on another machine.
+ */
 export function commandAt(command: Command, env: Io['env']): string {
   const { on } = command
   const fromHost = commandFromHost(command, env)
@@ -40,7 +51,7 @@ export function commandAt(command: Command, env: Io['env']): string {
   return fromHost ?? (on === 'sudo' ? commandAfterSudo : typedCommand)(env)
 }
 
-/** Returns what starts this program in another terminal, however it was installed. */
+/** Returns the words that start this program in another terminal, such as `npx raft-p2p`. */
 export function typedCommand(env: Io['env']): string {
   const script = process.argv[1] ?? ''
   const ofArchive = archiveCommand(env)
@@ -50,7 +61,10 @@ export function typedCommand(env: Io['env']): string {
   return env.PATH === undefined ? 'raft-p2p' : commandByPath(script, env)
 }
 
-/** sudo has neither the user's package runner nor, for an archive, the user's PATH. */
+/**
+ * Returns the words that start this program after `sudo`, which has neither the user's package
+ * runner (such as npx) nor the user's PATH.
+ */
 export function commandAfterSudo(env: Io['env']): string {
   return (
     archiveCommand({ ...env, PATH: SUDO_PATH }) ??
@@ -66,8 +80,8 @@ function commandByPath(script: string, env: Io['env']): string {
 }
 
 /**
- * Returns what starts this program on another machine. A path of this machine means nothing there,
- * except the one that the installer uses for every user.
+ * Returns the words that start this program on another machine. A local path means nothing there,
+ * except ~/.local/bin/raft-p2p, where the installer puts it for every user.
  */
 function commandElsewhere(env: Io['env']): string {
   const here = typedCommand(env)
@@ -83,7 +97,10 @@ export function addingCommand(env: Io['env']): string {
 export const ADDING_PLACE =
   ARCHIVE_ROOT === null ? 'on it' : 'on it, beside the archive, install.sh and SHA256SUMS'
 
-/** With `~`, the path also fits another machine on which the user has another name. */
+/**
+ * Quotes a path for a shell, with `~` for the home folder, so that it also works on a machine where
+ * the user has another name.
+ */
 export function pastablePath(path: string, { HOME }: Io['env']): string {
   const isAtHome = HOME && path.startsWith(`${HOME}/`)
   return isAtHome ? `~/${pastable(path.slice(HOME.length + 1))}` : pastable(path)

@@ -9,7 +9,10 @@ import { pastable } from '../options/data-flag.ts'
 import type { Io } from './command.ts'
 
 const NAME = 'raft-p2p'
-/** From version 2 on, Yarn makes a temporary folder instead. */
+/**
+ * Matches the folder that a runner adds to the PATH: node_modules/.bin, or the temporary folder of
+ * Yarn 2 and later.
+ */
 const LENT_FOLDER = /\/(node_modules\/\.bin|xfs-[\da-f]+)$/
 const CACHE = /\/(_npx|dlx|dlx-\d+|\.?bunx-[^/]*)\//
 
@@ -19,8 +22,8 @@ export function liesInCache(path: string): boolean {
 }
 
 /**
- * Returns the words that repeat the runner's command, or null if none has started this program.
- * `found` is the first `raft-p2p` on the PATH.
+ * Returns the runner's command that starts this program again, such as `npx raft-p2p`, or null if
+ * no runner has started it. `found` is the first `raft-p2p` on the PATH.
  */
 export function runnerCommand(found: string, script: string, env: Io['env']): string | null {
   if (!LENT_FOLDER.test(dirname(found))) return null
@@ -45,8 +48,9 @@ export function runnerCommand(found: string, script: string, env: Io['env']): st
 }
 
 /**
- * Returns what the runner was told to fetch into its project in the cache. After `npx git+URL` the
- * bare name would fetch whatever the registry has under it.
+ * Returns the package specifier that the runner has fetched, by reading the package.json in its
+ * cache. After `npx git+URL`, a hint with the bare name would fetch whatever package has that name
+ * in the registry.
  */
 function fetchedAs(project: string, env: Io['env'], prefix = ''): string {
   const source = dependencyOf(project)

@@ -46,8 +46,9 @@ export async function parseCommandLine(
   if (spec === undefined) return withoutAction(program, route, argv)
   const command = addCommand(program, spec)
   const seeHelp = advice`See: ${locally(`${nameOf(spec)} --help`)}`
-  command.showHelpAfterError(io.aim?.(seeHelp) ?? plain(seeHelp))
-  // Commander suggests only visible flags, so none is hidden unless the line asks for the help.
+  command.showHelpAfterError(io.addClusterFlags?.(seeHelp) ?? plain(seeHelp))
+  // Hide the less usual flags only when help is requested. For a mistyped flag, commander suggests
+  // only visible ones.
   if (route.asksHelp && !isFullHelp && spec.usualFlags) shortenHelp(command, spec)
   else command.addHelpText('after', () => helpBelow(spec))
   // The flags of the other actions are parsed too, so that an error can say where they belong.
@@ -121,7 +122,8 @@ function withoutAction(program: Command, route: Route, argv: readonly string[]):
   const { entry, words, action, asksHelp } = route
   // This prints the version, if the line asks for it.
   program.parseOptions([...words])
-  // `members x --help` prints the help, but `help members x` asks for that of x.
+  // With an unknown action x, `members x --help` prints the help of `members`, but `help members x`
+  // is an error.
   if (action !== undefined && (!asksHelp || argv.includes('help')))
     throw unknownAction(action, entry)
   if (argv.includes('--json') && !asksHelp) throw missingAction(entry)

@@ -40,8 +40,8 @@ export function routeOf(argv: readonly string[], table: readonly Entry[]): Route
     words: words.filter((_, index) => index !== at),
   })
   if ('load' in entry && (actions.length === 0 || first === wordOf(entry))) {
-    // The first argument of `lock` is a name, so only an action's exact word is the action, and
-    // only without `--` and without the flags that hold a lock.
+    // `lock` has actions, but its first argument may also be a lock's name. The word counts as an
+    // action only if it matches exactly, and the line has neither `--` nor a flag such as `--ttl`.
     const named = declaredAs(action ?? '', actions)
     const isOwn = (flag: string): boolean =>
       placeholderOf(flag, [entry]) !== undefined && placeholderOf(flag, actions) === undefined

@@ -28,8 +28,9 @@ export function entryNamed<One extends Entry>(
 }
 
 /**
- * An action is accepted in any letter case. Its number is not free: `user tokens ada` reads like a
- * listing but would end her token, and `undo key a` would restore all keys that begin with `a`.
+ * Matches an action in any letter case, but not in another grammatical number. `user tokens ada`
+ * reads like a listing but would revoke her token, and `undo key a` would restore all keys that
+ * begin with `a`.
  */
 export function actionNamed(
   typed: string,

@@ -100,7 +100,7 @@ const ONE_VOTER = step(
 type Advised = Partial<Pick<Finding, 'members' | 'steps'> & { problem: Text }>
 type Adviser = (status: NodeStatus, alarm: Raised) => Advised
 
-/** The remedies. An alarm that has none here gives its remedy in its own text. */
+/** The remedy for each kind of alarm. An alarm without an entry has its remedy in its own text. */
 const ADVICE: ReadonlyMap<string, Adviser> = new Map(
   Object.entries<Adviser>({
     'no-quorum': (status) => cutOff(status) ?? quorumLost(status),
@@ -205,7 +205,8 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
         ],
       }
     },
-    // Members with the right state raise this alarm too, and must keep their data.
+    // Members whose state is correct raise this alarm too. They must not be told to archive their
+    // data.
     divergence: (status, { name, detail }) => ({
       steps: [
         detail.includes('see the alarm there')
@@ -241,12 +242,19 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
   } satisfies Partial<Record<AlarmKind, Adviser>>),
 )
 
-/** Returns the names in the sentences of functions/host/problems.ts. */
+/**
+ * Returns the names of the failing apps in an alarm's text, which functions/host/problems.ts
+ * writes.
+ */
 function functionsIn(detail: string): string[] {
   return [...new Set(detail.match(/(?<=The function )[a-z\d-]+(?= does not run| keeps failing)/g))]
 }
 
-/** The original has the same name, and only the copy itself knows its directory. */
+/**
+ * Returns the step that retires a node which runs on a copied data directory. It selects the node
+ * by `--data`, because the original has the same name. Only the copy knows that directory, so other
+ * nodes print a placeholder.
+ */
 function retireCopy(words = ''): Step {
   return step(
     'On the machine of the copy, stop it and archive the copied data',
@@ -288,7 +296,8 @@ function copied(status: NodeStatus, { name, detail }: Raised): Advised {
 function unreachable(status: NodeStatus, alarm: Raised): Advised {
   const { name, network } = status
   const others = overdueOf(status)
-  // A report may have cut the text in the middle of a command.
+  // Another member's report may have truncated the text in the middle of a command, so drop the
+  // commands, and refer to that member.
   if (alarm.name !== name && alarm.detail.includes('`')) {
     return {
       problem: alarm.detail.replace(/(relays between them\.).*/, '$1'),
@@ -365,13 +374,15 @@ function quorumLost(status: NodeStatus): Advised {
     return { problem: `${problem} ${CAUSES.refused}`, steps: [...back, recover] }
   const areElsewhere = missing.every((member) => liesElsewhere(status, member))
   if (status.network?.isOffline) {
-    // A restart forgets where the members are, and a cluster on one LAN needs no internet.
+    // This node cannot reach the internet, but that may not be the cause. A cluster on one LAN
+    // needs no internet, and after a restart this node does not know where the members are.
     const orBack = step(`If the cluster is on one network, bring ${names} back instead`)
     return {
       problem: `${problem} ${offlineText(name)}`,
       steps: [reconnectStep(name), ...(areElsewhere ? [] : [orBack])],
     }
   }
-  // The DHT answers, so this node is not the one that is cut off.
+  // If the missing members are in other locations, the DHT answers this node, so it is not the one
+  // that is cut off. Asking on another machine would not help then.
   return { problem, steps: [...back, ...(areElsewhere ? [] : [ask]), recover] }
 }

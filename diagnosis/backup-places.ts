@@ -1,17 +1,24 @@
-/** Where hints put backups and their key. That depends on how the answering node is run. */
+/**
+ * The paths that hints suggest for backups and their key. They depend on how the node is launched.
+ */
 import { onMember } from '../base/pure/advice.ts'
 import { commandThere, type Launch, runsInContainer } from '../protocol/launch.ts'
 import type { NodeStatus } from '../protocol/status.ts'
 import { type Step, step } from './finding.ts'
 
 interface Places {
-  /** Null if there is no folder that is meant for backups. */
+  /** Null unless the node has a folder that is meant for backups, as under Compose. */
   readonly folder: string | null
-  /** Every hint names this file, or a user who follows two of them would have two keys. */
+  /**
+   * All hints name the same key file, so that a user who follows two of them does not get two keys.
+   */
   readonly keyFile: string
 }
 
-/** In the image, only the volumes last and can be written to. docker-compose.yml mounts both. */
+/**
+ * In the container image, only the volumes /data and /backups are writable and persistent.
+ * docker-compose.yml mounts both.
+ */
 export function backupPlaces(launch: Launch, directory: string): Places {
   const isInImage = runsInContainer(launch) && directory.startsWith('/data/')
   return {
@@ -21,8 +28,8 @@ export function backupPlaces(launch: Launch, directory: string): Places {
 }
 
 /**
- * Returns the step that sets a schedule. The reader may be at a laptop, whose folders the cluster
- * cannot write to, so the command is one for a member.
+ * Returns the step that sets a backup schedule. The command is to be run on a member, because the
+ * reader may be at a laptop, whose folders the cluster cannot write to.
  */
 export function scheduleStep(status: NodeStatus, purpose: string, flags = ''): Step {
   const own = status.reports?.find(({ memberId }) => memberId === status.memberId)

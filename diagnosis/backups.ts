@@ -53,27 +53,32 @@ export function backupText(
   }
   const last = ageMs === null ? 'none yet' : `${durationText(ageMs)} old`
   const ofOthers = others.map((one, at) => {
-    // Disks that take turns at one mount point, or a folder that was begun anew, share a path.
+    // Different targets can have the same path, such as disks that are swapped at one mount point,
+    // or a folder that was emptied and prepared again.
     const isReplaced = [target, ...others.slice(at + 1).map((later) => later.target)].includes(
       one.target,
     )
     const where = isReplaced ? `another target that was at ${one.target}` : one.target
     return `${durationText(one.ageMs)} old in ${where}${machineOf(one)}`
   })
-  const room = isVersioned ? ['the bucket keeps old versions, so pruning frees no room'] : []
+  const versioning = isVersioned ? ['the bucket keeps old versions, so pruning frees no room'] : []
   if (cron !== undefined)
     return [
       last,
       `${inWords?.(cron) ?? `at ${cron}`} to ${target}${machineOf(backup)}`,
-      ...room,
+      ...versioning,
       ...ofOthers,
     ].join('; ')
-  // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
+  // Without a schedule, `ageMs` is the age of the last backup to any target, and so usually repeats
+  // an entry of `others`. It does not if that backup was made by 0.4.0, which reports no target.
   const isRepeated = others.some((one) => one.ageMs === ageMs)
   return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')
 }
 
-/** Without a target or flags, this keeps every setting, and never begins a new target. */
+/**
+ * The command that starts a scheduled run now. Without a target or flags, it keeps all settings,
+ * and never prepares a new target.
+ */
 const AGAIN = 'backup schedule'
 
 function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
@@ -93,8 +98,9 @@ function scheduleFindings(status: NodeStatus, backup: BackupStatus): Finding[] {
     ageMs === null
       ? 'There is no whole backup yet.'
       : `The last whole one is ${durationText(ageMs)} old.`
-  // The folder may outlast the member that was to write to it, as a shared volume does. The oldest
-  // nodes tell neither `keep` nor that member, so their silence means nothing.
+  // Detect that the member with the folder is no longer in the cluster. The folder may still exist,
+  // for example on a shared volume. The oldest versions report neither `keep` nor `memberId`, so
+  // nothing can be concluded for them.
   const isOrphaned =
     where !== '' && runner === undefined && (backup.memberId ?? backup.keep) !== undefined
   const remedies =

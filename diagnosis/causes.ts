@@ -1,6 +1,7 @@
 /**
- * Relates the findings of one outage, so that an operator reads one cause, what still works, and
- * what to do. The effects stay in the list, because scripts and alert rules match on their kinds.
+ * Links the findings of one outage, so that an operator reads one cause, what still works, and what
+ * to do. The findings that are mere effects stay in the list, because scripts and alert rules match
+ * on their kinds.
  */
 import { advice, joined, onCluster, plainFields, type Text, textIn } from '../base/pure/advice.ts'
 import type { NodeStatus } from '../protocol/status.ts'
@@ -8,7 +9,7 @@ import type { Finding } from './finding.ts'
 import type { FindingKind } from './kinds.ts'
 import { objectsOf } from './objects.ts'
 
-/** These end when the absent members are back, and need no remedy of their own until then. */
+/** Findings that end when the absent members are back, and so need no remedy of their own. */
 const OF_ABSENCE: readonly FindingKind[] = ['copies-missing', 'zone-copies-missing']
 const OF_NO_QUORUM: readonly FindingKind[] = [
   ...OF_ABSENCE,
@@ -21,7 +22,7 @@ const OF_NO_QUORUM: readonly FindingKind[] = [
 ]
 const OF_NO_INTERNET: readonly FindingKind[] = ['alerts-failing', 'domain-failed']
 
-/** Marks each effect with `causedBy`, and adds to its cause what still works. */
+/** Sets `causedBy` on each effect, and adds a description of what still works to the cause. */
 export function withCauses(status: NodeStatus, findings: readonly Finding[]): Finding[] {
   const has = (kind: FindingKind): boolean => findings.some((one) => one.kind === kind)
   const isOutage = has('no-quorum') && status.memberId !== null
@@ -43,8 +44,8 @@ export function withCauses(status: NodeStatus, findings: readonly Finding[]): Fi
 }
 
 /**
- * A state that is too full for uploads still takes other writes. That is said only while nothing
- * else stops them, such as full disks or a state that refuses keys too.
+ * Adds to the finding `objects-state-full` that other writes still work. It does so only if nothing
+ * else stops them, such as full disks or a state that is too full for keys as well.
  */
 export function withOtherWrites(findings: readonly Finding[], isWritable: boolean): Finding[] {
   const areTaken = isWritable && !findings.some(({ kind }) => kind === 'quota')
@@ -55,7 +56,7 @@ export function withOtherWrites(findings: readonly Finding[], isWritable: boolea
   )
 }
 
-/** Returns the findings that are no effect of another one. */
+/** Returns the findings that are not an effect of another one. */
 export function causesIn(findings: readonly Finding[]): Finding[] {
   return findings.filter(({ causedBy }) => causedBy === undefined)
 }
@@ -76,7 +77,10 @@ function withoutMajority(status: NodeStatus): string[] {
   return [`${name} still serves reads with --stale of keys${objects ? files : ''}${apps}.`]
 }
 
-/** A further critical finding says itself what fails. */
+/**
+ * Says what still works while a majority is up. It claims nothing if there is a critical finding,
+ * which says itself what fails.
+ */
 function withMajority(status: NodeStatus, findings: readonly Finding[]): Text[] {
   const listing = objectsOf(status)?.oneCopyBytes
     ? [advice`\`${onCluster('files check --one-copy')}\` lists the files with one copy.`]

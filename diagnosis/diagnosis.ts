@@ -31,7 +31,7 @@ export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 /** What `diagnose` makes of a status. */
 export interface Diagnosis extends Outlook {
   /**
-   * The verdict. `degraded` means that the cluster works despite a finding that is no notice.
+   * The verdict. `degraded` means that the cluster works despite a warning or a critical finding.
    * `waiting` means waiting for founders, for admission, for an election or for the replay of the
    * log. `down` means that writes fail on this node.
    */
@@ -82,7 +82,10 @@ export function diagnose(status: NodeStatus): Diagnosis {
   }
 }
 
-/** The rest of such a status is of the past, so nothing is concluded from it. */
+/**
+ * The diagnosis of a node that is still replaying its log. The rest of its status is outdated, so
+ * no findings are derived from it.
+ */
 function replaying(entries: number): Diagnosis {
   return {
     health: 'waiting',
@@ -95,8 +98,8 @@ function replaying(entries: number): Diagnosis {
 }
 
 /**
- * A named user gets only a part of the status. This marks that part, so that the user's verdict is
- * no better than an administrator's, without telling what is wrong.
+ * A named user sees only `part` of the `whole` status. If that hides a fault, this sets `withheld`,
+ * so that the user's verdict is no better than an administrator's, without revealing what is wrong.
  */
 export function withVerdictOf(whole: NodeStatus, part: NodeStatus): NodeStatus {
   const real = diagnose(whole)
@@ -119,10 +122,11 @@ function withheldFindings({ withheld }: NodeStatus): Finding[] {
   ]
 }
 
-/** The node is bound to a cluster that has not admitted it yet. */
+/** Whether the node knows its cluster, but has not been admitted yet. */
 export function awaitsAdmission(status: NodeStatus): boolean {
   const { clusterId, memberId, members, snapshot, lastIndex } = status
-  // Only a member is sent entries or offered a snapshot.
+  // A node that has received entries or a snapshot offer is a member, because only members get
+  // those.
   const isAdmitted =
     lastIndex > 0 || (snapshot?.state ?? 'idle') !== 'idle' || hasAlarm(status, 'memory-short')
   return clusterId !== null && memberId === null && members.length === 0 && !isAdmitted
@@ -197,8 +201,8 @@ function nextFailure(status: NodeStatus): string {
 }
 
 /**
- * Returns the finding for a cluster that is not founded yet, or for a node
- * that waits for admission.
+ * Returns the finding for a cluster that has not formed yet, or for a node that waits for
+ * admission.
  */
 function startFindings(status: NodeStatus): Finding[] {
   const { founding, name, nodeId } = status

@@ -7,7 +7,10 @@ const NOTICE_MS = 7 * 24 * 3_600_000
 
 export const HOOK_ADVICE = 'Add --dns-hook <file> to `join` or `service install` on any one machine'
 
-/** The URL has a port unless some member listens on 443. Members of 0.4.0 do not report theirs. */
+/**
+ * Returns the domain's URL, with a port unless some member listens on 443. Members of 0.4.0 do not
+ * report their port.
+ */
 export function domainUrl(domain: DomainStatus, reports: NodeStatus['reports'] = []): string {
   const { name, ports = reports.flatMap(({ httpsPort }) => httpsPort ?? []) } = domain
   return `https://${name}${ports.length === 0 || ports.includes(443) ? '' : `:${Math.min(...ports)}`}`
@@ -35,7 +38,8 @@ export function domainFindings({
   leaderId,
   isDrill,
 }: NodeStatus): Finding[] {
-  // The domains lead to the living cluster, which also renews their certificates.
+  // A drill gets no findings, because the domains point to the production cluster, which also
+  // renews their certificates.
   if (isDrill) return []
   // A named user gets no reports, so it cannot tell which flags the members have.
   const isUnknown = leaderId === null || reports.length === 0

@@ -26,9 +26,9 @@ export interface Finding {
   readonly severity: Severity
   /** The names of the members at fault; empty when it is the whole cluster. */
   readonly members: readonly string[]
-  /** What else tells it from other findings of its kind, such as a domain. */
+  /** Distinguishes the finding from others of its kind, for example by a domain's name. */
   readonly subject?: string
-  /** The kind of the finding that explains this one. `status` then prints only that. */
+  /** The kind of the finding that explains this one. `status` then prints only the cause. */
   readonly causedBy?: FindingKind
   /** What is wrong, in whole sentences. */
   readonly problem: string
@@ -62,8 +62,9 @@ export function step(text: Text, command: Text | null = null): Step {
 export const JOIN = locally('join <topic>')
 
 /**
- * Returns the step that adds a machine, which `where` describes. `invite` prints the whole line for
- * it. With the bare topic, new machines that do not reach the cluster could found a second one.
+ * Returns the step that adds the machine which `where` describes. It uses `invite` instead of the
+ * topic, because with the topic alone, new machines that cannot reach the cluster could create a
+ * second one.
  */
 export function inviteStep(purpose: string, where = 'the new machine'): Step {
   return step(
@@ -73,8 +74,9 @@ export function inviteStep(purpose: string, where = 'the new machine'): Step {
 }
 
 /**
- * Returns the words that select a member's node on its machine. With them a command fails on the
- * wrong machine, and takes no other node on the right one.
+ * Returns the arguments that select a member's node on its machine: its name and, if known, its
+ * data directory. With them, a command fails on the wrong machine, and cannot pick another node on
+ * the right one.
  */
 export function nodeWords(status: NodeStatus, name: string): string {
   const directories = (status.reports ?? [])
@@ -83,7 +85,7 @@ export function nodeWords(status: NodeStatus, name: string): string {
   return shellWord(name, '<name>') + (directories.length === 1 ? directories[0] : '')
 }
 
-/** `words` select the node. A running one is stopped after the command's question. */
+/** `words` select the node. If it is running, `rejoin` stops it after asking for confirmation. */
 export function rejoinCommand(words: string): Text {
   return locally(`rejoin ${words}`)
 }
@@ -94,7 +96,8 @@ export function rejoinCommand(words: string): Text {
  */
 export function admitCommand(nodeId: string, isAskedOfMember = true): Text {
   const words = `members add ${shellWord(nodeId, '<whole key>')}`
-  // The caller's flags would lead back to the node that waits.
+  // If the status came from the waiting node, the user's cluster flags would select that node and
+  // not a member, so they are left out.
   return isAskedOfMember ? onCluster(words) : onMachine('a member', words)
 }
 

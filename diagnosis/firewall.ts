@@ -6,7 +6,10 @@ import type { Firewall, NetworkStatus } from '../protocol/status.ts'
 import { type Step, step } from './finding.ts'
 
 const MDNS_PORT = 5353
-/** The status may come from another machine, and its words end up in a shell. */
+/**
+ * These patterns validate values that go into shell commands, because the status may come from
+ * another machine.
+ */
 const SUBNET = /^[\da-f.:]+\/\d+$/
 const CHAIN = /^(ip|ip6|inet) [\w.-]+ [\w.-]+$/
 
@@ -51,11 +54,13 @@ function commandOf({ tool, chains }: Firewall, openings: Opening[], isSix: boole
           `--add-rich-rule='rule family=ipv${isSix ? 6 : 4} source address=${from} port port=${port} protocol=${protocol} accept'`,
         ' ',
       )
-      // A reload would drop the operator's other runtime rules.
+      // Add the rules both at run time and permanently. A reload instead would drop the operator's
+      // other runtime rules.
       return `sudo firewall-cmd ${rules} && sudo firewall-cmd --permanent ${rules}`
     }
     case 'nftables': {
-      // A packet must pass every input chain, so an own table could not let it in.
+      // Insert the rule into each existing input chain. A packet must pass all of them, so a table
+      // of our own could not let it in.
       const family = isSix ? 'ip6' : 'ip'
       return chains
         .filter((chain) => ['inet', family].includes(CHAIN.exec(chain)?.[1] ?? ''))

@@ -1,17 +1,20 @@
 /**
- * The words of the alarm `link-flapping`. Its text holds the commands, so that the log has them
- * too, and the finding takes its steps from that text.
+ * The text of the alarm `link-flapping`. It includes the commands to run, so that they appear in
+ * the log too. The finding parses its steps out of that text.
  */
 import type { NodeStatus } from '../protocol/status.ts'
 import { type Finding, listed, shellWord, step } from './finding.ts'
 
-/** Every IPv6 path carries this, and Linux turns IPv6 off on an interface with less. */
+/**
+ * The minimum MTU of IPv6, which every path supports. Linux turns IPv6 off on an interface with
+ * less.
+ */
 const SAFE_MTU = 1280
 const NAMES_SHOWN_MAX = 3
 const COMMANDS =
   /^(.*) Test: `(ping -c 3 (?:-M do|-D) -s \d+ (?:[\da-f.:]+|<address>))`\. Fix: `(sudo (?:ip link set dev|ifconfig) (?:[\w.@:+-]+|<interface>) mtu \d+)`\.$/
 
-/** The way to the first of the peers. Null stands for what is unknown. */
+/** The network path to the first of the peers. A field is null if it is unknown. */
 export interface FlappingPath {
   readonly address: string | null
   readonly interfaceName: string | null

@@ -26,7 +26,7 @@ export const FSYNC_MS_SLOW = 100
 const FSYNCS_MIN = 3
 /**
  * The size of four log segments. A member's disk counts as nearly full if it has less free space
- * than this plus the state's size (room for the next snapshot).
+ * than this plus the state's size (the space for the next snapshot).
  */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 const CLOCK_OFFSET_MS_MAX = 2000
@@ -36,11 +36,11 @@ export function hostFindings(status: NodeStatus): Finding[] {
   const findings = (status.reports ?? []).flatMap((report) => {
     const member = memberOf(status, report.memberId)
     if (member === undefined) return []
-    const room = roomFinding(status, member, report)
+    const space = diskSpaceFinding(status, member, report)
     // A full disk or a lack of memory explains why the member is slow or makes no progress.
-    if (room?.kind === 'disk-full' || hasAlarm(report, 'memory-short')) return [room]
+    if (space?.kind === 'disk-full' || hasAlarm(report, 'memory-short')) return [space]
     const progress = stuckFinding(status, member, report) ?? behindFinding(status, member)
-    return [room, speedFinding(member, report) ?? progress]
+    return [space, speedFinding(member, report) ?? progress]
   })
   return [...findings, ...clockFindings(status)].filter((one) => one !== null)
 }
@@ -69,7 +69,7 @@ function isStuck(status: NodeStatus, report: MemberReport): boolean {
 
 export const DISK_ALARMS: readonly string[] = ['disk-full', 'disk-slow']
 
-function roomFinding(
+function diskSpaceFinding(
   { state }: NodeStatus,
   { name }: MemberStatus,
   { alarms, freeBytes, directory, isLogFull }: MemberReport,

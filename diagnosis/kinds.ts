@@ -1,7 +1,7 @@
 /**
  * Every kind of finding, declared once. `status`, `doctor`, the dashboard, the webhook, the metric
- * `finding` and docs/reference/monitoring.md all follow from this table. Scripts and alert rules
- * match on the names, so a released name never changes.
+ * `finding` and docs/reference/monitoring.md are all derived from this table. Scripts and alert
+ * rules match on the names, so a released name never changes.
  */
 
 /** `critical`: writes fail, or data is in danger. `warning`: act soon. `notice`: no fault. */
@@ -10,7 +10,7 @@ export type Severity = 'critical' | 'warning' | 'notice'
 export interface KindSpec {
   /** The severities that a finding of this kind can have, the usual one first. */
   readonly severities: readonly [Severity, ...Severity[]]
-  /** The text of the reference, in Markdown. */
+  /** The description in the reference manual, in Markdown. */
   readonly meaning: string
   /**
    * Set if a node raises this kind as an alarm; otherwise `diagnose` derives it from the status. A
@@ -188,7 +188,7 @@ export type AlarmKind = {
 const SPECS: ReadonlyMap<string, KindSpec> = new Map(Object.entries(KINDS))
 const OF_LATER_VERSION: KindSpec = { severities: ['warning'], alarm: 'member', meaning: '' }
 
-/** Looks up a kind from a status, in which a member of a later version may name an unknown one. */
+/** Looks up a kind. An unknown one, from a member of a later version, is treated as a warning. */
 export function specOf(kind: string): KindSpec {
   return SPECS.get(kind) ?? OF_LATER_VERSION
 }

@@ -45,7 +45,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     const unreached = unreachedOf(status, member)
     // The alarm `unreachable` covers this member, in more detail.
     if (unreached?.isRunning) continue
-    // A flapping link is down for a moment, and its member needs no start.
+    // A flapping link is down only briefly, so do not advise starting its member.
     if (hasFlappingLink(status) && !isSettled(missingLink(status, { from: status, to: member })))
       continue
     const applicant = waiting.get(member)
@@ -114,8 +114,9 @@ function areCut(status: NodeStatus, one: MemberStatus, other: MemberStatus): boo
 
 /** Finds a newer member that seems to be the same node as `old`, restarted without its data. */
 function heirOf({ members }: NodeStatus, old: MemberStatus): MemberStatus | undefined {
-  // Machines in different homes often have the same private address. There it counts only with the
-  // same host name, which a default name has before its digits.
+  // Machines in different locations often have the same private address. So unless all members are
+  // on one network, the same address counts only together with the same host name. A default node
+  // name is the host name plus four hex digits.
   const isOneNetwork = members.every(({ carrier }) => (carrier ?? 'direct') === 'direct')
   const hostOf = (name: string): string => name.replace(/-[\da-f]{4}$/, '')
   return members.find(({ memberId, link, nodeId, name, url, role }) => {
@@ -134,7 +135,8 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
     ({ memberId }) => status.zones?.find((one) => one.memberIds.includes(memberId))?.name,
   )
   const rezone = onCluster(`layout set ${heir.memberId} --zone ${shellWord(zone ?? '', '<zone>')}`)
-  // The status does not tell a capacity that was set from the size of a disk.
+  // The status does not show whether a capacity was set by the operator or is the disk's size, so
+  // the step below only mentions it if the old one was clearly smaller.
   const [before, now = 0] = [old, heir].map(
     ({ memberId }) => status.objects?.disks.find((one) => one.memberId === memberId)?.capacityBytes,
   )
@@ -150,7 +152,7 @@ function diskLost(status: NodeStatus, old: MemberStatus, heir: MemberStatus): Fi
       (hasVote ? ' The vote is still with the old member.' : ''),
     steps: [
       step(`If a volume on ${old.name} is merely unmounted: stop the node, mount it, start it`),
-      // The zone comes first, because the next step would otherwise warn that it ends.
+      // Set the zone first. Otherwise the next step would warn that the zone loses its member.
       ...(zone && !own
         ? [step('If the data is gone, first give the new member the zone of the old one', rezone)]
         : []),
@@ -197,7 +199,7 @@ function outOfReach(
   const members = gone.map(({ name }) => name)
   const names = listed(members)
   const forMs = Math.min(...gone.map((to) => missingLink(status, { from: status, to })?.forMs ?? 0))
-  // A node knows nothing of the time before its start.
+  // If the member has been unreachable since this node started, the real outage may be longer.
   const bound = status.uptimeMs - forMs < STARTING_MS ? 'at least ' : ''
   const time = forMs === 0 ? '' : ` for ${bound}${durationText(forMs)}`
   const cause = dial === null ? '' : ` ${CAUSES[dial]}`
@@ -205,7 +207,8 @@ function outOfReach(
   const problem = `${known} ${gone.length > 1 ? 'have' : 'has'} been out of reach${time}.${cause}`
   const start = startSteps(status, gone)
   if (dial === 'silent') {
-    // A certificate is too large for one small packet, so such a link never comes up to flap.
+    // With TLS, a path that drops large packets looks like a hung process. The certificate needs
+    // large packets, so the link never comes up, and `link-flapping` is never raised.
     const mtu = step(
       'If the node answers on its own machine, the path drops large packets: lower the MTU instead',
     )
@@ -229,7 +232,10 @@ function outOfReach(
   return finding('member-down', { members, problem, steps })
 }
 
-/** A container's name goes when it stops, so the member may still be the cause. */
+/**
+ * Builds the finding for members whose host name does not resolve. It also has the steps for a
+ * stopped node, because a container's name disappears from DNS when it stops.
+ */
 function withoutAddress(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const down = outOfReach(status, gone, 'refused')
   const { problem } = outOfReach(status, gone, null)
@@ -246,8 +252,8 @@ function withoutAddress(status: NodeStatus, gone: readonly MemberStatus[]): Find
 
 /**
  * Builds the finding for members behind another NAT router. It ignores why the dial failed, because
- * that says nothing about a machine behind NAT. A member's link has worked, so no port is at fault.
- * If the member runs and still has no link, the alarm `unreachable` says so.
+ * that says nothing about a machine behind NAT. A link to the member has worked before, so no port
+ * needs opening. If the member runs and still has no link, the alarm `unreachable` says so.
  */
 function behindRouters(status: NodeStatus, gone: readonly MemberStatus[]): Finding {
   const { name, network } = status
@@ -309,7 +315,8 @@ function linkBroken(
   )
   const isOwn = ends.some(({ link }) => link === 'self')
   if (isOwn && network?.lan?.firewall) steps.push(firewallStep(name, network))
-  // The member at the other end of an own broken link sends no report, but the DHT lists it.
+  // If this node's own link is broken, it has no report from the other end. The DHT still gives
+  // that member's public address.
   const isFar = (end: MemberStatus): boolean => {
     const router = unreachedOf(status, end)?.outsideAddress
     return router != null && router !== network?.outsideAddress

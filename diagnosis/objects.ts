@@ -1,6 +1,6 @@
 /**
- * What the object data survives, and the findings about its copies. A copy counts only on a member
- * that the reporting node reaches.
+ * How many failures the stored files survive, and the findings about their copies. A copy counts
+ * only if the reporting node can reach its member.
  */
 
 import { onCluster } from '../base/pure/advice.ts'
@@ -29,8 +29,8 @@ export const SALVAGE_FILES = onCluster('files salvage')
 export const RESUME_COLLECTION = onCluster('files resume-collection')
 
 /**
- * Returns null before the first bucket, and on a node that is no member, which cannot judge the
- * copies.
+ * Returns the status of the object store. It is null before the first bucket exists, and on a node
+ * that is not a member, which cannot judge the copies.
  */
 export function objectsOf({ objects, memberId }: NodeStatus): ObjectsStatus | null {
   return objects === undefined || memberId === null ? null : objects
@@ -53,7 +53,10 @@ export function survivalText({
   return `the data survives the loss of ${counted(fewestCopies - 1, 'member')}`
 }
 
-/** Returns the end of the headline if the files survive fewer failures than the writes, or ''. */
+/**
+ * Returns a clause for the headline if the files survive fewer failures than the quorum does, and
+ * otherwise ''.
+ */
 export function filesCaveat(status: NodeStatus, failures: number): string {
   const {
     chunks = 0,
@@ -66,18 +69,22 @@ export function filesCaveat(status: NodeStatus, failures: number): string {
   return `, but files survive ${fewestCopies <= 1 ? 'no failure' : `only ${fewestCopies - 1}`}`
 }
 
-/** Example: "1.2 TiB for files, limited by the disk of n3". Returns null while that is unknown. */
+/**
+ * Describes the free space, as in "1.2 TiB for files, limited by the disk of n3". Returns null
+ * while that is unknown.
+ */
 export function roomText(status: NodeStatus): string | null {
   const { room, disks = [], soleHolders = [] } = objectsOf(status) ?? {}
   if (room?.bytes == null) return null
   const metadata = `${sizeText(room.metadataBytes)} for metadata`
   if (room.limit === 'max-state')
     return `${metadata}, or about ${sizeText(room.bytes)} of such files, limited by ${stateLimitText(status)}`
-  const meanwhile = room.limit === 'chunks' ? roomMeanwhile(status, room.bytes) : null
+  const meanwhile = room.limit === 'chunks' ? degradedSpaceText(status, room.bytes) : null
   if (meanwhile !== null) return `${meanwhile}; ${metadata}`
   const names = disks
     .filter(({ memberId }) => room.memberIds.includes(memberId))
-    // A member that is down is given no room, which limits nothing if the others have all copies.
+    // A member that is down counts as having no space. Do not name it as the limit if the others
+    // have space for all copies.
     .filter(({ memberId }) => room.bytes === 0 || memberOf(status, memberId)?.link !== 'down')
     .map(({ memberId, fault }) => {
       const member = memberOf(status, memberId)
@@ -95,8 +102,11 @@ export function roomText(status: NodeStatus): string | null {
   return `${sizeText(room.bytes)} for files with all copies, limited by ${limit}${alone}; ${metadata}`
 }
 
-/** Returns the room of uploads that go on although no file can get all its copies, or null. */
-function roomMeanwhile(status: NodeStatus, roomBytes: number): string | null {
+/**
+ * Describes the free space while members are down, when uploads still succeed but cannot get all
+ * their copies. Returns null in any other case.
+ */
+function degradedSpaceText(status: NodeStatus, roomBytes: number): string | null {
   const objects = objectsOf(status)
   if (objects === null || roomBytes > 0) return null
   const usable = usableOf(status, objects)
@@ -191,7 +201,7 @@ function takeUploads(
   )
 }
 
-/** Returns the names of the members without any one of which uploads would begin to fail. */
+/** Returns the names of the members whose single failure would make uploads fail. */
 export function neededForUploads(status: NodeStatus): string[] {
   const objects = objectsOf(status)
   if (objects === null) return []
@@ -349,7 +359,7 @@ function missingCopies(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   return [finding('copies-missing', { problem, steps })]
 }
 
-const GIVE_ROOM = step('Or give another member room for files', onCluster('layout'))
+const ADD_CAPACITY = step('Or give another member room for files', onCluster('layout'))
 
 function unmarkingSteps(status: NodeStatus): Step[] {
   return status.members
@@ -380,7 +390,10 @@ function blockedBuckets(status: NodeStatus, { bucketsWithoutZone = [] }: Objects
   )
 }
 
-/** The findings about full and failed disks tell when those alone stop uploads. */
+/**
+ * Reports uploads that fail because members are away or out of reach. If full or failed disks alone
+ * stop uploads, their own findings say so.
+ */
 function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const usable = usableOf(status, objects)
   const isKept = status.members.some(
@@ -391,7 +404,7 @@ function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
   const unmarking = unmarkingSteps(status)
   if (!isKept && unmarking.length > 0) {
     const problem = 'Uploads fail, because only members that are often away have room for files.'
-    return [finding('uploads-blocked', { problem, steps: [...unmarking, GIVE_ROOM] })]
+    return [finding('uploads-blocked', { problem, steps: [...unmarking, ADD_CAPACITY] })]
   }
   const members = usable.filter(isMissed).map(({ name }) => name)
   const present = usable.filter((one) => !isMissed(one))
@@ -401,7 +414,7 @@ function blockedUploads(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     finding('uploads-blocked', {
       members,
       problem: `Uploads and larger writes of apps fail without ${listed(members)}, because too few other members can take their copies.`,
-      steps: [step(`Bring ${listed(members)} back`), GIVE_ROOM],
+      steps: [step(`Bring ${listed(members)} back`), ADD_CAPACITY],
     }),
   ]
 }
@@ -422,7 +435,8 @@ function fullDisks(status: NodeStatus, objects: ObjectsStatus): Finding[] {
     : 'New chunks go to the other members.'
   return [
     finding('objects-disk-full', {
-      // A small disk in a zone of its own is meant to fill up before the others.
+      // Only a notice while files still fit, because a small disk in a zone of its own is expected
+      // to fill up before the others.
       severity: isRefusing ? 'critical' : objects.room?.bytes ? 'notice' : 'warning',
       members: names,
       problem: `There is no room for more chunks on ${listed(names)}. ${effect}`,

@@ -17,7 +17,10 @@ export function roleText({ isLeader, role, isOftenAway }: MemberStatus): string 
   return role === 'voter' ? role : isOftenAway ? 'away' : 'stand-by'
 }
 
-/** Returns the findings about the links of the other members, and offers the mark for those. */
+/**
+ * Returns the findings about links, ignoring members that are marked as often away. For a member
+ * that is down, it adds a step that suggests that mark.
+ */
 export function steadyLinkFindings(status: NodeStatus): Finding[] {
   const members = status.members.filter(({ isOftenAway, link }) => !isOftenAway || link === 'self')
   const mayMark = status.leaderId !== null && status.featureLevel >= AWAY_LEVEL

@@ -1,4 +1,7 @@
-/** What the loss of a machine would cost at the cluster's size, and the next step against that. */
+/**
+ * What the loss of a machine would cost at the cluster's current size, and the best next step to
+ * reduce that risk.
+ */
 
 import { onCluster, onMember } from '../base/pure/advice.ts'
 import { isFolderLocation } from '../protocol/backup-files.ts'
@@ -23,12 +26,12 @@ export interface Outlook {
    */
   readonly loss: string | null
   /**
-   * What protects the cluster most: a backup, a further machine, or alerts. Null if all is done.
+   * The most useful next step: a backup, another machine, or alerts. Null if all of these exist.
    */
   readonly nextStep: Step | null
   /**
-   * Present if there are backups, but none would survive its machine. It says why, as a clause for
-   * the headline. It does not change `health`.
+   * Present if there are backups, but none would survive the loss of the cluster's machines. It
+   * gives the reason, as a clause for the headline, and does not change `health`.
    */
   readonly backupRisk?: string
 }
@@ -78,7 +81,10 @@ function lossText(status: NodeStatus, toleratedFailures: number): string {
   return `If one member is lost, the cluster goes on, and ${data}.${uploads} ${ofAll}`
 }
 
-/** The members that are out of reach may be destroyed already, so this says what would be left. */
+/**
+ * Describes the possible loss during an outage. The unreachable members may already be destroyed,
+ * so this says what a recovery without them would lack.
+ */
 function lossInOutage(status: NodeStatus): string {
   const absent = steadyOf(status).filter(({ link }) => link === 'down')
   const ofAll = `If all are lost, ${totalLoss(status)}.`
@@ -92,7 +98,8 @@ function lossInOutage(status: NodeStatus): string {
 /** Returns the last backup of each target. */
 function backupsOf({ backup }: NodeStatus): NonNullable<BackupStatus['others']> {
   const { ageMs = null, target = '', others = [] } = backup ?? {}
-  // Without a schedule, `ageMs` repeats that of another target, unless its command named none.
+  // Without a schedule, `ageMs` is the age of the last backup to any target, and so usually repeats
+  // an entry of `others`. It does not if that backup was made by 0.4.0, which reports no target.
   const isRepeated = target === '' && others.some((one) => one.ageMs === ageMs)
   return ageMs === null || isRepeated ? others : [...others, { ...backup, target, ageMs }]
 }

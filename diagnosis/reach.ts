@@ -1,6 +1,6 @@
 /**
- * Texts about carriers and NAT, and about nodes that no carrier reaches. A node puts the same words
- * into its alarms and errors.
+ * Texts about link types (direct, hole-punched or relayed) and NAT, and about nodes that no type of
+ * link reaches. A node uses the same texts in its alarms and errors.
  */
 import { advice, joined, onMachine, plain, type Text, textIn } from '../base/pure/advice.ts'
 import type {
@@ -55,7 +55,7 @@ export function reconnectStep(name: string): Step {
   return step(`Restore the internet connection of ${name}. The links then return by themselves`)
 }
 
-/** Whether the DHT has listed the member behind another router. */
+/** Whether the DHT shows the member to be behind another router than this node. */
 export function liesElsewhere(status: NodeStatus, member: MemberStatus): boolean {
   const unreached = unreachedOf(status, member)
   return unreached !== undefined && unreached.lanAddress === undefined
@@ -95,7 +95,7 @@ function causeOf(network: NetworkStatus, others: readonly UnreachedStatus[]): st
 
 /**
  * Whether no NAT router lies between the two nodes. Their private addresses say nothing about that,
- * because most homes have the same ones.
+ * because most home networks use the same range.
  */
 function isNear({ nat, outsideAddress }: NetworkStatus, other: UnreachedStatus): boolean {
   const router = nat === 'open' ? null : outsideAddress
@@ -116,7 +116,7 @@ export function reachSteps(
   const near = others.filter((other) => isNear(network, other))
   if (near.length === others.length) return lanSteps(speaker)
   const purpose = 'Or add one reachable node, such as a rented server. It relays for the others'
-  // Before the founding there is no invitation.
+  // An invitation can be made only once the cluster has formed.
   const relay = isFounded ? inviteStep(purpose) : step(purpose, JOIN)
   if (nat === 'open' || lan?.isContainer) return [...lanSteps(speaker), relay]
   const open = lan?.firewall?.isActive ? ', and let it through the firewall there' : ''
@@ -172,7 +172,7 @@ function sentencesOf(steps: readonly Step[]): Text {
   return joined(sentences, ' ')
 }
 
-/** Returns the steps for nodes that may run, although this one has not heard of them. */
+/** Returns the steps for nodes that may be running, although this node has not discovered them. */
 export function unheardSteps({ name, network }: NodeStatus): Step[] {
   return network?.lan === undefined
     ? [

@@ -1,4 +1,4 @@
-/** The steps that start members which are down, each in the way in which it was last run. */
+/** Builds the steps that start stopped members, each in the way in which it was last launched. */
 import { onMachine } from '../base/pure/advice.ts'
 import { type LastLaunch, runsInContainer, startAdvice } from '../protocol/launch.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
@@ -11,12 +11,18 @@ function lastLaunchOf(
   return lastLaunches?.find((one) => one.memberId === memberId)
 }
 
-/** `doctor` cannot run in a container that has stopped. */
+/**
+ * Whether all these members run in containers. `doctor` is not suggested then, because it cannot
+ * run in a stopped container.
+ */
 export function areInContainers(status: NodeStatus, down: readonly MemberStatus[]): boolean {
   return down.every((member) => runsInContainer(lastLaunchOf(status, member) ?? { by: '' }))
 }
 
-/** A container's default name has only its id, which `docker compose ps` does not show. */
+/**
+ * Returns the member's name, with its container's name if that differs. A node in a container is
+ * named after the container's id by default, which `docker compose ps` does not show.
+ */
 export function withContainer(status: NodeStatus, member: MemberStatus): string {
   const launch = lastLaunchOf(status, member)
   const container = launch && runsInContainer(launch) ? launch.name : undefined
@@ -25,7 +31,7 @@ export function withContainer(status: NodeStatus, member: MemberStatus): string 
     : `${member.name} (container ${container})`
 }
 
-/** Returns the steps for those members whose launch this node has heard of. */
+/** Returns the steps for the members whose last launch this node knows. */
 export function knownStartSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
   return down.flatMap((member) => {
     const launch = lastLaunchOf(status, member)
@@ -37,7 +43,10 @@ export function knownStartSteps(status: NodeStatus, down: readonly MemberStatus[
   })
 }
 
-/** A member up to 0.6.0 reports no launch, and this node forgets them all when it restarts. */
+/**
+ * Returns the steps for all these members, with a general one for those whose launch is unknown.
+ * Members up to 0.6.0 do not report it, and this node forgets it when it restarts.
+ */
 export function startSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
   const names = listed(down.filter((one) => !lastLaunchOf(status, one)).map(({ name }) => name))
   const text = `On ${names}, start the node as before. Unless it runs in a container, this says how`

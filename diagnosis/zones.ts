@@ -33,13 +33,13 @@ export function zoneFindings(status: NodeStatus): Finding[] {
 function waiting(status: NodeStatus, { name, waitingBytes }: ZoneStatus): Finding[] {
   if (waitingBytes === 0) return []
   const others = status.zones?.flatMap((one) => (one.name === name ? [] : one.memberIds)) ?? []
-  const keepers =
+  const otherDisks =
     objectsOf(status)?.disks.filter(
       (one) => others.includes(one.memberId) && one.capacityBytes !== 0,
     ) ?? []
-  // The operator has chosen to keep all files in one zone.
-  if (keepers.length === 0) return []
-  const canRepair = keepers.some(({ roomBytes }) => roomBytes)
+  // No member in another zone stores files, so the operator has chosen to keep them in one zone.
+  if (otherDisks.length === 0) return []
+  const canRepair = otherDisks.some(({ roomBytes }) => roomBytes)
   return [
     finding('zone-copies-missing', {
       severity: canRepair ? 'notice' : 'warning',

@@ -1,4 +1,7 @@
-/** Backups and exports for programs. It checks the options, and calls what the commands call. */
+/**
+ * The library's API for backups and exports. It validates the options, and then calls the same code
+ * as the commands.
+ */
 
 import { setMaxListeners } from 'node:events'
 import { failureOf } from '../../base/command-error.ts'
@@ -49,7 +52,10 @@ import type {
 } from './types.ts'
 import { noteDamage, verifyBackups } from './verify.ts'
 
-/** Unlike FLAG and TEXT these tolerate no other type, so that `secrets: 'no'` writes no secret. */
+/**
+ * Unlike FLAG and TEXT, these rules do not convert other types. Otherwise `secrets: 'no'` would
+ * count as true, and export the secrets.
+ */
 const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
 const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }
 const OBJECT: Kind = { wanted: 'an object', fits: isObject }
@@ -61,13 +67,16 @@ const TARGET = { ...PLACE, signal: SIGNAL }
 const INIT = { ...TARGET, takeOver: BOOLEAN, new: BOOLEAN, dryRun: BOOLEAN }
 
 /**
- * The `backup` commands and `export --all` as calls. They run in this process, and never ask: see
- * what would be lost with `dryRun`. An unknown option is a TypeError.
+ * The `backup` commands and `export --all` as methods. They run in this process, and never ask for
+ * confirmation, so use `dryRun` to see what would be lost. An unknown option is a TypeError.
  */
 export class Backups {
   readonly #given: Client | null
 
-  /** The client needs the admin role. Without one, `list`, `verify` and `export` read a target. */
+  /**
+   * The client needs the admin role. Without a client, `list`, `verify` and `export` can still read
+   * a target.
+   */
   constructor(client: Client | null = null) {
     this.#given = client
   }
@@ -101,7 +110,8 @@ export class Backups {
   }
 
   /**
-   * Reads all backups. Damage is a result, and no error. Fails with `not-found` if there is none.
+   * Reads all backups, and returns any damage in the result instead of throwing. Fails with
+   * `not-found` if the target has no backup.
    */
   verify(options: VerifyBackupsOptions = {}): Promise<VerifiedBackups> {
     const rules = { ...TARGET, repair: BOOLEAN, onProgress: FUNCTION }
@@ -134,7 +144,8 @@ export class Backups {
   }
 
   /**
-   * Prepares a target, and lets the cluster back up now and then regularly. Omitted settings stay.
+   * Prepares a target, and has the cluster back up now and then regularly. Omitted settings keep
+   * their values.
    */
   schedule(options: ScheduleBackupsOptions = {}): Promise<ScheduledBackups> {
     const rules = { ...INIT, cron: STRING, keep: STRING, bytesPerSecond: RATE, prune: BOOLEAN }
@@ -160,8 +171,8 @@ export class Backups {
   }
 
   /**
-   * Writes keys, files, databases and apps as plain files to a new folder, as of one instant. After
-   * a failure, or a result with `problems`, the same call resumes.
+   * Writes keys, files, databases and apps as plain files to a new folder, all as of one instant.
+   * After a failure, or a result with `problems`, repeating the call resumes the export.
    */
   export(folder: string, options: ExportOptions = {}): Promise<Exported> {
     const rules = { secrets: BOOLEAN, from: OBJECT, signal: SIGNAL, onProgress: FUNCTION }
@@ -188,7 +199,7 @@ export class Backups {
     throw new TypeError('this call needs a cluster, but Backups was made without a client')
   }
 
-  /** A target that comes with its key is read even while the cluster is down. */
+  /** If the caller gives both target and key, the cluster is not asked, so it may be down. */
   #open(options: BackupTarget, signal: AbortSignal): Promise<Repository> {
     const named = namedOf(options, signal)
     if (named.target === undefined) return openTarget(this.#client, named)
@@ -210,7 +221,7 @@ export class Backups {
       return await work(ended.signal)
     } catch (error) {
       if (!ended.signal.aborted) throw error
-      // A request that was on its way may still change the schedule.
+      // Keep `maybeApplied`, because a request that was in flight may still change the schedule.
       throw Object.assign(aborted(ended.signal), { maybeApplied: failureOf(error).maybeApplied })
     } finally {
       ended.abort(NOT_NEEDED)
@@ -235,7 +246,7 @@ function preparingOf(options: InitBackupsOptions, signal: AbortSignal): Preparin
   }
 }
 
-/** Has only the fields that are given. One that is undefined removes the setting. */
+/** Returns only the settings that are given. The value undefined removes a setting. */
 function settingsIn({
   cron,
   keep,

@@ -30,13 +30,16 @@ export async function listBackups(
   return { backups, warnings }
 }
 
-/** Returns the backup of a number, the last one until a time, or with null the newest. */
+/**
+ * Returns the backup with the given id, or the last one up to the given time. If `when` is null, it
+ * returns the newest.
+ */
 export async function backupAt(
   repository: Repository,
   when: { readonly id?: number; readonly untilMs?: number } | null,
 ): Promise<StoredBackup> {
   for (const name of (await repository.names()).reverse()) {
-    // A damaged manifest must not hide the backup that is named by its number.
+    // Skip other ids without reading their manifests, because a damaged one would throw.
     if (when?.id !== undefined && Number.parseInt(name, 10) !== when.id) continue
     const backup = await repository.backup(name)
     if (backup.atMs <= (when?.untilMs ?? Infinity)) return backup

@@ -1,4 +1,7 @@
-/** Opens the target that a command or a program names. The schedule has the defaults. */
+/**
+ * Opens the target that a command or a program names. If the target or its key is omitted, that of
+ * the cluster's backup schedule is used.
+ */
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { TEXT } from '../../base/options/check.ts'
@@ -17,7 +20,7 @@ import type { BackupTarget } from './types.ts'
 
 const KEY_CHARS = { min: 12, max: 1024 }
 
-/** The rules for the fields with which a program names a target. They tolerate no other type. */
+/** The validation rules for the options that name a target. They do not convert other types. */
 export const PLACE = {
   target: { wanted: TEXT.wanted, fits: TEXT.fits },
   key: { wanted: TEXT.wanted, fits: TEXT.fits },
@@ -30,14 +33,20 @@ export interface NamedTarget {
   readonly env: Environment
   /** Whether the caller has given a key, or has said that there is none. */
   readonly namesKey: boolean
-  /** It is called late, because a new target's key may not exist yet. Throws unless `namesKey`. */
+  /**
+   * Returns the key, or null for no encryption. It is a function because the key file of a new
+   * target may not exist yet. Throws unless `namesKey` is true.
+   */
   key(): string | null
   readonly signal?: AbortSignal | undefined
-  /** The caller's command, as it would be typed on another machine. A program has none. */
+  /** The user's command, for a hint to run it on another machine. Undefined for library calls. */
   readonly words?: string | undefined
 }
 
-/** The same key comes out however an editor has saved it. `what` names it in the error. */
+/**
+ * Validates a key, and normalises its white space, so that it does not depend on how an editor has
+ * saved the file. `what` names the key in the error.
+ */
 export function checkedKey(given: string, what: string): string {
   const key = given.trim().replace(/\r\n?/g, '\n')
   if (key.length >= KEY_CHARS.min && key.length <= KEY_CHARS.max) return key
@@ -65,7 +74,7 @@ export async function openTarget(client: Client | null, named: NamedTarget): Pro
   })
 }
 
-/** Asks the cluster for its schedule. A node of 0.4.0 tells only where that goes. */
+/** Asks the cluster for its backup schedule. A node of 0.4.0 reports only the target's location. */
 export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSchedule> {
   return persistently(() => callAdmin(client, 'backup.stored', {}) as Promise<StoredSchedule>, {
     signal,
@@ -77,9 +86,9 @@ export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSc
 }
 
 /**
- * Returns the error for a scheduled folder that this machine lacks, or null if the target is no
- * member's folder. A client may be connected to any node, so it cannot tell whether it runs on that
- * member's machine, and the error covers both cases. `more` ends the hint.
+ * Returns the error for a scheduled folder that this machine lacks, or null if the target is not a
+ * folder on a member. A client cannot tell whether it runs on that member's machine, so the error
+ * covers both cases. `more` is appended to the hint.
  */
 export async function missingFolder(
   client: Client,

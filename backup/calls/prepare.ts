@@ -20,7 +20,7 @@ export interface Preparing extends NamedTarget {
   /** Whether to begin anew where the cluster had backups before. */
   readonly isNew: boolean
   readonly isDryRun: boolean
-  /** It is called before a new target needs its key. */
+  /** Creates the key file. Called only for a new target, before the key is needed. */
   readonly makeKey?: (() => void) | undefined
   readonly onOwned?: (location: string) => void
 }
@@ -49,7 +49,7 @@ export async function findTarget(
   const { location } = address
   const target = await targetAt(address, stop)
   const access = (): RepositoryAccess => accessOf(given, schedule)
-  // A missing key is refused before any question, unless one will be made.
+  // Fail on a missing key now, before the user is asked anything, unless a key will be created.
   if (!given.makeKey) access()
   const repository = (await hasConfig(target)) ? await Repository.open(access(), { stop }) : null
   const losses: Loss[] = []
@@ -81,7 +81,8 @@ export async function findTarget(
         `${location} must have the earlier backups, but has no ${CONFIG_FILE}: it is not mounted, or was emptied`,
         kindOf(location).whenEmpty + anew,
       )
-    // A script that empties a folder and prepares it again keeps working.
+    // For `init` this is a warning and not an error, so that a script which empties a folder and
+    // prepares it again keeps working.
     if (wasUsed)
       losses.push({
         kind: 'target',
@@ -91,7 +92,8 @@ export async function findTarget(
 
   const prepare = async (): Promise<RepositoryAccess> => {
     stop?.throwIfAborted()
-    // A key is made only for a new target, so a mistyped name of the key file is an error.
+    // Create a key only for a new target. For an existing one, a mistyped key file must be an
+    // error.
     if (repository === null) given.makeKey?.()
     const opened = repository ?? (await Repository.open(access(), { newOwner: clusterId, stop }))
     if (isTakeOver) await opened.giveTo(clusterId)

@@ -1,4 +1,4 @@
-/** A prune on request. It removes no backup that its plan has not named. */
+/** A prune that a user asks for. It removes only the backups that its plan has listed. */
 import { joinedRetention } from '../../base/retention.ts'
 import { currentStatus } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
@@ -15,7 +15,10 @@ import type { PrunedBackups } from './types.ts'
 interface PlannedPrune {
   readonly keep: string
   readonly removed: readonly StoredBackup[]
-  /** `onPruned` is called before a last step that may still fail. */
+  /**
+   * Runs the prune. `onPruned` is called once the backups are removed, because a later step may
+   * still fail.
+   */
   apply(onPruned?: () => void): Promise<PrunedBackups>
 }
 
@@ -31,12 +34,14 @@ export async function plannedPrune(
   const stored =
     (await settingsOf(repository.forPrune(), schedule, { ...status, ...given })) ?? DEFAULTS
   const keep = given.keep ?? stored.keep
-  // The plan is made with the lock, so that it counts a running backup. A question holds none.
+  // Plan under the target's lock, so that a running backup ends first and is counted. The lock is
+  // released before the user is asked to confirm.
   const { removed } = await exclusively(client, repository, signal, (turn) =>
     planPrune(repository, tiersOf(keep), { ...turn, damaged }),
   )
   const warnings: string[] = []
-  // A shorter retention applies once. What a longer one keeps, a later prune without it keeps too.
+  // A shorter `--keep` applies only to this prune. A longer one is stored on the target, so that a
+  // later prune without the flag does not remove what this one has kept.
   const remember = async (): Promise<void> => {
     const longer = joinedRetention(stored.keep, keep)
     if (longer === joinedRetention(stored.keep, '')) return
@@ -55,7 +60,7 @@ export async function plannedPrune(
       return prune(repository, await planPrune(repository, tiersOf(keep), planning), turn)
     })
     onPruned?.()
-    // A full target has room only now.
+    // Storing the retention fails on a full target, so try again now that space is freed.
     if (!isRemembered) await remember()
     const left = await repository.names()
     const gone = removed.filter(({ name }) => !left.includes(name))

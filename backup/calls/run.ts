@@ -18,7 +18,10 @@ import type { MadeBackup } from './types.ts'
 interface Running extends NamedTarget {
   readonly settings: Partial<Settings>
   readonly stage: Stage
-  /** Registers a clean-up for a sudden end of the process, and returns what runs it earlier. */
+  /**
+   * Registers a clean-up that runs if the process ends suddenly. Returns a function that runs the
+   * clean-up at once.
+   */
   readonly atAnyEnd?: (cleanUp: () => unknown) => () => void
 }
 
@@ -37,9 +40,9 @@ export async function runBackup(client: Client, given: Running): Promise<MadeBac
     warnings.push(
       `the new backup is whole, but ${repository.location} has no room for the second copies of some keys and metadata. Make room there, or prune with a shorter --keep, and the next run adds them`,
     )
-  if (running.mendFailure)
+  if (running.repairFailure)
     warnings.push(
-      `the new backup is whole, but older files on the target still lack a second copy: ${running.mendFailure.message}`,
+      `the new backup is whole, but older files on the target still lack a second copy: ${running.repairFailure.message}`,
     )
   const { id, atMs, index, stateBytes, chunkBytes } = backup
   const done = { atMs, location: repository.location, repository: repository.id }
@@ -52,8 +55,8 @@ export async function runBackup(client: Client, given: Running): Promise<MadeBac
 }
 
 /**
- * Reads a share of the chunks back, as a scheduled run does, and returns warnings. Nothing records
- * where the last run by hand has stopped, so the share begins at a random chunk.
+ * Reads a share of the chunks back to detect damage, as a scheduled run does, and returns warnings.
+ * A manual run does not record where it stopped, so the share begins at a random chunk.
  */
 async function checkChunks(
   client: Client,
@@ -61,7 +64,7 @@ async function checkChunks(
   { listing, previousMs }: BackupRun,
   { stop, bytesPerSecond }: RunOptions,
 ): Promise<string[]> {
-  // The first backup shares no chunk with another.
+  // Skip this for the first backup, which has just written all of its chunks.
   if (previousMs === undefined) return []
   const after = PATHS.chunk(randomBytes(ID_DIGITS / 2).toString('hex'))
   const before = { after, atMs: previousMs, damaged: [] }

@@ -10,10 +10,10 @@ import { memberOf } from '../../diagnosis/finding.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { planPrune } from '../prune.ts'
 import { Repository, type RepositoryAccess } from '../repository.ts'
-import { deleteFreesRoom } from '../room.ts'
 import { isSettings, levelProblem, type Settings } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
 import { isSameLocation } from '../target.ts'
+import { deleteFreesSpace } from '../target-space.ts'
 import { isShared } from '../targets/kinds.ts'
 import { DEFAULTS } from './defaults.ts'
 import { backupsText } from './list.ts'
@@ -23,7 +23,7 @@ import { settingsOf } from './settings.ts'
 interface PlannedSchedule {
   readonly location: string
   readonly settings: Settings
-  /** The name of the member that makes the backups, or null for whichever leads. */
+  /** The name of the member that makes the backups, or null if the current leader does. */
   readonly runner: string | null
   /** Whether the target has had no schedule before. */
   readonly isFirst: boolean
@@ -46,7 +46,8 @@ export async function plannedSchedule(
   const status = await currentStatus(client, named)
   const before =
     repository && (await settingsOf(repository.forPrune(), old, { ...status, ...given }))
-  // The schedule takes its settings along to a new target, but its retention not to older backups.
+  // When the schedule moves to a new target, it keeps its settings. If that target already has
+  // backups, the retention is at least the default, so that a short one does not prune them.
   const hasBackups = repository !== null && (await repository.names()).length > 0
   const moved = {
     ...DEFAULTS,
@@ -54,7 +55,8 @@ export async function plannedSchedule(
     ...(hasBackups && { keep: joinedRetention(DEFAULTS.keep, old?.keep ?? '') }),
   }
   const settings = isSettings.pick({ ...(before ?? moved), ...given })
-  // A node of 0.4.0 would ignore the setting and prune. It refuses this operation instead.
+  // A node of 0.4.0 would ignore `isAppendOnly` and prune. It does not know this operation, so the
+  // call fails on such a node.
   if (settings.isAppendOnly) await persistently(() => callAdmin(client, 'backup.stored', {}), named)
 
   const isKept = named.target === undefined && !status.backup?.isInherited
@@ -74,16 +76,18 @@ export async function plannedSchedule(
   const apply = async (): Promise<string[]> => {
     const schedule = { ...(await found.prepare()), ...settings, member }
     const opened = repository ?? (await Repository.open(schedule))
-    // This comes before the first run, which writes the same probe.
+    // Test for a versioned bucket before the schedule is set, because the first scheduled run
+    // writes the same probe file.
     const isVersioned =
-      isShared(found) && !settings.isAppendOnly && (await deleteFreesRoom(opened)) === false
+      isShared(found) && !settings.isAppendOnly && (await deleteFreesSpace(opened)) === false
     await persistently(() => callAdmin(client, 'backup.schedule', { schedule }, SLOW), named).catch(
       (error: CommandError) => {
         throw error.code === 'bad-request' ? refusal(error, schedule, earlier) : error
       },
     )
     const warnings: string[] = []
-    // A node of 0.4.0 does not store them. A newer one has, unless the target is full.
+    // Store the settings on the target, because a node of 0.4.0 does not. A newer node has done so
+    // already, unless the target is full.
     await storeSettings(opened, settings).catch(({ message }: Error) =>
       warnings.push(`the settings are not stored on the target yet: ${message}`),
     )
@@ -97,7 +101,10 @@ export async function plannedSchedule(
   return { location, settings, runner, isFirst: before === null, losses, apply }
 }
 
-/** The caller has opened the target, but the node cannot. The plan's losses have not happened. */
+/**
+ * Returns the error for a target that the caller could open, but the node cannot. It says that the
+ * earlier schedule stays in force.
+ */
 function refusal(
   { code, message }: CommandError,
   access: RepositoryAccess,
@@ -114,7 +121,10 @@ function refusal(
   )
 }
 
-/** Names the backups that go after the first run, and would have stayed by the earlier settings. */
+/**
+ * Lists the backups that the new retention removes after the next run, and that the old one would
+ * have kept.
+ */
 async function shortened(
   repository: Repository,
   clusterId: string,

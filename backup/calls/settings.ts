@@ -15,16 +15,18 @@ import { isSameLocation } from '../target.ts'
 
 export const BYTES_PER_SECOND_MIN = 1024
 
-/** Returns a retention as it is stored. `what` names it in the error. */
+/**
+ * Validates a retention, and returns it in the form that is stored. `what` names it in the error.
+ */
 export function checkedKeep(keep: string, what: string): string {
   if (parseRetention(keep) !== null) return portableRetention(keep)
   throw new UsageError(`${what} takes ${RETENTION_RULE}, not ${JSON.stringify(keep)}`)
 }
 
 /**
- * Returns the schedule if it runs on this target, or else the settings on the target. A restored
- * schedule is as old as its backup, so it comes last. Damaged settings are an error without
- * `--keep`.
+ * Returns the settings that apply to this target. In order of preference: this cluster's schedule
+ * if it uses the target, the settings stored on the target, and a schedule that was restored from a
+ * backup, which may be outdated. Damaged settings are an error unless `keep` is given.
  */
 export async function settingsOf(
   repository: Repository,
@@ -39,7 +41,8 @@ export async function settingsOf(
   const stored = await read(settingsOn)
   if (schedule !== null || !isSameLocation(repository.location, backup?.target))
     return stored ?? (isHere ? schedule : null)
-  // A node of 0.4.0 neither tells its schedule nor stores it on the target.
+  // A node of 0.4.0 neither reports its retention nor stores it on the target, so read it from the
+  // last scheduled backup.
   const last = (await read(settingsInBackup)) ?? stored
   if (last)
     return {

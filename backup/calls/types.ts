@@ -15,7 +15,10 @@ export interface BackupTarget {
 }
 
 export interface BackupProgress {
-  /** Each stage counts its bytes from 0. `total` is null if it is unknown. */
+  /**
+   * Called as the work advances. Each stage counts its bytes from 0. `total` is null if it is
+   * unknown.
+   */
   readonly onProgress?:
     | ((progress: { stage: string; bytes: number; total: number | null }) => void)
     | undefined
@@ -31,16 +34,16 @@ export interface InitBackupsOptions extends BackupTarget {
 }
 
 export interface RunBackupOptions extends BackupTarget, BackupProgress {
-  /** At least 1024, or null for no limit. Default: as scheduled. */
+  /** The upload rate: at least 1024, or null for no limit. Default: the rate of the schedule. */
   readonly bytesPerSecond?: number | null | undefined
 }
 
 export interface ScheduleBackupsOptions extends InitBackupsOptions {
-  /** In UTC. */
+  /** When to back up, as a cron expression in UTC. */
   readonly cron?: string | undefined
   /** The retention, such as `1d:14d,7d:84d`. */
   readonly keep?: string | undefined
-  /** At least 1024, or null for no limit. */
+  /** The upload rate: at least 1024, or null for no limit. */
   readonly bytesPerSecond?: number | null | undefined
   /** With false, a scheduled run removes nothing. */
   readonly prune?: boolean | undefined
@@ -49,7 +52,7 @@ export interface ScheduleBackupsOptions extends InitBackupsOptions {
 export interface PruneBackupsOptions extends BackupTarget {
   /** The retention. Default: as stored on the target. */
   readonly keep?: string | undefined
-  /** Only returns which backups would go. */
+  /** Only returns which backups would be removed. */
   readonly dryRun?: boolean | undefined
 }
 
@@ -61,16 +64,16 @@ export interface VerifyBackupsOptions extends BackupTarget, BackupProgress {
 export interface ExportOptions extends BackupProgress {
   /** Also writes the apps' secrets, unencrypted. */
   readonly secrets?: boolean | undefined
-  /** Reads a backup instead of the cluster: that of the number `id`, or else the newest. */
+  /** Exports a backup instead of the cluster: the one numbered `id`, or else the newest. */
   readonly from?: (Omit<BackupTarget, 'signal'> & { readonly id?: number | undefined }) | undefined
   /** Ends the call with the code `aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
 export interface PreparedTarget {
-  /** Its absolute path or its URL. */
+  /** The target's absolute path or URL. */
   readonly target: string
-  /** What the change takes away. The command asks before it goes on. */
+  /** What is lost by the change. The command asks the user to confirm these. */
   readonly losses: readonly Loss[]
 }
 
@@ -90,11 +93,11 @@ export interface BackupInfo {
   readonly atMs: number
   /** The cluster that made it. */
   readonly clusterId: string
-  /** The index of the log up to which it has all writes. */
+  /** The backup has all writes up to this log index. */
   readonly index: number
   /** The size of its keys and metadata. */
   readonly stateBytes: number
-  /** The size of the files that are too large to be in the state. */
+  /** The total size of the files that are stored as chunks, outside the replicated state. */
   readonly chunkBytes: number
   /** False if the cluster had lost chunks when it was made. */
   readonly isWhole: boolean
@@ -108,7 +111,7 @@ export interface BackupList {
 }
 
 export interface MadeBackup extends Omit<BackupInfo, 'clusterId' | 'isWhole'> {
-  /** What this run has written to the target. */
+  /** The number of bytes that this run has written to the target. */
   readonly sentBytes: number
   /** What the command would print as warnings. */
   readonly warnings: readonly string[]
@@ -117,9 +120,9 @@ export interface MadeBackup extends Omit<BackupInfo, 'clusterId' | 'isWhole'> {
 export interface PrunedBackups {
   /** The retention that applies. */
   readonly keep: string
-  /** The numbers of the backups. */
+  /** The numbers of the removed backups. */
   readonly removed: readonly number[]
-  /** The room that was gained. It is 0 in a dry run. */
+  /** The space that was freed. It is 0 in a dry run. */
   readonly freedBytes: number
   /** The size of the deleted files that a versioned bucket still stores. */
   readonly versionedBytes: number
@@ -139,7 +142,7 @@ export interface BackupDamage {
 }
 
 export interface VerifiedBackups {
-  /** Whether all four lists are empty. */
+  /** Whether `damaged`, `damagedCopies`, `unreadable` and `newer` are all empty. */
   readonly isWhole: boolean
   /** How many backups were read. */
   readonly backups: number
@@ -147,7 +150,7 @@ export interface VerifiedBackups {
   readonly chunks: number
   /** The damage that no second copy covers. */
   readonly damaged: readonly BackupDamage[]
-  /** The problems of files that have a whole second copy. */
+  /** The problems of files whose other copy is intact. */
   readonly damagedCopies: readonly string[]
   /** The errors of those damaged files and copies that could not be read at all. */
   readonly unreadable: readonly string[]
@@ -157,7 +160,10 @@ export interface VerifiedBackups {
   readonly repaired: number
   /** Why `repair` could not replace damaged files, such as that the cluster is down. */
   readonly repairFailure?: string
-  /** How many files have no second copy, because of an earlier version or a lack of room. */
+  /**
+   * How many files have no second copy, because an earlier version wrote them or the target was
+   * full.
+   */
   readonly singleCopies: number
 }
 
@@ -172,9 +178,9 @@ export interface ExportProblem {
 export interface Exported {
   /** The cluster whose data it is. */
   readonly clusterId: string
-  /** The instant, as an index of the log. */
+  /** The export has all writes up to this log index. */
   readonly index: number
-  /** The time of the instant, in milliseconds since 1970. */
+  /** When the data was captured, in milliseconds since 1970. */
   readonly atMs: number
   /** The number of the backup that was read, or null. */
   readonly backup: number | null
@@ -182,12 +188,12 @@ export interface Exported {
   readonly isResumed: boolean
   /** How many files the manifest lists. */
   readonly files: number
-  /** Their size. */
+  /** The total size of those files. */
   readonly bytes: number
   /** How many files are in `renamed/`. */
   readonly renamed: number
   /** How many secrets of apps were left out. */
   readonly omittedSecrets: number
-  /** The export is whole only if there are none. */
+  /** The export is complete only if this is empty. */
   readonly problems: readonly ExportProblem[]
 }

@@ -10,12 +10,12 @@ import { replaceFile } from '../read-back.ts'
 import { PATHS, type Repository } from '../repository.ts'
 import type { Stage } from '../state-copy.ts'
 import { objectsIn } from '../state-reader.ts'
-import { TwinCheck } from './twin-check.ts'
+import { CopyCheck } from './copy-check.ts'
 import type { BackupDamage, VerifiedBackups } from './types.ts'
 
 interface Verifying {
   readonly repairs: boolean
-  /** Lends a client for the repair of chunks. It is called only if one is damaged. */
+  /** Runs `work` with a client, to repair chunks. Called only if a chunk is damaged. */
   readonly withCluster?: ((work: (client: Client) => Promise<void>) => Promise<void>) | undefined
   readonly stage: Stage
   readonly signal?: AbortSignal
@@ -25,8 +25,8 @@ interface Verifying {
 interface Checks {
   /** The problem, or null, of each chunk that was read for an earlier backup. */
   readonly seen: Map<string, string | null>
-  readonly twins: TwinCheck
-  /** Like that of the repository, but it notes which files are unreadable. */
+  readonly copies: CopyCheck
+  /** Like `Repository.damageOf`, but it also records which files are unreadable. */
   readonly damageOf: Repository['damageOf']
   readonly chunks: { replaced: number; failure?: string }
 }
@@ -48,11 +48,11 @@ export async function verifyBackups(
     else unread.delete(path)
     return damage
   }
-  const twins = new TwinCheck(repository, options.repairs, damageOf)
+  const copies = new CopyCheck(repository, options.repairs, damageOf)
   const chunks: Checks['chunks'] = { replaced: 0 }
-  await twins.checkTarget(names)
+  await copies.checkTarget(names)
   for (const name of names) {
-    const checks = { seen, twins, chunks, damageOf }
+    const checks = { seen, copies, chunks, damageOf }
     const found = await checkBackup(options, repository, name, checks).catch((error) => {
       if (error.fault === 'unreadable') unread.set(error.path, error.message)
       if (error.code !== 'version')
@@ -65,24 +65,24 @@ export async function verifyBackups(
     for (const one of found) damaged.push({ backup: Number.parseInt(name, 10), ...one })
   }
   const unreadable = [...unread.values()]
-  const repairFailure = chunks.failure ?? twins.failure
+  const repairFailure = chunks.failure ?? copies.failure
   return {
-    isWhole: damaged.length + twins.damaged.length + unreadable.length + newer.length === 0,
+    isWhole: damaged.length + copies.damaged.length + unreadable.length + newer.length === 0,
     backups: names.length,
     chunks: seen.size,
     damaged,
-    damagedCopies: twins.damaged,
+    damagedCopies: copies.damaged,
     unreadable,
     newer,
-    repaired: twins.repaired + chunks.replaced,
+    repaired: copies.repaired + chunks.replaced,
     ...(repairFailure !== undefined && { repairFailure }),
-    singleCopies: twins.single,
+    singleCopies: copies.single,
   }
 }
 
 /**
- * Tells the cluster what was found, so that `status` shows it. A node before 0.6.0 refuses that,
- * and the caller has the result in any case, so this never rejects.
+ * Sends the result to the cluster, so that `status` shows it. Failures are ignored, because a node
+ * before 0.6.0 refuses the request, and the caller has the result anyway.
  */
 export async function noteDamage(
   withCluster: NonNullable<Verifying['withCluster']>,
@@ -90,7 +90,8 @@ export async function noteDamage(
   { damaged, newer }: VerifiedBackups,
 ): Promise<void> {
   const damagedFiles = new Set(damaged.map(({ problem }) => problem)).size
-  // A backup of a later version may have the damage that an earlier check has found.
+  // Do not report "no damage" if a backup of a later version was skipped. That would clear damage
+  // which an earlier check has found in it.
   if (damagedFiles === 0 && newer.length > 0) return
   const found = { location, repository: id, damagedFiles }
   await withCluster(async (client) => {
@@ -99,7 +100,8 @@ export async function noteDamage(
 }
 
 /**
- * Sends those of the damaged chunks again that the cluster has. After a failure it does nothing.
+ * Rewrites the damaged chunks that the cluster still has. Once that has failed, later calls do
+ * nothing.
  */
 async function replaceChunks(
   { withCluster, signal }: Verifying,
@@ -136,10 +138,10 @@ async function checkBackup(
   checks: Checks,
 ): Promise<Omit<BackupDamage, 'backup'>[]> {
   const { stage, signal } = options
-  const { seen, twins, damageOf } = checks
+  const { seen, copies, damageOf } = checks
   signal?.throwIfAborted()
   const backup = await repository.backup(name)
-  await twins.checkBackup(backup)
+  await copies.checkBackup(backup)
   const chunks = (await repository.stateOf(backup).blobs()).flatMap(chunksOfExtent)
   const unseen = new Set(chunks.map((one) => one.name).filter((one) => !seen.has(one)))
   await stage(`backup ${backup.id}`, backup.chunkBytes, (advance) =>
@@ -153,7 +155,7 @@ async function checkBackup(
   const damaged = [...unseen].filter((one) => seen.get(one) !== null)
   if (options.repairs) await replaceChunks(options, repository, damaged, checks)
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
-  // A restore can do without the list of blobs.
+  // Damage to the list of blobs is reported but not fatal, because a restore does not need it.
   await repository.blobsOf(backup).catch((error) => unexplained.add(damageIn(error).message))
   const found: Omit<BackupDamage, 'backup'>[] = []
   for await (const [file, { extents }] of unexplained.size > 0

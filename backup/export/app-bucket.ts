@@ -1,6 +1,6 @@
 /**
- * The parts of an export that an app has in its bucket: its databases as SQLite files, and its R2
- * objects. The bucket outlasts a removed app, so it is exported without a record too.
+ * Plans the export of an app's bucket: its databases as SQLite files, and its R2 objects. The
+ * bucket remains after the app is removed, so it is exported even if the app has no record.
  */
 import { createReadStream, mkdirSync, rmSync } from 'node:fs'
 import { CommandError } from '../../base/command-error.ts'
@@ -22,7 +22,10 @@ import type { Apps } from './apps.ts'
 import type { Output, Part } from './part.ts'
 import type { StoredFiles } from './stored-files.ts'
 
-/** The records of running instances, and the index of the alarms that the databases hold. */
+/**
+ * Internal files that are not exported: the records of running instances, and the index of Durable
+ * Object alarms, which can be derived from the databases.
+ */
 const BOOKKEEPING = /^v1\/(nodes|alarms)\//
 const hasClasses = objectOf({
   classes: listOf(objectOf({ className: text(1024), storageKey: text(1024) }), Infinity),
@@ -88,7 +91,7 @@ export async function appBucketParts(
   }
 }
 
-/** Writes the database of one Durable Object, and those of its facets. */
+/** Writes the database of one Durable Object, and those of its facets (its child objects). */
 async function writeDatabases(
   files: StoredFiles,
   { bucket, folder, stem }: Readonly<Record<'bucket' | 'folder' | 'stem', string>>,

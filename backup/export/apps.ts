@@ -1,4 +1,4 @@
-/** The parts of an export that an app has among the keys: settings, code, assets and KV. */
+/** Plans the export of what an app stores in the key-value store: settings, code, assets and KV. */
 
 import { isUtf8 } from 'node:buffer'
 import { CommandError } from '../../base/command-error.ts'
@@ -21,11 +21,14 @@ import { failedPart, filePart, type Part } from './part.ts'
 import type { Spool } from './spool.ts'
 import type { StoredFiles } from './stored-files.ts'
 
-/** Matches what follows an app's own key in the other keys that `deploy` and its hosts write. */
+/**
+ * Matches the keys that `deploy` and the hosts write for an app, after the app's own key is
+ * stripped from their start.
+ */
 const APP_KEY_END = /^(\/(pending|started|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
 const SEALED = /^[\da-f]{64}\n\{/
 
-/** The apps by their names. The record is null if no token opens it. */
+/** The apps by name. A record is null if no known admin token can verify and decrypt it. */
 export type Apps = ReadonlyMap<string, FunctionRecord | null>
 
 /** An app that has settings, but was never deployed, counts too. */
@@ -41,7 +44,10 @@ export function appsIn(spool: Spool, tokens: readonly string[]): Apps {
   return apps
 }
 
-/** Whether a key only stores an app that has a folder. Such keys hold its encrypted secrets. */
+/**
+ * Whether the key is part of an app that is exported to a folder of its own. Such keys are left out
+ * of keys.jsonl, because they hold the app's encrypted secrets.
+ */
 export function storesApp(apps: Apps, key: Uint8Array): boolean {
   const text = keyText(key)
   const own = text.split('/', 2).join('/')

@@ -2,10 +2,10 @@
  * Exports everything as of one instant, in forms that need none of this project's code
  * (docs/guide/export.md).
  *
- *   step                                              a repetition after an interruption
+ *   step                                              if interrupted here, the next run
  *   1 copy the keys and the catalog to .unfinished/   begins anew, with a later instant
  *   2 write the parts, with chunks from the source    keeps the instant, and the finished parts
- *   3 write the manifest, and remove .unfinished/     is refused once that is gone
+ *   3 write the manifest, and remove .unfinished/     is refused once .unfinished/ is gone
  */
 
 import { setMaxListeners } from 'node:events'
@@ -32,7 +32,9 @@ import { Spool } from './spool.ts'
 import { StoredFiles } from './stored-files.ts'
 import { PartWriter } from './writer.ts'
 
-/** The planning lets timers and signals run after this many parts. */
+/**
+ * While planning, yield to the event loop after this many parts, so that timers and signals run.
+ */
 const PARTS_PER_TURN = 1000
 
 interface Exporting {
@@ -110,7 +112,10 @@ async function writeAll(
   }
 }
 
-/** Databases come first, because their chunks are the first to go if the hold expires. */
+/**
+ * Lists the parts to export. Databases come first, because the cluster deletes their old chunks
+ * soonest if the hold that protects them (sources.ts) expires.
+ */
 async function planOf(
   spool: Spool,
   files: StoredFiles,
@@ -130,7 +135,7 @@ async function planOf(
     yield filePart('keys.jsonl', () => keyLines(spool, apps, logTimeMs))
     for (const bucket of buckets.filter((one) => !one.startsWith(APP_BUCKET_PREFIX))) {
       if (bucket !== ASSETS_BUCKET) yield filePart(`buckets/${bucket}/`, () => [])
-      // The assets of an app's present version are in its folder, under their own names.
+      // Skip the assets of an exported app. Those of its current version are written to its folder.
       for (const [key, object] of files.list(bucket))
         if (appPartAt(bucket, key) !== 'assets' || !apps.get(key.split('/', 1)[0] as string))
           yield files.partOf(`buckets/${bucket}/${key}`, object)

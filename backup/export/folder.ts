@@ -1,7 +1,7 @@
 /**
- * The folder of an export. Each file is written in a scratch folder, synced, and then renamed to
- * its place, so a file under its final name is whole. No link is followed below the root, and the
- * root is private, so no other user can plant one between a check and a write.
+ * The folder of an export. Each file is written in a scratch folder, synced, and then renamed, so a
+ * file under its final name is complete. No symbolic link below the root is followed. The root is
+ * private, so another user cannot create a link between a check and a write.
  */
 import { createHash, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -11,16 +11,16 @@ import { CommandError } from '../../base/command-error.ts'
 import { syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { unlessUnsupported } from '../targets/folder.ts'
 
-/** This has what a repetition needs to resume, and is removed when the export is whole. */
+/** The subfolder with the data for resuming. It is removed when the export is complete. */
 export const UNFINISHED = '.unfinished'
 const SCRATCH = 'scratch-'
-/** With these a file system such as FAT refuses a name. */
+/** The error codes with which a file system such as FAT refuses a name. */
 const REFUSED_NAME = ['EINVAL', 'EILSEQ', 'ENAMETOOLONG', 'ENOENT', 'EISDIR', 'ENOTDIR']
 const WRITE_BYTES = 2 ** 18
 
 export type Content = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array | string>
 
-/** A whole file in the scratch folder. */
+/** A completely written file in the scratch folder. */
 export interface Draft {
   readonly file: string
   readonly size: number
@@ -29,7 +29,7 @@ export interface Draft {
 
 export class ExportFolder {
   readonly root: string
-  /** Whether it had no exported file when it was opened. */
+  /** Whether the folder had no exported file when it was opened. */
   readonly isEmpty: boolean
   readonly #scratch: string
   readonly #signal: AbortSignal
@@ -51,7 +51,8 @@ export class ExportFolder {
       )
     this.#makePrivate()
     this.makeFolder(UNFINISHED)
-    // An export that still runs here fails at its next file, so two never write at once.
+    // Remove old scratch folders. Another export that still runs in this folder then fails at its
+    // next file, so two exports never write at once.
     const work = join(this.root, UNFINISHED)
     for (const name of fs.readdirSync(work))
       if (name.startsWith(SCRATCH)) fs.rmSync(join(work, name), { recursive: true, maxRetries: 5 })
@@ -85,7 +86,7 @@ export class ExportFolder {
     return { file, size, sha256: hash.digest('hex') }
   }
 
-  /** Writes or replaces a file whose name is the export's own, such as the manifest. */
+  /** Writes or replaces a file with a fixed name, such as the manifest. */
   async write(path: string, content: Content): Promise<Draft> {
     const draft = await this.draft(content)
     fs.renameSync(draft.file, join(this.root, path))
@@ -93,8 +94,9 @@ export class ExportFolder {
   }
 
   /**
-   * Returns false if the file system refuses the path, or has another file there. It may take more
-   * names for equal than `Names` does, as FAT does with "a" and "a.".
+   * Moves a draft to its path. Returns false if the file system refuses the path, or has a
+   * different file there. That can happen if it treats more names as equal than `Names` does, as
+   * FAT does with "a" and "a.".
    */
   async place(draft: Draft, path: string): Promise<boolean> {
     if (!this.makeFolder(dirname(path))) return false
@@ -153,17 +155,20 @@ export class ExportFolder {
   }
 
   /**
-   * Removes the scratch folder, and unless the export is to be resumed all that it keeps for that.
+   * Removes the scratch folder. If the export is complete, it also removes the data for resuming.
    */
   close({ isWhole }: { readonly isWhole: boolean }): void {
     const work = dirname(this.#scratch)
-    // After the rename, a crash cannot leave a part of these files to be resumed from.
+    // Rename before deleting, so that a crash cannot leave half of the data for resuming.
     if (isWhole) fs.renameSync(work, `${work}.done`)
     fs.rmSync(isWhole ? `${work}.done` : this.#scratch, { recursive: true, force: true })
     if (fs.existsSync(work) && fs.readdirSync(work).length === 0) fs.rmdirSync(work)
   }
 
-  /** A share may map this user to another id, so a new folder shows which owner to expect. */
+  /**
+   * Checks that this user owns the root, and makes it private. A network share may map the user to
+   * another uid, so the expected owner is read from a newly created folder.
+   */
   #makePrivate(): void {
     const probe = fs.mkdtempSync(join(this.root, SCRATCH))
     const { uid } = fs.lstatSync(probe)
@@ -178,7 +183,7 @@ export class ExportFolder {
     try {
       fs.chmodSync(this.root, 0o700)
     } catch (error) {
-      // A file system that refuses its owner a mode, such as FAT, has no links either.
+      // Ignore a file system without permissions, such as FAT. It has no symbolic links either.
       if ((error as NodeJS.ErrnoException).code !== 'EPERM') unlessUnsupported(error as Error)
     }
   }
@@ -200,7 +205,7 @@ export class ExportFolder {
   }
 }
 
-/** Joins small pieces, such as lines, so that each does not cost a write. */
+/** Joins small pieces, such as lines, into larger ones, to save write calls. */
 async function* gathered(content: Content): AsyncGenerator<Uint8Array> {
   const pieces: Uint8Array[] = []
   let size = 0

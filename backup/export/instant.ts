@@ -1,4 +1,7 @@
-/** Fixes the instant of an export in its folder, or finds the one that an earlier run has fixed. */
+/**
+ * The instant of an export is the point in time that all its data is from. This file captures it
+ * and records it in the export's folder, or reads the one that an earlier run has recorded.
+ */
 import { hash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { CommandError } from '../../base/command-error.ts'
@@ -32,12 +35,18 @@ const isInstant = objectOf({
   logTimeMs: integer(0),
   hasSecrets: flag,
   spoolHash: hex(64),
-  /** The hashes of the admin tokens that counted at the instant. A rotation may retire them. */
+  /**
+   * The hashes of the admin tokens that were valid at the instant. A rotation may since have
+   * retired them.
+   */
   tokenHashes: listOf(hex(64), 2000),
 })
 export type Instant = Checked<typeof isInstant>
 
-/** Returns null if no export has begun in the folder. Throws if it cannot be resumed like this. */
+/**
+ * Returns null if no export has begun in the folder. Throws if one has, but it is damaged or had
+ * another source or other options.
+ */
 export async function earlierInstant(
   folder: ExportFolder,
   source: Source,

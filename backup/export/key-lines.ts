@@ -76,7 +76,10 @@ export function parseKeyLine(text: string): KeyLine {
   })
 }
 
-/** A key of a shared lease was put with a TTL, and gets the time that is left at `logTimeMs`. */
+/**
+ * Returns the line for a key. A key that was put with a TTL is attached to a shared lease, and is
+ * exported with the time that it has left at `logTimeMs`.
+ */
 export function keyLineOf(
   { key, value, mediaType, lease }: KvItem,
   logTimeMs: number,

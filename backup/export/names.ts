@@ -6,7 +6,7 @@
  *   b/a/c             b/a/c
  *   b/a               renamed/HASH       a folder has this name
  *   b/A.txt, b/a.txt  b/A.txt, and renamed/HASH.txt for the second
- *   b/../c, b//c      renamed/HASH       it is no path
+ *   b/../c, b//c      renamed/HASH       it is not a valid path
  */
 import { hash } from 'node:crypto'
 
@@ -14,7 +14,7 @@ const SEGMENT_BYTES_MAX = 255
 
 export interface Place {
   readonly path: string
-  /** The name that the file should have had, and why it has not. */
+  /** Set if the file was renamed: the name that it should have had, and the reason. */
   readonly renamed?: { readonly name: string; readonly reason: string }
 }
 
@@ -34,14 +34,20 @@ export class Names {
   readonly #folders = new Set<string>()
   readonly #files = new Set<string>()
 
-  /** Call it for all names before the first claim, so that no file displaces a whole folder. */
+  /**
+   * Reserves the folders in `name`. Call it for all names before the first `claim`, so that a file
+   * never takes a name that a folder needs.
+   */
   reserveFolders(name: string): void {
     if (flawOf(name.replace(/\/$/, '')) !== null) return
     const key = folded(name)
     for (const { index } of key.matchAll(/\//g)) this.#folders.add(key.slice(0, index))
   }
 
-  /** The same claims in the same order get the same places, on which a resumed export relies. */
+  /**
+   * Assigns a path to a name. The same calls in the same order give the same paths, which a resumed
+   * export relies on.
+   */
   claim(name: string): Place {
     const key = folded(name)
     const flaw = flawOf(name)
@@ -64,7 +70,10 @@ export class Names {
   }
 }
 
-/** The detour through upper case also joins "ß" with "ss", and the two forms of sigma. */
+/**
+ * Folds case and Unicode form. Converting to upper case too makes "ß" equal to "ss", and the two
+ * forms of sigma equal.
+ */
 function folded(name: string): string {
   return name.normalize('NFD').toLowerCase().toUpperCase().normalize('NFD')
 }

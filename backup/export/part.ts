@@ -6,15 +6,20 @@ import type { Content } from './folder.ts'
 
 /** A file, the files of one Durable Object, or a folder. */
 export interface Part {
-  /** The path that it should have. With a slash at the end and no size, it is a folder. */
+  /**
+   * The path that the part should have. It is a folder if this ends with a slash and `size` is 0.
+   */
   readonly name: string
-  /** The bytes that it reports to `advance`. */
+  /** The number of bytes that `write` reports to `advance`. */
   readonly size: number
-  /** What the manifest says about it beside its hash. */
+  /** Further fields for the part's entry in the manifest. */
   readonly facts?: { readonly modifiedMs?: number; readonly [name: string]: unknown }
   /** The date and mode that an upload has stored. */
   readonly metadata?: FileMetadata
-  /** A CommandError `bad-file` or `io` is listed as a problem, and the export goes on. */
+  /**
+   * Writes the part. If it throws a CommandError `bad-file` or `io`, that is listed as a problem,
+   * and the export goes on.
+   */
   write(output: Output): Promise<void>
 }
 

@@ -1,4 +1,7 @@
-/** What an export reads: a running cluster, or a backup. Either is a snapshot and its chunks. */
+/**
+ * What an export reads: a running cluster, or a backup. Both provide a snapshot and the chunks of
+ * its files. In a cluster, a *hold* keeps those chunks from being deleted during the export.
+ */
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
 import {
@@ -17,7 +20,7 @@ import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
 import { snapshotFrom } from '../state-copy.ts'
 
 export interface Snapshot {
-  /** The hold or the backup that has its chunks. */
+  /** The id of the hold, or the name of the backup, that keeps the snapshot's chunks. */
   readonly id: string
   readonly clusterId: string
   readonly index: number
@@ -45,7 +48,7 @@ export interface Source {
 export async function clusterSource(client: Client, signal: AbortSignal): Promise<Source> {
   const { clusterId, machine } = await statusAtStart(client, signal, 'an export')
   if (machine !== null) throw customMachine()
-  // A hold that cannot be removed expires.
+  // A failure to remove the hold is ignored, because it expires by itself.
   const release = async (blob: string): Promise<void> =>
     void (await askFiles(client, 'removePoint', { blob }).catch(() => {}))
   return {
@@ -63,8 +66,8 @@ export async function clusterSource(client: Client, signal: AbortSignal): Promis
       )
     },
     async holding(id, work) {
-      // After a long interruption the hold has expired. Blobs never change, so those that are left
-      // are still of the same instant, and a new hold keeps them.
+      // Take the hold again, because it expires during a long interruption. Blobs never change, so
+      // those that still exist belong to the same instant.
       await holdPoint(client, id, 'begin', signal)
       await holdPoint(client, id, 'taken', signal)
       return whileRenewing(client, id, work)
@@ -86,8 +89,9 @@ export async function clusterSource(client: Client, signal: AbortSignal): Promis
 }
 
 /**
- * A resumed export goes on with its own backup, although "the newest" or "a day ago" may now mean
- * another one. Only a backup that `isNumbered` by the caller must be the same.
+ * Reads from a backup. A resumed export continues with the backup that it began with, even if "the
+ * newest" or "a day ago" now means another one. If the caller has named a backup by its number
+ * (`isNumbered`), it must be that one.
  */
 export function backupSource(
   repository: Repository,

@@ -1,7 +1,7 @@
 /**
- * The keys and the catalog of an export's instant, in a file of its folder. They can be read by
- * key, and outlast an interruption. The rest of a snapshot has the cluster's secrets, and is never
- * written. The file is a series of the snapshot's records, each after its length as u32.
+ * A local copy of the snapshot's keys and catalog, in a file in the export's folder. It can be read
+ * by key, and survives an interruption. The rest of the snapshot holds the cluster's secrets, and
+ * is never written. The file is a series of snapshot records, each preceded by its length as u32.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
@@ -28,7 +28,7 @@ export class Spool {
   readonly #pages: Record<Table, Page[]> = { keys: [], catalog: [] }
   #last: { readonly page: Page; readonly items: readonly KvItem[] } | null = null
 
-  /** The caller has checked the file's hash. */
+  /** The caller must have verified the file's hash. */
   constructor(file: string) {
     this.#descriptor = openSync(file, 'r')
     const end = fstatSync(this.#descriptor).size

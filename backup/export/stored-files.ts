@@ -56,7 +56,7 @@ export class StoredFiles {
             `chunk ${name} must have ${size} bytes, but has ${bytes.length}`,
           )
         })
-        // A failure counts only when its turn comes.
+        // Avoid an unhandled rejection. The error is thrown when this chunk is awaited in its turn.
         chunk.catch(() => {})
         if (ahead.push(chunk) === CHUNKS_AHEAD) yield await (ahead.shift() as typeof chunk)
       }

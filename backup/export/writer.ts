@@ -1,7 +1,7 @@
 /**
  * Writes the parts of an export, and then its manifest. Each part gets a line in a journal. A
- * resumed export skips the whole parts whose files still have their hashes. A lost line only costs
- * a second download, so the journal is not synced.
+ * resumed export skips the parts that the journal lists as complete, if their files still have the
+ * listed hashes. A lost line only costs a second download, so the journal is not synced.
  */
 
 import { appendFileSync, createReadStream } from 'node:fs'
@@ -27,7 +27,7 @@ type Entry = Place & { readonly size: number; readonly sha256: string }
 const isPath = (value: unknown): value is string =>
   typeof value === 'string' && flawOf(value) === null
 const isLine = objectOf({
-  /** The place that the part has claimed. */
+  /** The path that `Names` has assigned to the part. */
   part: isPath,
   isWhole: flag,
   entries: listOf(objectOf({ path: isPath, size: integer(0), sha256: hex(64) }), Infinity),
@@ -47,7 +47,10 @@ export class PartWriter {
     this.#entriesFile = folder.scratchPath()
   }
 
-  /** The journal is written anew, because its last line may be torn, or it may be a hard link. */
+  /**
+   * Reads the journal of an earlier run, and rewrites it. Appending to the old file would be
+   * unsafe, because its last line may be torn, or it may be a hard link.
+   */
   async open(): Promise<void> {
     const folder = this.#folder
     const file = folder.fileAt(JOURNAL_FILE)
@@ -65,7 +68,8 @@ export class PartWriter {
   }
 
   /**
-   * It claims the part's name before its first await, so the claims keep the order of the calls.
+   * Writes one part. Its name is claimed before the first await, so concurrent calls claim names in
+   * the order of the calls.
    */
   async write(part: Part, advance: (bytes: number) => void): Promise<void> {
     const { name, size, facts } = part
@@ -86,7 +90,10 @@ export class PartWriter {
     advance(left)
   }
 
-  /** Only a whole export gets the list for `sha256sum -c`, so that no other passes that check. */
+  /**
+   * Writes the manifest. SHA256SUMS is written only if the export is complete, so that an
+   * incomplete one cannot pass `sha256sum -c`.
+   */
   async finish(head: object): Promise<void> {
     const { problems } = this
     const file = this.#entriesFile
@@ -113,7 +120,10 @@ export class PartWriter {
     await this.#folder.sync()
   }
 
-  /** Returns the files that an earlier run has written for a part, or else removes them. */
+  /**
+   * Returns the files that an earlier run has written for a part, if they are complete and
+   * unchanged. Otherwise it removes them and returns null.
+   */
   async #kept(place: Place): Promise<readonly Entry[] | null> {
     const { entries = [], isWhole = false } = this.#earlier.get(place.path) ?? {}
     this.#earlier.delete(place.path)
@@ -129,7 +139,7 @@ export class PartWriter {
     const entries: Entry[] = []
     const put = async (content: Content, name = part.name): Promise<void> => {
       const draft = await folder.draft(content)
-      // Some shares refuse to set a time. The manifest has it too.
+      // Ignore a failure. Some network shares refuse to set a time, and the manifest has it too.
       await date(draft.file, part).catch(() => {})
       let place = name === part.name ? own : this.names.claim(name)
       if (!(await folder.place(draft, place.path))) {
@@ -155,7 +165,8 @@ export class PartWriter {
 }
 
 /**
- * Some versions of readline also end a line at U+2028 and U+2029, which JSON leaves as they are.
+ * Returns one line of JSON. U+2028 and U+2029 are escaped, because some versions of readline treat
+ * them as line ends.
  */
 function lineOf(value: object): string {
   return `${JSON.stringify(value).replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029')}\n`

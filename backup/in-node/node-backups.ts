@@ -1,7 +1,7 @@
 /**
- * The schedule of backups inside a node. It is kept in notes (protocol/notes.ts). The leader
- * runs a backup to a shared target, such as S3. One to a folder is run by the member that has the
- * folder.
+ * Runs the backup schedule inside a node. The schedule is stored in replicated notes
+ * (protocol/notes.ts). The leader runs backups to a shared target, such as S3. Backups to a folder
+ * are run by the member that has the folder.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -44,10 +44,16 @@ const INHERITED =
   'its schedule is from before a restore or recovery, and must be set again with --take-over'
 const ORPHANED = 'the member with that folder was removed, so the schedule must be set again'
 const HOUR_MS = 3_600_000
-/** A backup is late when it has not ended within its period, clamped to these bounds. */
+/**
+ * A backup is late if it has not finished one period after it was due. That allowance is clamped to
+ * these bounds.
+ */
 const LATE_MS = { min: 60_000, max: 6 * HOUR_MS }
 const RETRY_MS = HOUR_MS / 4
-/** A look never ends if the server of a mounted folder is gone. */
+/**
+ * How long a request waits for the check of the backup folders. That check hangs if the server of a
+ * mounted folder is down.
+ */
 const LOOK_MS_MAX = 3000
 
 interface NodeBackupsParts {
@@ -61,7 +67,9 @@ interface NodeBackupsParts {
 export class NodeBackups implements Feature {
   readonly #parts: NodeBackupsParts
   #running: { readonly sinceMs: number; readonly stop: AbortController } | null = null
-  /** What was known when this node last looked for the folders of the targets. */
+  /**
+   * The members and notes at the last check of the backup folders. It is repeated when they change.
+   */
   #lookedAt = ''
   #looking: Promise<void> | null = null
 
@@ -140,7 +148,10 @@ export class NodeBackups implements Feature {
     }
   }
 
-  /** Resolves when a run that it starts has ended. It never rejects. */
+  /**
+   * Starts the scheduled backup if it is due on this node, and resolves when that has ended. It
+   * never rejects.
+   */
   async tick(): Promise<void> {
     const { runtime, memberId } = this.#parts
     const { schedule, outcome } = this.#stored
@@ -150,13 +161,15 @@ export class NodeBackups implements Feature {
       (isShared(schedule) ? runtime.isLeader : schedule.member === memberId())
     if (!isMine || schedule.sinceMs !== this.#running?.sinceMs) this.#running?.stop.abort()
     if (runtime.readiness().ready) void this.#look()
-    // A run that seems to have ended in the future was noted by a wrong clock.
+    // A run is also due if the last one seems to have ended in the future, because a wrong clock
+    // has then recorded it.
     const isDue =
       nowMs >= outcome.nextMs || nowMs < outcome.endedMs - HOUR_MS || outcome.endedMs === 0
     if (!isMine || !isDue || this.#running !== null || !runtime.readiness().ready) return
     const stop = new AbortController()
     this.#running = { sinceMs: schedule.sinceMs, stop }
-    // If the outcome cannot be noted, the next try finds the backup of this tick on the target.
+    // A failure to record the outcome is ignored. The next attempt finds this tick's backup on the
+    // target, and does not repeat it.
     await this.#run(schedule, outcome, stop.signal)
       .catch(() => {})
       .finally(() => {
@@ -212,7 +225,8 @@ export class NodeBackups implements Feature {
       this.#places.find((one) => isSameTarget(one, target)) ?? {}
     if (member !== undefined && !this.#memberIds.includes(member))
       return { isOfRemovedMember: true }
-    // The schedule names its own member, and none once that is removed.
+    // Report the member only for a target other than the scheduled one. For that one, `status`
+    // takes the member from the schedule.
     const isNamed = member !== undefined && runner === undefined
     return { ...(isNamed && { memberId: member }), ...(isBesideData && { isBesideData }) }
   }
@@ -224,7 +238,10 @@ export class NodeBackups implements Feature {
     return this.#looking
   }
 
-  /** It looks again after each backup and each change of the members, and never rejects. */
+  /**
+   * Checks which backup folders are on this machine, and records that. It does so only after a
+   * backup or a change of the members, and never rejects.
+   */
   async #notePlaces(): Promise<void> {
     const { runtime, directory, memberId } = this.#parts
     const ids = this.#memberIds
@@ -256,14 +273,17 @@ export class NodeBackups implements Feature {
     return {}
   }
 
-  /** A command of 0.4.0 names no target, so its backup does not count for the scheduled one. */
+  /**
+   * Records a manual backup. A command of 0.4.0 sends no target, so its backup does not count as
+   * one to the scheduled target.
+   */
   async #noteDone(atMs: number, target: UsedTarget | null): Promise<object> {
     const { schedule } = this.#stored
     const isScheduled = schedule && target && isSameTarget(schedule, target)
     if (target && !isScheduled) await this.#noteTarget(target)
     if (schedule === null || isScheduled) await this.#note('good', atMs)
-    // A look that is under way may not know this target, and its disk may be unplugged as soon as
-    // the command has ended. So another look follows before the answer.
+    // Check the folders again before answering. A check that is already running may not know this
+    // target, and the user may unplug its disk as soon as the command has ended.
     const looked = Promise.resolve(this.#looking).then(() => this.#look())
     await Promise.race([looked, sleep(LOOK_MS_MAX, null, { ref: false })])
     return {}
@@ -274,7 +294,10 @@ export class NodeBackups implements Feature {
     return this.#note('targets', [...others, target].slice(-TARGETS_MAX))
   }
 
-  /** The time of the last backup stays with its target. */
+  /**
+   * Replaces the schedule. The time of the last good backup is remembered for the old target, and
+   * looked up for the new one.
+   */
   async #replace(next: Schedule | null): Promise<object> {
     const { schedule, goodMs, targets } = this.#stored
     if (schedule && !isSameLocation(schedule.location, next?.location))

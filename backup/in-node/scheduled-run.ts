@@ -7,22 +7,25 @@ import { isFolderLocation } from '../../protocol/backup-files.ts'
 import { exclusively, type Turn } from '../exclusive.ts'
 import { planPrune, prune } from '../prune.ts'
 import { readBack } from '../read-back.ts'
-import { ownerOf, Repository, type StoredBackup, withTwin } from '../repository.ts'
-import { deleteFreesRoom } from '../room.ts'
+import { copiesOf, ownerOf, Repository, type StoredBackup } from '../repository.ts'
 import { BackupRun, requireWhole } from '../run.ts'
 import { FAILURE_CHARS_MAX, type Outcome, type Schedule } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
+import { deleteFreesSpace } from '../target-space.ts'
 import { kindOf } from '../targets/kinds.ts'
 
-/** The command that sets a schedule waits for two minutes. */
+/** Shorter than the two minutes for which the command that sets a schedule waits. */
 const ADOPTING_MS_MAX = 90_000
 
-/** `made` is the whole backup. Without one there is a `failure`. */
+/** `made` is the new backup, if it is complete. Otherwise `failure` is set. */
 type Result = { -readonly [Name in keyof Outcome]: Outcome[Name] | undefined } & {
   made?: StoredBackup
 }
 
-/** Throws for a malformed expression. One without further ticks gets a time that never comes. */
+/**
+ * Returns the next time of the cron expression, or MAX_SAFE_INTEGER if there is none. Throws for a
+ * malformed expression.
+ */
 export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): number {
   return (
     new Cron(cron, { timezone: 'UTC' }).nextRun(new Date(afterMs))?.getTime() ??
@@ -45,14 +48,18 @@ export async function adoptTarget(schedule: Schedule): Promise<string> {
 async function opened(schedule: Schedule, stop: AbortSignal): Promise<Repository> {
   const repository = await Repository.open(schedule, { stop })
   repository.requireOwner(schedule)
-  // A shorter retention is the way out of a full target. The next run stores it.
+  // Go on if the target is full, because a shorter retention is how the user frees space. The next
+  // run stores the settings.
   await storeSettings(repository, schedule).catch((error: CommandError) => {
     if (error.code !== 'disk-full') throw error
   })
   return repository
 }
 
-/** Backs up, reads back and prunes. Each of the three has a failure of its own. */
+/**
+ * Makes a backup, reads a share of the target back, and prunes. The result has a separate failure
+ * field for each of the three steps.
+ */
 export async function runScheduled(
   client: Client,
   schedule: Schedule,
@@ -65,18 +72,20 @@ export async function runScheduled(
     const repository = await opened(schedule, stop)
     const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
       exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
-    // Damage that is known may have hit other files too.
+    // If damage is known, read all shared segments back, because it may have hit other files too.
     const readsShare = !before.readBack?.damaged.length && !before.readFailure
     const options = { stop, bytesPerSecond, isAppendOnly, tickMs: before.nextMs, readsShare }
     const running = new BackupRun(client, repository, options)
     const pruneOld = async (turn: Turn, isFull = false): Promise<undefined> => {
       if (isAppendOnly) return
       const { damaged = [] } = result.readBack ?? {}
-      // Recent backups go early only for room, which a versioned bucket does not give.
-      const isGainful = isFull && (await deleteFreesRoom(repository, turn.signal)) !== false
+      // On a full target, recent backups are removed early, but only if that frees space. In a
+      // versioned bucket it does not.
+      const isGainful = isFull && (await deleteFreesSpace(repository, turn.signal)) !== false
       const planning = { ...turn, client, damaged, isFull: isGainful, listing: running.listing }
       const plan = await planPrune(repository, tiersOf(schedule.keep), planning)
-      // The next run would only send the chunks of this one again.
+      // If no backup can be removed, keep the chunks of the failed run too. Otherwise the next run
+      // would only send them again.
       if (isFull && plan.removed.length === 0) return
       const { freedBytes, versionedBytes } = await prune(repository, plan, turn)
       if (freedBytes + versionedBytes > 0) result.isVersioned = versionedBytes > 0 || undefined
@@ -93,9 +102,10 @@ export async function runScheduled(
       const reading = { before: before.readBack, listing: running.listing, bytesPerSecond, signal }
       const { unreadable, isListingStale, ...found } = await readBack(client, repository, reading)
       result.readBack = found
-      // If a file of the new backup has vanished, that backup must not displace a whole one.
+      // Make the prune list the target again. If a file of the new backup has vanished, the prune
+      // must notice, and must not remove an intact backup in its favour.
       if (isListingStale || running.hasNewChunks) running.listing = undefined
-      return unreadable ?? running.mendFailure
+      return unreadable ?? running.repairFailure
     })
     result.pruneFailure = await inTurn(pruneOld)
     const { damaged = [] } = result.readBack ?? {}
@@ -104,7 +114,7 @@ export async function runScheduled(
     )
     const segments = damaged.length > 0 ? await repository.segmentsOf(backup) : []
     const own = [backup.name, ...segments.map(({ id }) => id)]
-    const isLost = (path: string): boolean => withTwin(path).every((one) => damaged.includes(one))
+    const isLost = (path: string): boolean => copiesOf(path).every((one) => damaged.includes(one))
     if (damaged.some((path) => own.includes(`${ownerOf(path)}`) && isLost(path)))
       throw new Error(`the target has damaged backup ${backup.id} right after it was written`)
     requireWhole(backup)

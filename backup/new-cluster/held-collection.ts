@@ -1,6 +1,6 @@
 /**
- * What `snapshot restore` and `recover` say about objects: the new cluster has their metadata, and
- * deletes no chunk until the operator agrees.
+ * What `snapshot restore` and `recover` print about objects. The new cluster has their metadata,
+ * and its garbage collection is paused until the operator resumes it.
  */
 import { advice, type Text } from '../../base/pure/advice.ts'
 import { durationText } from '../../diagnosis/finding.ts'
@@ -13,7 +13,10 @@ export function hasObjects({ applied }: OldState): boolean {
   return applied.changes?.catalog?.store != null
 }
 
-/** Offers the earlier versions of what had only one copy when this node last heard of it. */
+/**
+ * Returns advice on files whose newest version had only one copy, as far as this node knows. Their
+ * earlier versions are still available.
+ */
 export function fallbackLines({ applied }: OldState): Text[] {
   const catalog = applied.changes?.catalog
   const all = catalog ? [...fallbacksAfter(catalog)] : []

@@ -28,12 +28,13 @@ export function withNotes(old: OldState, changes: Readonly<Record<string, unknow
 }
 
 /**
- * After a rotation the topic alone admits no node, so this adds an invitation and returns its key.
+ * Adds an invitation and returns its key, if the secret was ever rotated. The topic alone admits no
+ * node then.
  */
 export function withInvitation(old: OldState): [OldState, key: string | null] {
   const given = old.record.access
   const at = { nowMs: old.applied.logTimeMs, level: FEATURE_LEVEL }
-  // A revocation that was under way would cancel the invitation when it completes.
+  // Complete a pending revocation first. If it completed later, it would cancel the invitation.
   const access = given?.revoking ? revokedAccess(given, randomId() + randomId(), at) : given
   if (access === undefined || access.epoch === 0) return [old, null]
   const key = randomId()
@@ -50,8 +51,9 @@ export function withInvitation(old: OldState): [OldState, key: string | null] {
 }
 
 /**
- * Zones and capacities belong to member ids, and all members get new ones. So they are noted by
- * name, for node/local/node-restored.ts. Also returns lines that name them.
+ * Records the members' zones and capacities by name, for node/local/node-restored.ts. They are
+ * stored by member id, and every member gets a new id in the new cluster. Also returns lines that
+ * list them.
  */
 export function withFormerLayout(old: OldState): [OldState, lines: string[]] {
   const all = old.record.configuration.members.map(({ memberId, name, nodeKey }) => {

@@ -10,31 +10,34 @@ import {
 import { compareBytes } from '../../protocol/bytes.ts'
 
 /** `known` has a 1 for each byte that is intact, and a 0 for each that is lost. */
-export interface Patchy {
+export interface PartialBytes {
   readonly bytes: Buffer
   readonly known: Buffer
 }
 
-/** Stands in a sequence where something is lost. */
+/** Marks the place in a sequence where something is lost. */
 export const LOST = null
 
 const PIECE_MAGIC = 'RP2P'
-/** A piece begins with its part of the state and its kind, and a record with its length. */
+/**
+ * A piece of a snapshot begins with two bytes: the part of the state that it belongs to, and its
+ * kind. A record begins with its length.
+ */
 const TYPE_BYTES = 2
 const LENGTH_BYTES = 4
 /** An item has four numbers of 8 bytes, and the lengths of its media type, key and value. */
 const ITEM_HEAD_BYTES = 41
 
-export function isKnown({ known }: Patchy, start = 0, end = known.length): boolean {
+export function isKnown({ known }: PartialBytes, start = 0, end = known.length): boolean {
   return end <= known.length && !known.subarray(start, end).includes(0)
 }
 
-function partOf({ bytes, known }: Patchy, start: number, end?: number): Patchy {
+function partOf({ bytes, known }: PartialBytes, start: number, end?: number): PartialBytes {
   return { bytes: bytes.subarray(start, end), known: known.subarray(start, end) }
 }
 
 /** Yields the pieces of a snapshot file. The first two bytes of each are intact. */
-export function* piecesIn(file: Patchy): Generator<Patchy | typeof LOST> {
+export function* piecesIn(file: PartialBytes): Generator<PartialBytes | typeof LOST> {
   const end = file.bytes.length - SNAPSHOT_TRAILER_BYTES
   const isHeadKnown = (at: number): boolean =>
     isKnown(file, at, at + PIECE_HEADER_BYTES + TYPE_BYTES)
@@ -42,8 +45,8 @@ export function* piecesIn(file: Patchy): Generator<Patchy | typeof LOST> {
     file.bytes.toString('latin1', at, at + PIECE_MAGIC.length) === PIECE_MAGIC
       ? at + PIECE_HEADER_BYTES + file.bytes.readUInt32BE(at + PIECE_MAGIC.length)
       : Number.POSITIVE_INFINITY
-  // A value may contain the magic too, but no chain of pieces leads from there to the end or a
-  // loss.
+  // A stored value may contain the magic bytes too. A real piece is recognised by following the
+  // lengths from it, which must lead to the end of the file or to lost bytes.
   const beginsChain = (start: number): boolean => {
     let at = start
     while (at < end && isHeadKnown(at)) at = next(at)
@@ -61,9 +64,9 @@ export function* piecesIn(file: Patchy): Generator<Patchy | typeof LOST> {
 
 /** Yields the records of the state machine. The first byte of each, its type, is intact. */
 export function* recordsIn(
-  pieces: Iterable<Patchy | typeof LOST>,
-): Generator<Patchy | typeof LOST> {
-  let large = [] as Patchy[]
+  pieces: Iterable<PartialBytes | typeof LOST>,
+): Generator<PartialBytes | typeof LOST> {
+  let large = [] as PartialBytes[]
   let missing = 0
   for (const piece of pieces) {
     const kind = piece?.bytes[1]
@@ -80,17 +83,19 @@ export function* recordsIn(
       large.push(part)
       missing -= part.bytes.length
       if (missing > 0) continue
-      const joined = (name: keyof Patchy): Buffer => Buffer.concat(large.map((one) => one[name]))
+      const joined = (name: keyof PartialBytes): Buffer =>
+        Buffer.concat(large.map((one) => one[name]))
       yield { bytes: joined('bytes'), known: joined('known') }
     }
   }
 }
 
-function* smallRecords(piece: Patchy): Generator<Patchy | typeof LOST> {
+function* smallRecords(piece: PartialBytes): Generator<PartialBytes | typeof LOST> {
   const { bytes, known } = piece
   const endOf = (at: number): number => at + LENGTH_BYTES + bytes.readUInt32BE(at)
   const hasHead = (at: number): boolean => isKnown(piece, at, at + LENGTH_BYTES + 1)
-  // The index of a backup has the head of each record of items, so that outlasts its segment.
+  // After lost bytes, resume at the next known head of a record of items. The backup's index stores
+  // those heads, so they survive the loss of their segment.
   const resumes = (at: number): boolean =>
     known[at - 1] === 0 &&
     hasHead(at) &&
@@ -110,11 +115,14 @@ export interface EncodedItem {
 }
 
 /**
- * Yields the items of a record, whose keys follow `after`. Nothing marks the start of an item.
- * After a loss it therefore goes on where a chain of items with ascending keys leads exactly to the
- * end of the record, or to the next loss.
+ * Yields the items of a record, whose keys are all greater than `after`. Nothing marks the start of
+ * an item. So after lost bytes, it resumes at the first offset from which a chain of items with
+ * ascending keys leads exactly to the end of the record, or to the next lost bytes.
  */
-export function* itemsIn(record: Patchy, after: Uint8Array): Generator<EncodedItem | typeof LOST> {
+export function* itemsIn(
+  record: PartialBytes,
+  after: Uint8Array,
+): Generator<EncodedItem | typeof LOST> {
   const { bytes } = record
   const view = viewOf(record.bytes)
   /** Returns the end of a plausible item, or null. */
@@ -161,7 +169,8 @@ export function* itemsIn(record: Patchy, after: Uint8Array): Generator<EncodedIt
     }
     if (!isLost) yield LOST
     isLost = true
-    // The intact start of a cut item is a value, in which nothing must pass for an item.
+    // If an item's head is intact but its rest is not, skip the whole item. Otherwise bytes of its
+    // value could be mistaken for an item.
     const loss = record.known.indexOf(0, at)
     const isCut = chain !== null && loss >= 0 && loss < (endOf(at) ?? 0)
     at = isCut ? (endOf(at) ?? 0) : at + 1

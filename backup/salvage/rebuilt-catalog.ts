@@ -1,4 +1,7 @@
-/** Makes a catalog consistent again after it has lost rows. Its files and buckets are the truth. */
+/**
+ * Makes a catalog consistent again after it has lost rows. The remaining rows of files and buckets
+ * are kept, and the rest is derived from them.
+ */
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
@@ -9,8 +12,8 @@ import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { APP_BUCKET_PREFIX, encodeMessage } from '../../protocol/objects.ts'
 
 /**
- * Unfinished uploads and restore points go, and all counts are made anew. `readChunk` returns null
- * for a chunk that is lost too. Returns the buckets whose settings were lost.
+ * Drops unfinished uploads and restore points, and recomputes all counters. `readChunk` returns
+ * null for a chunk that is lost too. Returns the buckets whose settings were lost.
  */
 export async function rebuildCatalog(
   catalog: Catalog,

@@ -1,6 +1,6 @@
 /**
- * Makes a whole snapshot of what is intact in a backup that has lost both files of a segment or a
- * piece, and says what it lacks (docs/internals/backups.md).
+ * Builds a valid snapshot from the intact parts of a backup that has lost both copies of a segment
+ * or a piece, and reports what is missing (docs/internals/backups.md).
  */
 
 import { CommandError } from '../../base/command-error.ts'
@@ -43,10 +43,10 @@ import { ByteReader, ByteWriter } from '../../protocol/bytes.ts'
 import { isSharedLease, itemFrom } from '../../protocol/protocol.ts'
 import { nullIfDamaged } from '../damage.ts'
 import { PATHS, type Repository, SALVAGED, type StoredBackup } from '../repository.ts'
-import { isKnown, itemsIn, LOST, type Patchy, piecesIn, recordsIn } from './intact-records.ts'
+import { isKnown, itemsIn, LOST, type PartialBytes, piecesIn, recordsIn } from './intact-records.ts'
 import { rebuildCatalog } from './rebuilt-catalog.ts'
 
-/** All that the table had between these two keys is lost. Null is its start or its end. */
+/** All rows of the table between these two keys are lost. Null means its start or its end. */
 export interface Gap {
   readonly table: 'keys' | 'catalog'
   readonly after: Uint8Array | null
@@ -56,16 +56,19 @@ export interface Gap {
 export interface Salvaged {
   readonly snapshot: () => Iterable<Uint8Array>
   readonly gaps: readonly Gap[]
-  /** What else is lost, in whole sentences. */
+  /** Sentences that describe the other losses. */
   readonly losses: readonly Text[]
 }
 
-/** No member of a lost configuration had this id, so nothing in the catalog is about it. */
+/**
+ * The member id in a made-up configuration. No real member had it, so no row of the catalog refers
+ * to it.
+ */
 const UNUSED_MEMBER_ID = 10_000
 
-/** It holds the damaged snapshot in memory. */
+/** Salvages a backup. The whole damaged snapshot is loaded into memory. */
 export async function salvage(repository: Repository, backup: StoredBackup): Promise<Salvaged> {
-  const file = await patchySnapshot(repository, backup)
+  const file = await partialSnapshot(repository, backup)
   const [head, losses] = await headFor(repository, backup, file)
   const record = decodeConfigurationRecord(head.meta.configuration.payload)
   // Only the backups of the key-value store have tokens.
@@ -90,7 +93,7 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
   const meta = {
     ...{ index: head.meta.index, logTimeMs: head.logTimeMs, moves: 0, movedMs: 0 },
     ...{ maxStateBytes: maxStateOf(record.settings), featureLevel: record.featureLevel },
-    // No version has this number, so the state is not compared with a hash.
+    // Hash version 0 does not exist, so the restored state is not checked against a hash.
     ...{ hashVersion: 0, hash: '0'.repeat(16), hashes: [], sessions: 0, keys: 0 },
   }
   restorer.write(Buffer.concat([Uint8Array.of(0), encodeAsciiJson(meta)]))
@@ -118,12 +121,15 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
   }
 }
 
-/** The index of a segment has its framing, which therefore stays known. */
-async function patchySnapshot(
+/**
+ * Reads the snapshot, and marks which bytes are known. The framing of a lost segment (the headers
+ * within it) is still known, because the backup's index stores it.
+ */
+async function partialSnapshot(
   repository: Repository,
   backup: StoredBackup,
   partsMax = Infinity,
-): Promise<Patchy> {
+): Promise<PartialBytes> {
   const { name, stateBytes, isSegmented } = backup
   const parts = isSegmented
     ? (await repository.indexOf(backup)).state.map((one) => ({
@@ -158,7 +164,7 @@ interface Head {
   readonly logTimeMs: number
 }
 
-function headOf(file: Patchy): Head | null {
+function headOf(file: PartialBytes): Head | null {
   refuseNewerSnapshot(file.bytes, 'The snapshot')
   const header = decodeSnapshotHeader(file.bytes)
   if (typeof header === 'string') return null
@@ -167,11 +173,14 @@ function headOf(file: Patchy): Head | null {
   return { meta: header.meta, logTimeMs: Number(meta?.logTimeMs ?? 0) }
 }
 
-/** A lost configuration is taken from the nearest backup of that cluster, or else made anew. */
+/**
+ * Returns the snapshot's header. If its configuration is lost, that is taken from the nearest
+ * backup of the same cluster, or else made up.
+ */
 async function headFor(
   repository: Repository,
   backup: StoredBackup,
-  file: Patchy,
+  file: PartialBytes,
 ): Promise<[Head, losses: Text[]]> {
   const own = headOf(file)
   if (own !== null) return [own, []]
@@ -182,7 +191,7 @@ async function headFor(
     .filter((one) => one.clusterId === clusterId && one.name !== backup.name)
     .sort((a, b) => Math.abs(a.id - id) - Math.abs(b.id - id) || b.id - a.id)
   for (const other of others) {
-    const start = await patchySnapshot(repository, other, HEAD_PARTS).catch(nullIfDamaged)
+    const start = await partialSnapshot(repository, other, HEAD_PARTS).catch(nullIfDamaged)
     const head = start && headOf(start)
     if (head !== null)
       return [
@@ -193,7 +202,7 @@ async function headFor(
   const member = { nodeKey: '0'.repeat(64), storageId: '0'.repeat(32), name: 'lost', urls: [] }
   const payload = encodeConfigurationRecord({
     ...{ clusterId, foundingSet: [member.nodeKey], featureLevel: FEATURE_LEVEL },
-    // The lost setting may have been this one.
+    // The lost configuration may have had strict access, so choose the safe setting.
     settings: { access: 'strict' },
     reason: SALVAGED,
     configuration: {
@@ -210,7 +219,7 @@ async function headFor(
   return [{ meta, logTimeMs: 0 }, lines]
 }
 
-/** So many of the smallest segments hold the largest configuration. */
+/** Even at the minimum segment size, this many segments hold the largest possible configuration. */
 const HEAD_PARTS = 65
 
 interface Intact {
@@ -222,10 +231,10 @@ interface Intact {
   readonly mayLackUsers: boolean
 }
 
-function intactIn(file: Patchy): Intact {
+function intactIn(file: PartialBytes): Intact {
   const tables = { keys: new Table('keys'), catalog: new Table('catalog') }
   const small: Uint8Array[] = []
-  /** The types of the records between which something is lost. */
+  /** For each loss, the types of the intact records before and after it. */
   const lost: [from: number, to: number][] = []
   let last = LEASES
   let isLost = false
@@ -296,7 +305,7 @@ class Table {
     this.#name = name
   }
 
-  read(record: Patchy): void {
+  read(record: PartialBytes): void {
     for (const item of itemsIn(record, this.#last ?? new Uint8Array(0))) {
       if (item === LOST) this.lose()
       if (item === LOST) continue

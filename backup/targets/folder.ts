@@ -14,7 +14,8 @@ import { writeTo } from '../../objects/chunks/file-parts.ts'
 import { CONFIG_FILE, CONFIG_FILES } from '../../protocol/backup-files.ts'
 import { type Target, UNKNOWN_SIZE } from '../target.ts'
 
-// A target may have many small files, for which `node:fs/promises` takes more CPU time than these.
+// A target may have many small files, and the promisified callback API takes less CPU time for them
+// than `node:fs/promises`.
 const open = promisify(fs.open)
 const close = promisify(fs.close)
 const fsync = promisify(fs.fsync)
@@ -24,7 +25,10 @@ const stat = promisify(fs.stat)
 
 export class FolderTarget implements Target {
   readonly #root: string
-  /** Inside a node, a disk that hangs must leave I/O threads to the log. */
+  /**
+   * Limits concurrent calls, so that a hanging backup disk cannot occupy the I/O threads that a
+   * node needs for its Raft log.
+   */
   readonly #calls = new Semaphore('Bun' in globalThis ? 1 : 3)
   #wasMounted = false
 
@@ -62,7 +66,7 @@ export class FolderTarget implements Target {
         )
         await rename(temporary, target).catch(async (error) => {
           if (error.code !== 'EISDIR') throw error
-          // A repaired file system may have a folder in the place of a file.
+          // A file system check may have left a folder where the file should be.
           await rmdir(target).catch(() => rename(target, `${temporary}.folder`))
           await rename(temporary, target)
         })
@@ -78,7 +82,10 @@ export class FolderTarget implements Target {
     })
   }
 
-  /** A manifest's removal is synced, so that no power cut brings it back without its chunks. */
+  /**
+   * The removal of a manifest is synced. Otherwise a power cut could bring it back after its chunks
+   * are deleted.
+   */
   remove(path: string, signal?: AbortSignal): Promise<boolean> {
     return this.#call(path, async () => {
       await this.#requireMounted()
@@ -108,7 +115,10 @@ export class FolderTarget implements Target {
     return this.#call(folder, () => walk(folder).finally(() => this.#requireMounted()))
   }
 
-  /** An empty mount point must neither be written to, nor pass for a target that has lost files. */
+  /**
+   * Throws if the configuration file was there and is gone. An empty mount point must not be
+   * written to, nor be mistaken for a target that has lost its files. Returns that file's owner.
+   */
   async #requireMounted(): Promise<Owner | null> {
     for (const name of CONFIG_FILES) {
       const config = await stat(join(this.#root, name)).catch(() => null)

@@ -1,6 +1,6 @@
 /**
- * The requests of every target that speaks HTTP. It repeats them after a transient failure, gives
- * up on a silent server, and paces the uploads. A target only signs, and reads the answers.
+ * Sends the requests of HTTP targets. It retries after a transient failure, gives up on a silent
+ * server, and paces uploads. A target only has to sign requests and parse responses.
  */
 import { setMaxListeners } from 'node:events'
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
@@ -9,7 +9,7 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { CommandError } from '../../base/command-error.ts'
 import { FIRST_CONTACT_MS, persistently } from '../../client/admin/cluster-calls.ts'
-import { LinePace } from './line-pace.ts'
+import { UplinkPace } from './uplink-pace.ts'
 
 const SILENT_MS_MAX = 120_000
 
@@ -20,17 +20,20 @@ export interface Answer {
 }
 
 export interface Request<T> {
-  /** It is called for each attempt, because a signature expires. */
+  /** Builds the request line and headers. Called for each attempt, because a signature expires. */
   readonly head: () => Pick<RequestOptions, 'method' | 'path' | 'headers'>
   readonly body?: Buffer | undefined
   readonly signal?: AbortSignal | undefined
-  /** Says whether to stop repeating it early, given the time since the first failure. */
+  /** Says whether to stop retrying early, given the time since the first failure. */
   readonly givesUp?: ((error: Error, failingMs: number) => boolean) | undefined
-  /** Returns the result, or throws a `refusal`. A transient one repeats the request. */
+  /** Parses the response, or throws the result of `refusal`. A transient error causes a retry. */
   readonly read: (answer: Answer) => T
 }
 
-/** Returns the error for a status. `hint` is for one that neither waiting nor a prune will end. */
+/**
+ * Returns the error for an HTTP status. `hint` is used only for a permanent error, and not for a
+ * full target or a transient failure.
+ */
 export function refusal(status: number, what: string, hint: string): CommandError {
   if (status === 507)
     return new CommandError(
@@ -46,7 +49,7 @@ export function refusal(status: number, what: string, hint: string): CommandErro
 export class HttpRequests {
   readonly #origin: string
   readonly #stop: AbortSignal | undefined
-  readonly #pace = new LinePace()
+  readonly #pace = new UplinkPace()
   #hasAnswered = false
 
   constructor({ origin }: URL, stop?: AbortSignal) {

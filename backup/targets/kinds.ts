@@ -1,7 +1,7 @@
 /**
- * The table of the kinds of target. Other files ask a row what they need to know, and pass an
- * address on whole. Every node and every command loads this file, so a row imports its `Target`
- * only in `open`. docs/internals/recipes.md says how to add a kind.
+ * The table of the kinds of target. Other files look up what they need in a kind's row, and treat a
+ * target's address as opaque. Every node and every command loads this file, so a row imports its
+ * `Target` only in `open`. docs/internals/recipes.md says how to add a kind.
  */
 import { resolve } from 'node:path'
 import { UsageError } from '../../base/command-error.ts'
@@ -14,22 +14,24 @@ export type Environment = Readonly<Record<string, string | undefined>>
 interface TargetKind<Credentials> {
   /** Completes "<target> is ..." in `--help`. */
   readonly help: string
-  /** It matches both what an operator writes and the location that `locationOf` makes of that. */
+  /** Must match both what an operator types and the location that `locationOf` makes of that. */
   readonly pattern: RegExp
   /** The feature level that a schedule needs. An older member would take the kind for a folder. */
   readonly level: number
   /**
-   * Whether every member reaches it. The leader then runs the schedule, and otherwise one member.
+   * Whether every member can reach such a target. If so, the leader runs the schedule. Otherwise
+   * one fixed member does.
    */
   readonly isShared: boolean
   /** The advice for a target that had backups, and has none now. */
   readonly whenEmpty: string
   /**
-   * The size of a file that the target takes if deletes can make room there. A disk without a free
-   * block takes an empty file, but so do some buckets that are far above their quota.
+   * The size of the probe file that tests whether deleting can free space (`deleteFreesSpace`). A
+   * full disk accepts only an empty file. A bucket needs one byte, because some buckets accept an
+   * empty file even when they are far above their quota.
    */
   readonly probeBytes: number
-  /** A schedule stores the credentials in a field that has the name of the row. */
+  /** Validates the credentials. A schedule stores them in a field that is named after the kind. */
   readonly isCredentials: Shape<Credentials>
   /** Returns the form that is stored and shown, which must hold no secret. Throws UsageError. */
   locationOf(given: string, env: Environment): string
@@ -70,7 +72,7 @@ export const TARGET_KINDS = {
       sessionToken: optional(text(4096)),
       region: text(64),
     }),
-    // It also takes restic's `s3:URL`, and `s3://BUCKET` with AWS_ENDPOINT_URL.
+    // Also accepts restic's `s3:URL`, and `s3://BUCKET` with AWS_ENDPOINT_URL.
     locationOf(given, env) {
       const endpoint = env.AWS_ENDPOINT_URL_S3 || env.AWS_ENDPOINT_URL
       if (/^s3:\/\//i.test(given) && !endpoint)
@@ -81,7 +83,8 @@ export const TARGET_KINDS = {
         .replace(/^s3:\/\//i, () => `${endpoint?.replace(/\/+$/, '')}/`)
         .replace(/^s3:/i, '')
       const url = /^https?:\/\//i.test(whole) && URL.canParse(whole) ? new URL(whole) : null
-      // Without a path, the host name must have the bucket, which an address or one word cannot.
+      // A URL without a path must have the bucket in its host name. An IP address or a single word
+      // cannot contain one.
       const hasBucket =
         url?.pathname === '/' ? /\.[a-z]/.test(url.hostname) : !url?.pathname.startsWith('//')
       if (url && hasBucket && url.href === url.origin + url.pathname) return url.href
@@ -140,8 +143,8 @@ export function isShared({ location }: Pick<TargetAddress, 'location'>): boolean
 }
 
 /**
- * Reads a target as an operator writes it. Without `given` it is the scheduled target with its own
- * credentials, because those of the environment may be another server's.
+ * Parses a target as an operator types it. Without `given`, it returns the scheduled target with
+ * its stored credentials, because those in the environment may be for another server.
  */
 export function addressOf(
   given: string | undefined,

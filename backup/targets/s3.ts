@@ -1,7 +1,7 @@
 /**
- * Backups in an S3 bucket. It never looks for credentials by itself. An object's URL is the
- * target's with the file's path, in path style as in host style. Only a listing must know the
- * bucket.
+ * Backups in an S3 bucket. It uses only the credentials that it is given. An object's URL is the
+ * target's URL plus the file's path, in both path style and virtual-host style. Only a listing
+ * needs to know which part of the URL is the bucket.
  */
 
 import { createHash } from 'node:crypto'
@@ -14,9 +14,13 @@ import { isServing } from '../damage.ts'
 import { foldersOf, nullIfRefused, type Target } from '../target.ts'
 import { type Answer, HttpRequests, type Request, refusal } from './http.ts'
 
-/** These come with a status below 500, but say that the line has failed, not the request. */
+/**
+ * Error codes that are transient although their status may be below 500, such as a broken upload.
+ */
 const PASSING = ['RequestTimeout', 'IncompleteBody', 'BadDigest', 'OperationAborted', 'SlowDown']
-/** After this time, a 500 for one object lies in that object, if the bucket serves others. */
+/**
+ * If one object answers 500 for this long while the bucket serves others, that object is broken.
+ */
 const BROKEN_MS = 10_000
 
 interface S3Access {
@@ -32,10 +36,16 @@ export class S3Target implements Target {
   readonly #url: URL
   readonly #access: S3Access
   readonly #folders: string
-  /** The bucket's folder in the URL, or nothing if the host name has it. A listing finds out. */
+  /**
+   * The bucket's segment of the URL path, or '' if the bucket is in the host name. Undefined until
+   * the first listing has found out.
+   */
   #bucket: string | undefined
   readonly #requests: HttpRequests
-  /** The files whose last read has failed. A command reads some many times, and waits only once. */
+  /**
+   * The files whose last read has failed. They are not retried when read again, so that a command
+   * waits only once for each.
+   */
   readonly #failed = new Set<string>()
 
   constructor(location: string, access: S3Access, stop?: AbortSignal) {
@@ -70,7 +80,8 @@ export class S3Target implements Target {
   }
 
   /**
-   * A host name does not tell whether it begins with a bucket, so the server is asked both ways.
+   * The URL does not show whether the bucket is in its path or its host name, so the first listing
+   * tries both.
    */
   async list(folder: string): Promise<Map<string, number>> {
     const first = this.#folders.slice(0, this.#folders.indexOf('/') + 1)
@@ -119,7 +130,8 @@ export class S3Target implements Target {
   #send(method: string, path: string, sent: Sent = {}): Promise<Answer | null> {
     const head = () => this.#signed(method, path, sent.body)
     const read = (answer: Answer): Answer | null => {
-      // A prune must not decide on an old listing (rule 71).
+      // The target may be another raft-p2p cluster. Refuse its stale reads, because a prune must
+      // not act on an outdated listing (rule 71).
       if (answer.headers['raft-stale'] !== undefined)
         throw this.#failureOf(method, 503, { code: 'Stale', message: 'it has no majority' })
       if (answer.status < 300) return answer
@@ -144,7 +156,7 @@ export class S3Target implements Target {
       method === 'DELETE'
         ? 'A prune needs S3 keys that may delete'
         : 'Check the bucket, and AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION'
-    // S3 servers report a full bucket and a failed line with all sorts of statuses.
+    // S3 servers use many statuses for a full bucket or a broken upload, so go by the error code.
     if (status !== 429 && /quota|StorageFull/i.test(code + message)) return refusal(507, what, hint)
     return refusal(PASSING.includes(code) ? 503 : status, what, hint)
   }
@@ -154,7 +166,7 @@ export class S3Target implements Target {
       body,
       headers: {
         'Content-Type': 'application/octet-stream',
-        // A bucket with Object Lock requires it.
+        // A bucket with Object Lock requires this header.
         'Content-MD5': createHash('md5').update(body).digest('base64'),
       },
     }

@@ -1,6 +1,6 @@
 /**
- * Brings a function back with its data. Its record says `restoring` from before the first write
- * until after the last, so it never runs on half of a restore, even if this command dies.
+ * Restores an app with its data. The app's record says `restoring` from before the first write
+ * until after the last, so the app never runs on half-restored data, even if this command dies.
  */
 
 import { CommandError, failureOf } from '../../base/command-error.ts'
@@ -60,7 +60,7 @@ import { ABSENT } from './planned.ts'
 import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
 
-/** The codes with which the loss of the lock ends a call or a pause. */
+/** The error codes with which a request or a wait fails when the app's deploy lock is lost. */
 const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
 const LATE_PASSES_MAX = 3
 const PARALLEL_RENEWALS = 16
@@ -77,9 +77,11 @@ export class AppUndo {
   /** Whether `run` may have left the function stopped. */
   mayBeStopped = false
   #isWritten = false
-  /** Whether the function runs, and with the code that it had then. */
+  /** Whether the app is running with the same code as in the source. */
   #hasOldCode = false
-  /** The record that the plan has found. It is undefined once this undo may have stored one. */
+  /**
+   * The app's record when the plan was made. Undefined once this undo may have stored a new one.
+   */
   #planned: FunctionRecord | null | undefined
   readonly #access: Access
   readonly #old: FunctionRecord
@@ -168,10 +170,12 @@ export class AppUndo {
     }
     await restoreFiles(pass, whole(from), whole(to), { isInternal, note })
     if (from === to && pass.planned) await undoLateMerges(pass, whole(to))
-    // A copy must not write to the data of the original, so it gets its own of what that shares.
+    // A copy must not write to the original's data, so it gets its own copy of each database or
+    // bucket that the original shares with another app.
     for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
       const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
-      // The pass above has removed what an earlier run has copied here, so no plan applies.
+      // Mark these files as internal, which exempts them from the plan's version check. The pass
+      // above has just removed whatever an earlier run had copied here.
       const files = { isInternal: () => true, note }
       await restoreFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
     }
@@ -198,8 +202,9 @@ export class AppUndo {
   }
 
   /**
-   * `secure` takes the point from which this restore can be undone, and `write` runs the pass. An
-   * outage ends the deploy lock, so both may be called again under a new one.
+   * Runs the undo under the app's deploy lock. `secure` takes the restore point from which this
+   * undo can be undone, and `write` restores the data. If an outage ends the lock, both may be
+   * called again under a new one.
    */
   run(signal: AbortSignal | undefined, ...steps: Steps): Promise<FunctionRecord> {
     const attempt = (): Promise<FunctionRecord> =>
@@ -207,7 +212,8 @@ export class AppUndo {
         if (!LOCK_ENDS.includes(failureOf(error).code)) throw error
         throw new CommandError('unreachable', 'the cluster has stopped answering')
       })
-    // These two have waited already, and each repetition would stop the function again.
+    // Do not retry these two errors. Each comes after a long wait, and a retry would stop the app
+    // again.
     const givesUp = (error: Error): boolean =>
       error instanceof StillRunningError || error instanceof NoPointError
     return persistently(attempt, { givesUp, signal })
@@ -229,16 +235,17 @@ export class AppUndo {
         return record
       }
       const present = await recordAt(access, name)
-      // Only the answer to the last write was lost, and the function may have new data by now.
+      // The previous attempt succeeded, and only its last answer was lost. Do not restore again,
+      // because the app may have new data by now.
       if (this.#isWritten && present && present.stopped?.is !== 'restoring') return present
       if (this.#planned !== undefined) requireAsPlanned(this.#planned, present)
       const draft = this.#draftOver(await recordAt(access, this.#old.name))
       const before = present?.stopped
-      // An interrupted undo needs a point too, for what others have written to its keys and
-      // objects.
+      // The app is not running, so take the restore point at once. That is needed even after an
+      // interrupted undo, because other clients may have written to the app's keys and objects.
       if (present === null || before?.is === 'copy' || (before && !before.isWhole)) await secure()
       else {
-        // The function stops before the point, so that this has its last acknowledged write.
+        // Stop the app first, so that the restore point includes its last acknowledged write.
         await store({ ...present, stopped: { ...restoring, isWhole: true } })
         await untilStopped(access, name)
           .then(secure)
@@ -252,7 +259,8 @@ export class AppUndo {
       await write(held.signal)
       if (draft.bindings.workerd) await prepareAccount(access.client, { ...draft, name })
       this.#isWritten = true
-      // A full state has no room for the copy that rollbacks use, but the function must run again.
+      // A full state has no space for the copy of the version that rollbacks use. The app must run
+      // again, so store it without that copy.
       return store(draft).catch((error) => {
         if (failureOf(error).code !== 'quota') throw error
         return store({ ...draft, codeOf: this.#old.codeOf })
@@ -260,7 +268,10 @@ export class AppUndo {
     })
   }
 
-  /** A copy has the present settings of the original, but no addresses. */
+  /**
+   * Returns the record to store: the old code with the app's current settings. A copy under another
+   * name also gets its own data, and no port or host names.
+   */
   #draftOver(original: FunctionRecord | null): Draft {
     const { codeOf: _, ...old } = withSettingsOf(original ?? this.#old, this.#old)
     if (old.name === this.#name) return old
@@ -284,8 +295,9 @@ export class AppUndo {
 }
 
 /**
- * An earlier deploy's delete of this asset may still be on its way, and only a new version of the
- * file refuses it (blob-files.ts). If a full cluster refuses that, the undo must still go on.
+ * Gives an asset's file a new version. An earlier deploy's delete of the asset may still be in
+ * flight, and fails only if the version has changed (blob-files.ts). If a full cluster refuses
+ * this, the undo goes on anyway.
  */
 async function renewVersion({ client, signal }: Pass, key: string): Promise<void> {
   await insist(client, 'closeObject', { bucket: ASSETS_BUCKET, key }, { signal }).catch((error) => {
@@ -298,11 +310,12 @@ function isInternal(key: string): boolean {
 }
 
 /**
- * A node may still be merging a log of the stopped function. A pass that meets such a merge halfway
- * leaves a gap in that log, so the passes go on until one changes no database.
+ * A node may still be merging the log files of one of the stopped app's databases. A pass that
+ * overlaps with such a merge leaves a gap in that log, so passes are repeated until one changes no
+ * database.
  */
 async function undoLateMerges(pass: Pass, path: ObjectPath): Promise<void> {
-  // The command fails anyway, and would name each damaged file again.
+  // Skip this if the undo fails anyway, because another pass would list each damaged file again.
   if (pass.tally.refusal || pass.tally.damaged.length > 0) return
   let hasChanged = true
   for (let count = 0; hasChanged && count < LATE_PASSES_MAX; count++) {
@@ -314,7 +327,10 @@ async function undoLateMerges(pass: Pass, path: ObjectPath): Promise<void> {
   }
 }
 
-/** The record must be signed with a token that counted at the point's time, or later. */
+/**
+ * Reads the app's record from the source. It must be signed with an admin token that was valid when
+ * the source was taken, or with a later one.
+ */
 async function recordIn(source: Source, access: Access, name: string): Promise<FunctionRecord> {
   const { state, noun, id } = source
   const sealed = await state.value('keys', keyOf(name))

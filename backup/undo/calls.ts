@@ -13,18 +13,25 @@ import { checkWanted, SCHEDULED, type UndoKind, type Wanted } from './wanted.ts'
 
 export interface UndoOptions {
   /**
-   * The number of a point or backup, or a time for the last one until then. Default: the newest.
+   * The number of a restore point or backup, or a time, which selects the last one up to then.
+   * Default: the newest.
    */
   readonly at?: number | Date | undefined
   /** Restores under this prefix, path or name, and leaves the original. */
   readonly to?: string | undefined
-  /** Only adds what is missing, and changes or removes nothing. It is not for apps. */
+  /** Only adds what is missing, and changes or removes nothing. Not available for apps. */
   readonly missingOnly?: boolean | undefined
-  /** Takes only the key or file of this name, and none that begins with it. It is not for apps. */
+  /**
+   * Restores only the key or file with exactly this name, instead of treating the name as a prefix.
+   * Not available for apps.
+   */
   readonly exact?: boolean | undefined
-  /** Restores from a backup instead of a point. `{}` means the scheduled target. */
+  /** Restores from a backup instead of a restore point. `{}` means the scheduled target. */
   readonly from?: Omit<BackupTarget, 'signal'> | undefined
-  /** Takes no point first, as on full disks. The undo cannot be undone then. */
+  /**
+   * Takes no restore point first, which helps if the disks are full. The undo cannot be undone
+   * then.
+   */
   readonly withoutPoint?: boolean | undefined
   /** Only returns the preview. */
   readonly dryRun?: boolean | undefined
@@ -36,7 +43,10 @@ export interface UndoOptions {
    * Stops the undo. If the error has `maybeApplied`, the same call without `ifPlan` finishes it.
    */
   readonly signal?: AbortSignal | undefined
-  /** Each stage counts its keys and files from 0. `total` is null if it is unknown. */
+  /**
+   * Called as the work advances. Each stage counts its keys and files from 0. `total` is null if it
+   * is unknown.
+   */
   readonly onProgress?:
     | ((progress: { stage: string; items: number; total: number | null }) => void)
     | undefined
@@ -49,7 +59,8 @@ const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly' | 'exact'>> = {
   },
   to: TEXT,
   from: { wanted: 'an object such as { target, key }', fits: (value) => typeof value === 'object' },
-  // FLAG would take the text 'false' for true, and the undo would keep no way back.
+  // Strict, because FLAG would read the string 'false' as true, and no restore point would be
+  // taken.
   withoutPoint: { wanted: FLAG.wanted, fits: FLAG.fits },
   dryRun: FLAG,
   ifPlan: TEXT,
@@ -86,7 +97,7 @@ async function undo(
   const { from, onProgress } = options
   const ifPlan = options.ifPlan ?? undefined
   const warnings: string[] = []
-  // The steps throw the signal's reason, so that must be an error with the code `aborted`.
+  // The steps throw the signal's reason, so use a signal whose reason has the code `aborted`.
   const stop = new AbortController()
   const { signal } = stop
   const given = options.signal ?? undefined

@@ -1,6 +1,7 @@
 /**
- * Judges the default of `--at`. A delete is often noticed after the next scheduled point, and an
- * undo to that point would then only destroy newer work.
+ * Checks whether the default source of an undo without `--at` is a sensible choice. A user often
+ * notices a delete only after the next scheduled restore point. An undo to that point would bring
+ * nothing back, and only destroy newer work.
  */
 
 import { failureOf } from '../../base/command-error.ts'
@@ -12,21 +13,25 @@ import type { Source } from './sources.ts'
 import type { Wanted } from './wanted.ts'
 import { commandAt } from './wanted.ts'
 
-/** Each comparison reads a snapshot, so the list ends after this time. */
+/**
+ * Comparing with an earlier source reads its whole snapshot, so the comparisons stop after this
+ * time.
+ */
 const LISTING_MS = 30_000
 const EARLIER_MAX = 10
 
 export interface Choices {
-  /** Whether the undo must change nothing. */
+  /** Whether the undo must be refused. */
   readonly isRefused: boolean
-  /** The sources with what each brings back, and the commands to go on with. */
+  /** A table of the sources with what each would bring back, and the commands to run next. */
   readonly lines: readonly Text[]
 }
 
 /**
- * `source` is the default, which brings nothing deleted back.
+ * Compares the default `source`, which brings nothing deleted back, with the earlier sources, and
+ * decides whether to refuse the undo.
  *
- *   it would               it is refused
+ *   if the undo would      it is refused
  *   only remove            always
  *   remove and change      if any earlier source brings something back, or is not compared
  *   only change            if the source before it brings something back
@@ -76,7 +81,10 @@ export async function choicesOf(
   }
 }
 
-/** No comparison can tell whether the default was taken before the mistake, so the user must. */
+/**
+ * Lists the earlier sources. No comparison can tell whether the default source was taken before the
+ * mistake, so the user must decide.
+ */
 export async function earlierLines(wanted: Wanted, source: Source): Promise<Text[]> {
   const { noun } = source
   const earlier: Source[] = []

@@ -6,9 +6,12 @@ import type { Wanted } from './wanted.ts'
 type Subject = Pick<Wanted, 'kind' | 'from'>
 
 /**
- * It is the newest point, except those of undos, so that a second run does not reverse the first.
- * The point of a bulk delete counts only if that has deleted all of the subject, and the point
- * before it is a scheduled one. Any script's delete would otherwise hide the point that is meant.
+ * Returns the newest restore point, ignoring those that undos have taken, so that a second undo
+ * does not reverse the first.
+ *
+ * A point that was taken before a bulk delete is chosen only if that delete covered the whole
+ * subject of the undo, and the last ordinary point is a scheduled one. Otherwise any script's
+ * delete would hide the point that the user means.
  */
 export function defaultPoint(all: readonly PointInfo[], subject: Subject): PointInfo | undefined {
   const points = all.filter(({ reason }) => !reason.startsWith(BEFORE_UNDO))
@@ -22,7 +25,7 @@ export function defaultPoint(all: readonly PointInfo[], subject: Subject): Point
   )
 }
 
-/** Whether the point was taken before a delete of some of the subject. */
+/** Whether the point was taken before a delete that overlaps with what is to be restored. */
 export function isBeforeDeleteIn(point: PointInfo, subject: Subject): boolean {
   const deleted = deletedBy(point)
   const name = nameOf(subject)

@@ -1,4 +1,7 @@
-/** Compares a point with the present, and counts what differs. Both are read as sorted streams. */
+/**
+ * Compares a restore point or a backup with the current state, and counts the differences. Both are
+ * read as sorted streams.
+ */
 
 import { failureOf } from '../../base/command-error.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -17,20 +20,25 @@ export class Tally {
   readonly counts: Counts = { added: 0, changed: 0, removed: 0, same: 0 }
   /** The counts without the files that workerd keeps for an app. */
   readonly visible: Counts = { ...this.counts }
-  /** Whether an app's code or databases differ. No count says what returns with those. */
+  /**
+   * Whether an app's code or databases differ. The counts cannot show what those would bring back.
+   */
   isOpaque = false
   /** The files whose data cannot be read from the backup. */
   readonly damaged: string[] = []
-  /** The error of a write that has found no room. */
+  /** The error of a write that was refused for lack of space. */
   refusal: unknown = null
   readonly examples: string[] = []
-  /** What a dry run has found to differ, without the files that workerd keeps for an app. */
+  /**
+   * The items that a dry run has found to differ, with their current versions. The files that
+   * workerd keeps for an app are left out.
+   */
   readonly versions = new PlannedVersions()
   /** For each database of an app that differs, its newest file. */
   readonly databases = new Map<string, DatabaseFile>()
-  /** Counts the files that return with the ACL public-read, and are not public now. */
+  /** The number of files that are private or missing now, and return with the ACL public-read. */
   publicCount = 0
-  /** The least by which the state grows. */
+  /** A lower bound on how much the replicated state grows. */
   growthBytes = 0
   readonly #advance: (count: number) => void
 
@@ -42,13 +50,19 @@ export class Tally {
     return this.counts.added + this.counts.changed + this.counts.removed + this.counts.same
   }
 
-  /** Throws the error unless it is for lack of room, which the rest of the pass may make. */
+  /**
+   * For `catch`: records an error for lack of space, because the rest of the pass may free some.
+   * Other errors are thrown.
+   */
   readonly defer = (error: unknown): undefined => {
     if (!['quota', 'disk-full'].includes(failureOf(error).code)) throw error
     this.refusal = error
   }
 
-  /** Whether the file is beyond all of `databases`. A write or a start is, but a merge is not. */
+  /**
+   * Whether the file is newer than what `databases` has for its database. That is so after a write
+   * or a restart of the database, but not after a merge of its log.
+   */
   lacks(file: DatabaseFile): boolean {
     const newest = this.databases.get(file.folder)
     return newest === undefined || isBefore(newest, file)
@@ -70,7 +84,7 @@ export interface Pass {
   readonly client: Client
   readonly source: Source
   readonly tally: Tally
-  /** What the pass may change. A dry run has none. */
+  /** The items that the pass may change. Null in a dry run. */
   readonly planned: PlannedVersions | null
   /** Whether a dry run reads the data that it would send, to find damage. */
   readonly readsData?: boolean
@@ -83,7 +97,7 @@ export interface Pass {
 /** The part of a key after the prefix, with its item. */
 export type Entry<Item> = readonly [rest: Uint8Array, item: Item]
 
-/** Yields each key of either side, with what the two sides have. */
+/** Merges two sorted streams. Yields each key with its old and its current item, or null. */
 export async function* merged<Old, Now>(
   olds: AsyncIterator<Entry<Old>>,
   nows: AsyncIterator<Entry<Now>>,

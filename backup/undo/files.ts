@@ -1,4 +1,7 @@
-/** Brings objects back. The chunks of a point are still on the disks, so no data is sent for it. */
+/**
+ * Restores objects. The chunks of a restore point are still on the cluster's disks, so data is sent
+ * only when restoring from a backup.
+ */
 
 import { persistently, SLOW } from '../../client/admin/cluster-calls.ts'
 import { askFiles } from '../../client/file-requests.ts'
@@ -15,21 +18,21 @@ import { insist } from './requests.ts'
 import { chunksOf, type OldFile, uploadAll } from './uploads.ts'
 
 const BATCH = { keys: 200, bytes: 200_000 }
-/** The least that an object's row takes of the state, without its key and data. */
+/** The minimum size of an object's row in the state, without its key and data. */
 const ROW_BYTES = 100
 
 type Kind = Revival | 'removed'
 
-/** How the files in the bucket of an app are counted. */
+/** How the files in an app's bucket are treated and counted. */
 export interface AppFiles {
   /**
-   * Whether the key is an asset, or one of the files that workerd keeps. They are only whole
-   * together, and nothing writes them while the app is stopped, so they go back whatever the plan
-   * has found.
+   * Whether the key is an asset, or one of the files that workerd keeps. Such files are consistent
+   * only as a set, and nothing writes them while the app is stopped. So they are restored even if
+   * they have changed since the plan.
    */
   isInternal(key: string): boolean
   note(kind: Kind, key: string, version: number): void
-  /** If it is present, any other key is passed over. */
+  /** If given, only these keys are restored. */
   readonly only?: ReadonlySet<string>
 }
 
@@ -51,7 +54,7 @@ export async function restoreFiles(
   )
   const row = exists || !planned ? null : await state.value('catalog', KEYS.bucket(from.bucket))
   if (row !== null) {
-    // A copy must not be public because its original was.
+    // A copy gets default settings, so that it does not become public because its original was.
     const body = from.bucket === bucket ? row : encodeMessage({})
     await persistently(() => askFiles(client, 'reviveBucket', { bucket }, { body }))
   }
@@ -80,7 +83,7 @@ class Batch {
   readonly #olds: OldFile[] = []
   /** The files that the source lacks. */
   readonly #extras: Pick<OldFile, 'key' | 'version'>[] = []
-  /** By how much the state grows at least, if the key differs. */
+  /** For each key, a lower bound on how much the state grows if it is restored. */
   readonly #growths = new Map<string, number>()
   /** The keys that become public if they differ. */
   readonly #published = new Set<string>()
@@ -102,7 +105,8 @@ class Batch {
     else this.#olds.push({ key, row, version })
     this.#bytes += row?.length ?? 0
     if (row && !now?.isPublic && decodeObject(row).attributes.isPublic) this.#published.add(key)
-    // The data of a small file may be in the state now, and may go to the disks when it returns.
+    // A small file may be stored in the state now and on the disks afterwards, so assume that its
+    // size is freed.
     const freedBytes = now && now.size <= INLINE_BYTES_MAX ? now.size : 0
     const rows = Number(row !== null) - Number(now !== null)
     this.#growths.set(key, rows * (ROW_BYTES + key.length) - freedBytes)
@@ -133,7 +137,8 @@ class Batch {
     const { tally, planned } = this.#pass
     const name = `${this.#bucket}/${key}`
     const isInternal = this.#app?.isInternal(key) === true
-    // A late merge has changed an internal file, and the next pass finds that (app.ts).
+    // If an internal file was kept, a late merge has changed it. The next pass restores it
+    // (app.ts).
     if (kind === 'kept' && !isInternal) return planned?.keep(name)
     const found = kind === 'kept' ? 'changed' : kind
     if (this.#app) this.#app.note(found, key, version)
@@ -144,7 +149,7 @@ class Batch {
     if (!isInternal) tally.versions.set(name, version)
   }
 
-  /** Returns the keys that have another version by now. */
+  /** Removes the files, and returns the keys that were kept because their version has changed. */
   async #remove(files: readonly Pick<OldFile, 'key' | 'version'>[]): Promise<readonly string[]> {
     const { client, planned, signal } = this.#pass
     if (planned === null || files.length === 0) return []
@@ -152,7 +157,10 @@ class Batch {
     return (await persistently(() => askFiles(client, 'remove', request), { signal })).head ?? []
   }
 
-  /** A file that is in neither part of the result has found no room, or is damaged. */
+  /**
+   * Writes the files. `kept` are those that have changed since the plan. A file that is in neither
+   * `kept` nor `written` did not fit, or is damaged.
+   */
   async #write(
     files: readonly OldFile[],
   ): Promise<{ readonly kept: ReadonlySet<OldFile>; readonly written: readonly OldFile[] }> {
@@ -165,7 +173,7 @@ class Batch {
       readChunk && (planned || readsData)
         ? await uploadAll(this.#pass, this.#bucket, large, readChunk)
         : []
-    // An earlier attempt of a refused upload may have lost only its answer.
+    // Compare the refused files again. An earlier attempt may have succeeded, and lost its answer.
     const again = await this.#revive(refused, true)
     const kept = new Set([
       ...rest.filter((_, at) => kinds?.[at] === 'kept'),

@@ -9,16 +9,18 @@ export interface Stage {
 }
 
 export interface FrontEnd {
-  /** Without it, the undo restores from a point. */
+  /** Opens the backup target. If omitted, the undo restores from a restore point. */
   readonly openTarget?: (() => Promise<Repository>) | undefined
   readonly signal?: AbortSignal | undefined
-  /** Whether earlier sources are compared when nothing differs. That only yields advice. */
+  /**
+   * Whether to compare earlier sources when nothing differs. That is slow, and only yields advice.
+   */
   readonly wantsAdvice: boolean
   /** The undo is refused unless its plan has this id. */
   readonly ifPlan?: string | undefined
   /**
-   * It is called before the first change, and prevents that by throwing. It returns whether someone
-   * has agreed to exactly this plan.
+   * Called before the first change, which it can prevent by throwing. Returns whether someone has
+   * confirmed exactly this plan.
    */
   confirm(plan: readonly Text[]): Promise<boolean>
   inStage<T>(stage: Stage, work: (advance: (count: number) => void) => Promise<T>): Promise<T>

@@ -13,8 +13,9 @@ import { ABSENT } from './planned.ts'
 const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
 
 /**
- * Makes the keys under `to` what those under `from` were. Keys of a client's lease stay as they
- * are. So do those of jobs and functions, unless `to` lies within their prefix.
+ * Makes the keys under `to` equal to the source's keys under `from`. Keys that are attached to a
+ * client's lease are left alone. So are the keys of jobs and apps, unless `to` lies within their
+ * prefix.
  */
 export async function restoreKeys(pass: Pass, from: string, to: string): Promise<void> {
   const { client, source, tally, planned, isMissingOnly, signal } = pass
@@ -26,7 +27,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
   const flush = async (): Promise<void> => {
     signal?.throwIfAborted()
     const running = writes.map((one) => one())
-    // No write may go on after the pass has failed.
+    // Wait for all writes before throwing, so that none is still running after the pass has failed.
     await Promise.allSettled(running)
     await Promise.all(running)
     writes = []
@@ -62,7 +63,8 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
           client.txn({ if: [[key, 'revision', '=', revision]], do: [step], else: [['get', key]] }),
         { signal },
       ).catch(tally.defer)
-      // An earlier attempt may have lost only its answer.
+      // If the comparison failed, look at the value. An earlier attempt may have succeeded, and
+      // lost its answer.
       const found = outcome?.succeeded === false ? outcome.results[0] : old
       if (found && old ? !isEqual(old, found) : found !== old) return planned.keep(key)
       // A later pass must not bring back what a user has deleted since this one.

@@ -11,9 +11,9 @@ const EXAMPLES_MAX = 5
 export const ABSENT = 0
 
 /**
- * The keys or files that a plan changes, each with the version that it has found. A key's version
- * is its revision. The caller makes each write conditional on that version, and calls `keep` if the
- * condition fails.
+ * The keys or files that a plan changes, each with the version that it had when the plan was made.
+ * A key's version is its revision. The caller makes each write conditional on that version, and
+ * calls `keep` if the condition fails.
  */
 export class PlannedVersions {
   readonly #versions = new Map<string, number>()
@@ -23,7 +23,7 @@ export class PlannedVersions {
     return this.#versions.size
   }
 
-  /** The number of items that have changed since the plan, and stay. */
+  /** The number of items that have changed since the plan, and were therefore left alone. */
   get keptCount(): number {
     return this.#kept.size
   }
@@ -33,7 +33,7 @@ export class PlannedVersions {
     return this.#kept.size === 0 ? {} : { changedSincePlan: this.#kept.size }
   }
 
-  /** It is empty if nothing was kept. */
+  /** The lines that report the kept items. Empty if there are none. */
   get lines(): string[] {
     const { size } = this.#kept
     if (size === 0) return []
@@ -45,7 +45,7 @@ export class PlannedVersions {
     ]
   }
 
-  /** Null takes the item out of the plan, as after its change. */
+  /** Adds an item to the plan. Null removes it, which is done once it has been changed. */
   set(name: Name, version: number | null): void {
     if (version === null) this.#versions.delete(packed(name))
     else this.#versions.set(packed(name), version)
@@ -73,7 +73,10 @@ export class PlannedVersions {
 
 type Name = string | Uint8Array
 
-/** Keys are bytes, and two of them may decode to the same text. */
+/**
+ * Turns a name into a map key. It uses latin1, because two different byte strings may decode to the
+ * same UTF-8 text.
+ */
 function packed(name: Name): string {
   return Buffer.from(name).toString('latin1')
 }

@@ -1,4 +1,4 @@
-/** One undo from one source: it compares, takes a point, and writes the differences. */
+/** One undo from one source: it compares, takes a restore point, and writes the differences. */
 
 import { createHash } from 'node:crypto'
 import { CommandError, failureOf } from '../../base/command-error.ts'
@@ -21,13 +21,14 @@ import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
 import { commandAt, type Wanted } from './wanted.ts'
 
-/** The number in the record of an app that is being restored from a backup. */
+/** The restore point number that an app's record has while it is restored from a backup. */
 export const NO_POINT = 0
 /**
- * The pauses before the further passes, which repeat the writes that have found no room. By then
- * the removals are done, then what shrinks, and at last the leader has had time to evict points.
+ * The pauses before each further pass, which repeats the writes that found no space. Before the
+ * first repeat, the removals have freed space. Before the second, so have the values that shrink.
+ * Before the last, the leader has had time to evict restore points.
  */
-const ROOM_PAUSES_MS = [0, 0, 12_000]
+const SPACE_PAUSES_MS = [0, 0, 12_000]
 const NAMES_MAX = 10
 const OTHER_BACKUP = 'Take what is damaged from another backup, with its path and --at'
 
@@ -39,12 +40,12 @@ export interface Job {
 
 export class Restoration {
   readonly app: AppUndo | null
-  /** What differs. */
+  /** The differences between the source and the current state. */
   plan = new Tally(() => {})
   readonly #job: Job
   readonly #source: Source
   #pointBefore: number | null = null
-  /** What the first pass that wrote has found, if it came to its end. */
+  /** The counts of the first writing pass, if it ran to its end. */
   #written: Counts | undefined
   #passes = 0
 
@@ -54,7 +55,7 @@ export class Restoration {
     this.app = app
   }
 
-  /** It changes nothing. */
+  /** Compares the source with the current state, without changing anything. */
   static async of(job: Job, source: Source): Promise<Restoration> {
     const { kind, from, to } = job.wanted
     const app =
@@ -68,7 +69,8 @@ export class Restoration {
   get planId(): string {
     const { kind, from, to } = this.#job.wanted
     const { noun, id, atMs } = this.#source
-    // A merge renames the files of a database, but keeps the position of its last write.
+    // Identify a database by the position of its last write, and not by its file names, which a
+    // merge of its log changes.
     const databases = Array.from(this.plan.databases.values(), ({ folder, session, end }) => [
       folder,
       session,
@@ -93,8 +95,8 @@ export class Restoration {
     const { app } = this
     const { noun, id } = this.#source
     const command = commandAt(wanted, id)
-    // An app cannot run on a part of its data, so it is not stopped for a damaged backup. Nor are
-    // files removed for good.
+    // Check a backup for damage first in two cases. An app cannot run on partial data, so it must
+    // not be stopped for a damaged backup. And without a restore point, removals are final.
     const isFinal = this.plan.counts.removed > 0 && wanted.isWithoutPoint
     if ((app !== null || isFinal) && noun === 'backup')
       this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
@@ -111,8 +113,8 @@ export class Restoration {
       command: plain(command),
     } as const
     let isPlanFinal = false
-    // The app has stopped. If no one has confirmed the plan, what it wrote until then goes back
-    // too.
+    // Called when the app has stopped. If nobody has confirmed the plan, compare again, so that the
+    // app's writes since the plan are undone too.
     const secureApp = async (): Promise<void> => {
       if (isPlanFinal) return
       if (wasAsked) await this.#requireSameDatabases(commandAt(wanted, id, { yes: true }))
@@ -155,7 +157,10 @@ export class Restoration {
     return this.#pass('comparing', { planned: null })
   }
 
-  /** A database goes back only as a whole, so the rows that are newer than the plan cannot stay. */
+  /**
+   * Throws if the app has used a database since the plan. A database is restored only as a whole,
+   * so the rows that the user has not seen in the plan could not be kept.
+   */
   async #requireSameDatabases(command: Text): Promise<void> {
     const files = [...(await this.#compare()).databases.values()]
     if (!files.some((one) => this.plan.lacks(one))) return
@@ -177,7 +182,7 @@ export class Restoration {
   }
 
   readonly #write = async (signal = this.#job.access.client.closed): Promise<void> => {
-    for (const pauseMs of [...ROOM_PAUSES_MS, null]) {
+    for (const pauseMs of [...SPACE_PAUSES_MS, null]) {
       const isFirst = this.#passes++ === 0
       const tally = await this.#pass('restoring', { planned: this.plan.versions, signal })
       if (isFirst) this.#written = tally.counts

@@ -14,7 +14,7 @@ import { type Seek, StateReader } from '../state-reader.ts'
 import { ifKnown } from './requests.ts'
 import type { UndoKind } from './wanted.ts'
 
-/** The reasons of the points that `d1 migrate` and `deploy` take by themselves. */
+/** Matches the reasons of the restore points that `d1 migrate` and `deploy` take automatically. */
 const OF_APP = /^before the (migration .+\.sql|deletion of a class of \S+)$/i
 
 export interface Source {
@@ -22,14 +22,17 @@ export interface Source {
   readonly id: number
   readonly atMs: number
   readonly reason: string
-  /** Whether it is a point that was asked for with such an undo in mind. */
+  /**
+   * Whether this is a restore point that was taken on request, for this kind of undo. It is then
+   * used as the default without further checks.
+   */
   isRequested(kind: UndoKind): boolean
   readonly state: StateReader
-  /** Only a backup has it. The chunks of a point are in the cluster. */
+  /** Set only for a backup. The chunks of a restore point are still in the cluster. */
   readonly readChunk?: (name: string) => Promise<Uint8Array>
   /** The admin tokens that may have signed the functions of a backup. */
   readonly tokens: readonly string[]
-  /** Returns the present time on the clock by which its keys expire. */
+  /** Returns the current time on the clock that the TTLs of the source's keys refer to. */
   logTimeMs(): Promise<number>
   /** Yields the sources before it, the newest first. */
   earlier(): AsyncIterable<Source> | Iterable<Source>
@@ -84,7 +87,7 @@ export function backupSource(client: Client, repository: Repository, backup: Sto
     async logTimeMs() {
       const { clusterId, logTimeMs = 0 } = await persistently(() => client.status())
       if (clusterId === backup.clusterId) return logTimeMs
-      // Each cluster has a log time of its own.
+      // Another cluster has its own log time, so take the backup's and add the backup's age.
       return (await logTimeIn(repository, backup)) + Math.max(0, Date.now() - backup.atMs)
     },
     async *earlier() {

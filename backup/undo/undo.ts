@@ -23,8 +23,8 @@ import type { Counts } from './differences.ts'
 import type { FrontEnd } from './front-end.ts'
 import { ifKnown, insist } from './requests.ts'
 import { type Job, NO_POINT, Restoration } from './restoration.ts'
-import { requireRoom } from './room.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
+import { requireStateSpace } from './state-space.ts'
 import { commandAt, SCHEDULED, type Wanted, type When } from './wanted.ts'
 
 const IN_BACKUPS =
@@ -34,11 +34,13 @@ export interface Outcome {
   readonly summary: Omit<UndoResult, 'plan' | 'planId' | 'warnings'>
   readonly plan: readonly Text[]
   readonly planId: string
-  /** The lines that say how it has ended. */
+  /** The lines that report the result. */
   readonly ending: readonly Text[]
 }
 
-/** The caller has listed `points`, because it decides how long a first contact may take. */
+/**
+ * Runs an undo. The caller lists `points`, because it decides how long the first request may take.
+ */
 export async function runUndo(
   client: Client,
   points: readonly PointInfo[],
@@ -57,7 +59,8 @@ export async function runUndo(
     )
   const point = await persistently(() => choosePoint(access, points, wanted), { signal })
   return from(point).catch((error) => {
-    // What was made after that point, and then deleted, is only in the point of the delete.
+    // Data that was created after the default restore point and then deleted exists only in the
+    // point that was taken before that delete. Try that one.
     const later = wanted.when === null && points.findLast((one) => isBeforeDeleteIn(one, wanted))
     if (failureOf(error).code !== 'not-found' || !later || later.id <= point.id) throw error
     return from(later)
@@ -80,7 +83,7 @@ async function chooseBackup(
   { kind, when }: Wanted,
   openTarget: () => Promise<Repository>,
 ): Promise<Source> {
-  // `holds` came with `importFile`, and changes nothing.
+  // Probe with `holds`, which changes nothing, and came in the same release as `importFile`.
   if (kind !== 'keys' && (await ifKnown(insist(client, 'holds', {}))) === null)
     throw new CommandError(
       'unsupported',
@@ -131,7 +134,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
       ? null
       : choicesOf(wanted, source, own, async (one) => (await Restoration.of(job, one)).plan.visible)
   const restoration = await Restoration.of(job, source).catch(async (error) => {
-    // The app was removed before the point.
+    // `not-found` means that the app is not in this source, so list the earlier sources.
     const { code, message } = failureOf(error)
     const choices =
       code === 'not-found' && (await choose({ added: 0, changed: 0, removed: 0, same: 0 }))
@@ -187,7 +190,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
   }
   if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
     plan.push(...(await earlierLines(wanted, source)))
-  await requireRoom(job.access.client, restoration.plan.growthBytes)
+  await requireStateSpace(job.access.client, restoration.plan.growthBytes)
   if (dryRun) return { summary, plan, planId, ending: ['Nothing was changed.'] }
   const done = await restoration.run(await frontEnd.confirm(plan))
   const ending = [...restoration.plan.versions.lines, `Restored. ${restoration.wayBack}`.trim()]

@@ -21,8 +21,8 @@ export interface OldFile {
 }
 
 /**
- * Returns the files whose keys have another version by now. A dry run only reads the data. A file
- * with a damaged chunk is noted, and the rest goes on.
+ * Uploads the files, and returns those that were refused because their version has changed. A dry
+ * run only reads the data. A file with a damaged chunk is recorded, and the others go on.
  */
 export async function uploadAll(
   { client, tally, planned, isMissingOnly, signal }: Pass,
@@ -40,7 +40,8 @@ export async function uploadAll(
       for (const name of rest) yield await readChunk(name)
     }
     const request = { bucket, key, isMissingOnly, version }
-    // The version makes it safe to repeat even the commit, so `persistently` does all the retries.
+    // The request is conditional on the version, so even the commit is safe to repeat, and
+    // `persistently` can retry the whole upload.
     const send = (): Promise<unknown> =>
       upload(client, {
         source: sourceOf(chunks()),

@@ -1,4 +1,4 @@
-/** The commands for backups that hold everything. */
+/** The declarations of the `backup` commands. A backup holds keys, users, files and apps. */
 
 import { DEFAULTS } from '../../backup/calls/defaults.ts'
 import { TARGET_KINDS } from '../../backup/targets/kinds.ts'

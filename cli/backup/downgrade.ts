@@ -1,4 +1,4 @@
-/** `backup downgrade`: the way back to 0.4.0. It changes no backup. */
+/** `backup downgrade`: lets version 0.4.0 open a target again. It changes no backup. */
 
 import { nullIfDamaged } from '../../backup/damage.ts'
 import { PATHS, type Repository, type StoredBackup } from '../../backup/repository.ts'

@@ -70,7 +70,8 @@ async function prefixIn(
   path: ObjectPath,
   file: string,
 ): Promise<ObjectPath> {
-  // A part of a name counts as a prefix only for a folder, so that a mistyped key stays an error.
+  // `photos/ca` matches `photos/cat.jpg` only if the destination is a folder, so that a mistyped
+  // key is still an error.
   const isIntoFolder =
     file.endsWith('/') || statSync(file, { throwIfNoEntry: false })?.isDirectory()
   const prefixes = [
@@ -108,7 +109,10 @@ function datesOf({ attributes, modifiedMs }: StoredObject): DatedObject {
   return { metadata: metadataOf(attributes), modifiedMs }
 }
 
-/** It replaces no file, and one that fails does not keep the others from being extracted. */
+/**
+ * Extracts all objects at `prefix` into `folder`. It never overwrites a file. If one object fails,
+ * the others are still extracted.
+ */
 async function extractAll(
   invocation: Invocation,
   [repository, backup, state]: [Repository, StoredBackup, StateReader],

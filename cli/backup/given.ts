@@ -1,4 +1,7 @@
-/** Reads the target, the key and `--at` of a `backup` command. The schedule has the defaults. */
+/**
+ * Reads the target, the key and `--at` of a `backup` command. Without a target, the command uses
+ * the target and key of the cluster's backup schedule.
+ */
 
 import { backupAt } from '../../backup/calls/list.ts'
 import { checkedKey, type NamedTarget, openTarget } from '../../backup/calls/opening.ts'
@@ -28,7 +31,10 @@ export function keyFileOf(invocation: Invocation): string | null {
   )
 }
 
-/** From this call on, the command also shows when it waits for the target or the cluster. */
+/**
+ * Collects what the command line says about the target. As a side effect, the command from now on
+ * prints a notice while it waits for the target or the cluster.
+ */
 export function namedTarget(invocation: Invocation, target: string | undefined): NamedTarget {
   showWaits(invocation)
   return {
@@ -45,7 +51,10 @@ export function namedTarget(invocation: Invocation, target: string | undefined):
   }
 }
 
-/** Without a `client`, the cluster is asked only if no target is given. */
+/**
+ * Opens the given target, or else the scheduled one. Without a `client`, it connects to the cluster
+ * only if no target is given.
+ */
 export async function openRepository(
   invocation: Invocation,
   given: string | undefined,
@@ -60,7 +69,10 @@ export function stageOf(invocation: Invocation): Stage {
   return (label, total, work) => withProgress(invocation, { label, unit: 'bytes', total }, work)
 }
 
-/** A command retries for minutes, and must not seem to hang meanwhile. */
+/**
+ * Prints "still trying" at most once a minute. A backup command retries for minutes, and must not
+ * seem to hang meanwhile.
+ */
 export function showWaits({ io }: Invocation): void {
   let dueMs = 0
   waitListeners.clear()

@@ -1,9 +1,12 @@
-/** Names what a `backup` command takes away, before it does. */
+/** Tells the user what a `backup` command would remove or replace, before it does so. */
 
 import { type Invocation, warn } from '../command.ts'
 import { mayProceed, needsPlan, type Plan, reportsDryRun } from '../output/confirm.ts'
 
-/** It asks only if something is lost. A script is not asked, and gets the losses on stderr. */
+/**
+ * Returns whether the command may go on. The user is asked only if the plan loses something. A
+ * script is not asked, and gets the losses as warnings on stderr.
+ */
 export async function isAgreed(invocation: Invocation, plan: Plan): Promise<boolean> {
   const { losses = [] } = plan
   if (losses.length === 0) return !reportsDryRun(invocation, plan)

@@ -37,7 +37,8 @@ export const list: Run = async (invocation) => {
 
 export const ls: Run = async (invocation) => {
   const [first = '', second] = invocation.args
-  // A target comes with its key, so a single word without one is a path in the scheduled target.
+  // A user who names a target also gives a key flag. So a single argument without a key flag is
+  // taken as a path in the scheduled target, unless it names a local backup folder.
   const isPath =
     second === undefined &&
     !namesKey(invocation) &&

@@ -25,7 +25,10 @@ import { PackWriter } from '../../objects/packs/pack-writer.ts'
 import { ID_DIGITS, isChunkName } from '../../protocol/object-names.ts'
 import { CommandError } from '../command.ts'
 
-/** The small chunks among this many share the writes and syncs of a pack. */
+/**
+ * Chunks are restored in groups of this size. The small chunks of a group are appended to a pack
+ * together, and so share its writes and syncs.
+ */
 const GROUP_CHUNKS = 128
 
 interface ChunkSource {
@@ -36,14 +39,17 @@ interface ChunkSource {
 
 interface Restoring {
   readonly folder: string
-  /** The member that the node will be. */
+  /** The member id that the restored node will have. */
   readonly member: number
-  /** Until the level rises, an earlier release may run on the restored directory. */
+  /**
+   * Packs are written only if this level allows them, because an earlier release may still run on
+   * the restored directory.
+   */
   readonly featureLevel: number
   readonly advance: (bytes: number) => void
 }
 
-/** What the packs and the files of chunks need of a folder. */
+/** The file operations on the objects folder that `PackReader` and `PackWriter` need. */
 class ChunkFolder {
   readonly fault = null
   readonly files: ChunkFiles
@@ -70,7 +76,7 @@ class ChunkFolder {
   }
 
   async edit(path: string, edit: FileEdit): Promise<void> {
-    // Only an append, which has a claim, takes more room.
+    // Only an append has a `claim` and takes more disk space, so other edits skip that check.
     await this.files.editWithin(path, edit, edit.claim ? await this.files.roomBytes() : Infinity)
   }
 
@@ -97,8 +103,9 @@ export async function hasOtherChunks(folder: string, catalog: Catalog): Promise<
 }
 
 /**
- * Writes the chunks that the folder lacks, and lists the member as their holder. All are synced at
- * the end. Returns the names of those that are lost.
+ * Writes the chunks that the folder lacks, and records the member as their holder in the catalog.
+ * All chunks are on disk when it returns. Returns the names of the chunks that the source could not
+ * supply.
  */
 export async function restoreChunks(
   { chunks, read }: ChunkSource,
@@ -142,7 +149,8 @@ export async function restoreChunks(
   try {
     for (let at = 0; at < chunks.length; at += GROUP_CHUNKS)
       await restoreGroup(chunks.slice(at, at + GROUP_CHUNKS))
-    // Without their indexes, the node would read all of the new packs at its first start.
+    // Close the new packs and write their indexes. Otherwise the node would have to read each of
+    // them in full at its first start.
     for (const pack of packs.table.packs.filter((one) => !earlier.has(one))) {
       await writer.close(pack)
       await writer.settle(pack)

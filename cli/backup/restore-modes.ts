@@ -57,7 +57,11 @@ export function targetWords(invocation: Invocation): string {
   return `${pastable(addressOf(invocation.args[0], invocation.io.env).location)} ${file === null ? '--no-encryption' : `--key-file ${pastable(file)}`}`
 }
 
-/** A backup lacks the topic, but has the admin token that is derived from it. */
+/**
+ * Returns a sentence that says whether tokens and S3 keys stay valid. A backup does not hold the
+ * topic, but it holds the admin token that is derived from it, and so shows whether the given topic
+ * is the old one.
+ */
 export async function topicLine(
   { io }: Invocation,
   { topic, isDrill }: Destination,
@@ -80,7 +84,10 @@ export function silenced(old: OldState): [OldState, line: string] {
   return [withNotes(old, Object.fromEntries(names.map((name) => [name, null]))), DRILL]
 }
 
-/** With `--take-over`, gives the target and its schedule to the new cluster. */
+/**
+ * With `--take-over`, makes the new cluster the owner of the target, and carries the backup
+ * schedule over. Returns the state to restore, and a sentence for the report.
+ */
 export async function withBackups(
   invocation: Invocation,
   [repository, backup]: [Repository, StoredBackup],
@@ -89,7 +96,8 @@ export async function withBackups(
 ): Promise<[OldState, line: Text]> {
   const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
   const { location } = repository
-  // A schedule of 0.4.0 names no repository, but only its own backups have a tick.
+  // Find out whether the restored schedule is for this target. A schedule of 0.4.0 has no
+  // repository id, but a backup with `tickMs` was made by the schedule, which also proves it.
   const isOfTarget =
     schedule !== null &&
     (schedule.repository === repository.id ||
@@ -104,7 +112,8 @@ export async function withBackups(
       advice`It makes no backups. If it replaces the old cluster, run once it has started: ${command}`,
     ]
   }
-  // The target has the newest settings. Those of an older backup might prune what these keep.
+  // Prefer the settings that are stored on the target, which are the newest. The retention in an
+  // older backup might prune backups that the current one keeps.
   const settings = isOfTarget
     ? await settingsOn(repository).then((stored) => stored ?? schedule, nullIfDamaged)
     : null

@@ -42,8 +42,8 @@ import { gapLines, type SalvagedState, salvaged } from './salvaging.ts'
 const ALL = Number.POSITIVE_INFINITY
 
 /**
- * A damaged chunk does not keep the rest from being restored, nor with `--salvage` does a damaged
- * state. Either makes the exit code 1.
+ * If a chunk is damaged, everything else is still restored. With `--salvage`, the same holds for a
+ * damaged state. In both cases the exit code is 1.
  */
 export const restore: Run = async (given) => {
   let lostCount = 0
@@ -72,7 +72,8 @@ export const restore: Run = async (given) => {
         const tokens = backup.tokens.map((one) => FORMER_TOKEN + one)
         setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...tokens])
         dropPoints(catalog)
-        // Without the old secret, the tokens do not tell whether the topic is the old one.
+        // A salvaged state lacks the cluster secret, so the backup's tokens cannot show whether the
+        // topic is the old one.
         lines.push(
           old.record.reason === SALVAGED
             ? 'Role tokens and generated S3 keys stay valid only under the old topic, and if the secret was never rotated.'
@@ -104,7 +105,8 @@ export const restore: Run = async (given) => {
       }
       if (invites && objectsDir !== null && catalog?.store && !isStateOnly)
         await markFolder(path, objectsDir, catalog.store.id)
-      // After a loss the operator may prefer what the old disks have, so nothing there may go yet.
+      // If the restore is incomplete, the operator may want chunks that only the old disks still
+      // have. Garbage collection then stays paused, so that it does not delete them.
       const resumesCollection =
         invites && lostCount === 0 && rest === null && !isStateOnly && !hasNewer
       if (hasNewer)
@@ -173,8 +175,9 @@ function* filesWith(catalog: Catalog, chunks: ReadonlySet<string>): Generator<st
 }
 
 /**
- * Lets the data directory remember the folder of its chunks, so that `service install` finds it. A
- * folder with other contents may be that of another node, and is left to the node's own check.
+ * Records `objectsDir` in the data directory as the folder of its chunks, so that `service install`
+ * finds it. A folder with other contents may belong to another node. It is not marked here, and the
+ * node checks it when it starts.
  */
 async function markFolder(directory: string, objectsDir: string, store: string): Promise<void> {
   const others = (): string[] =>
@@ -185,7 +188,10 @@ async function markFolder(directory: string, objectsDir: string, store: string):
   for (const marker of others()) inheritOwner(join(objectsDir, marker))
 }
 
-/** A backup has neither the restore points nor the deleted files that they keep. */
+/**
+ * Removes the restore points from the catalog, and the deleted files that they keep, because a
+ * backup does not hold their data.
+ */
 function dropPoints(catalog: Catalog): void {
   for (const { blob } of catalog.points())
     runWhole(changePoint(catalog, { type: 'removePoint', point: blob }))

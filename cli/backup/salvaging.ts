@@ -39,7 +39,10 @@ function mayHide({ table, after, before }: Gap, prefix: string): boolean {
   )
 }
 
-/** Returns a sentence for each gap. The names in it are lost too, so it gives their range. */
+/**
+ * Returns a sentence for each gap, which is a range of rows that could not be read. The names of
+ * the lost keys or files are unknown, so the sentence names the rows around them.
+ */
 export function gapLines(gaps: readonly Gap[]): string[] {
   return gaps.flatMap((gap) => {
     const isOfKeys = gap.table === 'keys'
@@ -55,8 +58,11 @@ export function gapLines(gaps: readonly Gap[]): string[] {
 }
 
 /**
- * Calls `work` with the backup's state, and if that is damaged again with its intact part. The exit
- * code is then 1 if files at `wanted()` may be lost. That returns null once all was found.
+ * Runs `work` on the backup's state. If the state is damaged, runs it again on the readable part,
+ * and returns exit code 1 if files that the user asked for may be lost.
+ *
+ * `wanted` returns the path that was asked for, undefined for all files, or null once `work` has
+ * found all that it needs.
  */
 export async function withIntactState(
   invocation: Invocation,

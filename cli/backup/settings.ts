@@ -6,7 +6,7 @@ import { retentionWarning } from '../../base/retention.ts'
 import { parseBytes } from '../../base/text/numbers.ts'
 import { type Invocation, textFlag, UsageError, warn } from '../command.ts'
 
-/** Has only the fields whose flags are given. One that is undefined removes the setting. */
+/** Returns only the settings whose flags are given. The value undefined removes a setting. */
 export function givenSettings(invocation: Invocation): Partial<Settings> {
   const keep = textFlag(invocation, 'keep')
   const rate = textFlag(invocation, 'rate')

@@ -18,7 +18,8 @@ export const verify: Run = async (invocation) => {
     withCluster,
     stage: stageOf(invocation),
   })
-  // A command that names its target works without a cluster.
+  // Record the result in the cluster only for the scheduled target, because a command that names
+  // its target must work without a cluster.
   if (invocation.args[0] === undefined) await noteDamage(withCluster, repository, verified)
   const { repairFailure } = verified
   const { isWhole, backups, chunks, damaged, damagedCopies, unreadable, newer, repaired } = verified

@@ -17,7 +17,10 @@ function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
   return [check('access', 'warning', detail, look)]
 }
 
-/** A node before 0.6.0 reports nothing, and neither does one to a user with narrow grants. */
+/**
+ * Reports the ways in which the `access` setting lets callers in. A status has no `access` field if
+ * the node is older than 0.6.0, or if the user's grants are too narrow to see it.
+ */
 function gapChecks(statuses: readonly NodeStatus[]): Check[] {
   const known = statuses.filter(({ access, clusterId }) => access && clusterId !== null)
   if (known.length === 0) return []

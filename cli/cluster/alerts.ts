@@ -1,5 +1,6 @@
 /**
- * `raft-p2p alerts`. It writes the webhook's note, and the nodes send the alerts (server/alerts/).
+ * `raft-p2p alerts`. It stores the webhook in a replicated note (protocol/notes.ts), and the nodes
+ * send the alerts (server/alerts/).
  */
 
 import { advice, onCluster } from '../../base/pure/advice.ts'
@@ -21,7 +22,10 @@ import { changeNote, readNote } from '../connect/notes.ts'
 import { durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
 
-/** A restart or an upgrade takes less than this, and so alerts nobody. */
+/**
+ * By default, a finding must last this long before an alert is sent. A restart or an upgrade takes
+ * less time, and so alerts nobody.
+ */
 const AFTER_MS = 60_000
 const NONE = advice`No webhook gets alerts. Set one with: ${onCluster('alerts set <url>')}`
 const TESTED = 'A test message was delivered.'
@@ -38,7 +42,8 @@ export const set: Run = async (invocation) => {
   return withWebhook(
     invocation,
     async (client) => {
-      // A cluster that refuses to read the note would refuse to write it, so no test is sent then.
+      // Read the note first. If the cluster refuses that, it would also refuse the write, and no
+      // test message should be sent.
       const before = await storedWebhook(client)
       const webhook = before && afterMs === undefined ? { ...before, url: given.url } : given
       await sendTest(client, webhook)

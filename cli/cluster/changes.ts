@@ -38,9 +38,9 @@ export interface MemberChange {
   readonly standBy: string | null
   /** For `remove`: whether to rotate the cluster secret too. */
   readonly revoke?: boolean
-  /** For `away`: whether to end the mark. */
+  /** For `away`: whether to remove the mark that the member is often away. */
   readonly off?: boolean
-  /** For `remove` and `replace`: whether the last copy of an object may go with the member. */
+  /** For `remove` and `replace`: whether to go on if the member has the last copy of an object. */
   readonly loseData: boolean
 }
 
@@ -64,7 +64,8 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
   if (options.dryRun || isForGood || (isMarking && view.confirm !== null)) {
     const plan = await withHint(dryRun(client, name, args, call), 'members')
     if (options.dryRun || view.confirm === null) {
-      // A script that removes a member knows the rest.
+      // A script that removes a member is warned only of lost copies of files, because the other
+      // effects are what it asked for. A dry run in text lists all losses.
       const told = plan.losses.filter(
         ({ kind }) => kind === 'copies' || (options.dryRun && !view.json),
       )
@@ -191,7 +192,7 @@ export const showSettings: Action<Setting | null> = async (client, setting, view
   }
   const { configIndex } = config
   await view.print(view.json ? jsonLine({ [name]: value, configIndex }) : `${value}\n`)
-  // Scripts read a number here, so the limit in force is only a remark.
+  // Scripts expect a number on stdout, so the automatic limit is explained on stderr.
   if (name === 'maxStateBytes' && isAuto && !view.json)
     view.remark(`max-state is ${escapeControls(await autoText(client))}`)
   return EXIT.ok
@@ -235,7 +236,8 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
     view.remark(warning)
   const lines = linesOf(plan?.losses ?? [])
   if (lines.length > 0 && !view.json) {
-    // A script that was started on a terminal is not asked, as in the releases.
+    // Ask only if stdout is a terminal too. A script that was started from a terminal and captures
+    // the output was not asked by earlier releases, and must not block now.
     if (options.dryRun || !view.isTerminal || view.confirm === null)
       await view.print(`${lines.join('\n')}\n`)
     else await requireConsent(view, 'setting', lines)
@@ -254,7 +256,10 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
   return EXIT.ok
 }
 
-/** Returns null if the node cannot say which points go. */
+/**
+ * Returns the numbers of the restore points that the change removes, or null if the node does not
+ * list them.
+ */
 function removedPoints(losses: readonly Loss[]): number[] | null {
   if (losses.some(({ kind, points }) => kind === 'points' && !points)) return null
   return losses.flatMap(({ points = [] }) => points).sort((a, b) => a - b)

@@ -23,7 +23,10 @@ import { showLeader, showMembers, showStatus } from './status.ts'
 
 /** Client options for asking the named node itself, without following the leader. */
 const HERE = { ...OPERATOR, followLeader: false }
-/** `status` goes on without the errors of functions if it is no administrator by then. */
+/**
+ * `status` connects as admin to fetch the last errors of apps. If that takes longer than this, it
+ * prints the status without them.
+ */
 const ADMIN_MS = 2000
 
 export const status: Run = async (invocation) => {

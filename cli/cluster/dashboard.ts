@@ -48,7 +48,8 @@ export const dashboard: Run = async (invocation) => {
   }
   const { finder, ended: _, ...direct } = target
   if (namesAddresses(invocation) || (target.token !== null && !finder)) return printLink(target)
-  // Anyone can announce an address, and a page served from it could read the token.
+  // The cluster was found through discovery, where anyone can announce an address. A page served
+  // from such an address could steal the token, so a local proxy serves the page.
   if (!isTerminal || !finder) {
     throw new CommandError(
       'usage',

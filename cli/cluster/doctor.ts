@@ -29,10 +29,10 @@ import { accessChecks } from './access-checks.ts'
 import {
   type Check,
   check,
+  checkFreeSpace,
   checkFsync,
   checkMulticast,
   checkNativeCode,
-  checkRoom,
   checkRuntime,
   checkUdp,
 } from './machine-checks.ts'
@@ -63,7 +63,7 @@ export const doctor: Run = async (invocation) => {
     ...installedServices(invocation.io.env).map(checkService),
   ]
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
-    checks.push(await checkRoom(directory), await checkFsync(directory))
+    checks.push(await checkFreeSpace(directory), await checkFsync(directory))
   }
   // These run in parallel, because each waits for the full timeout if a node does not answer.
   const [asked, proxies] = await Promise.all([
@@ -92,7 +92,7 @@ export const doctor: Run = async (invocation) => {
 
 function checkService(unit: Unit): Check {
   const missing = missingFile(unit)
-  const authorities = unit.env.NODE_EXTRA_CA_CERTS
+  const caFile = unit.env.NODE_EXTRA_CA_CERTS
   if (missing !== null) {
     const renew = step(
       'Bring it back. If Node or raft-p2p has moved, renew the unit, which keeps its settings',
@@ -105,8 +105,8 @@ function checkService(unit: Unit): Check {
     const detail = `the service ends when ${unit.user} logs out, and does not start at boot`
     return check('service', 'warning', detail, step('Let it run without a login', linger))
   }
-  return authorities && !existsSync(authorities)
-    ? check('service', 'warning', `the service's NODE_EXTRA_CA_CERTS ${authorities} does not exist`)
+  return caFile && !existsSync(caFile)
+    ? check('service', 'warning', `the service's NODE_EXTRA_CA_CERTS ${caFile} does not exist`)
     : check('service', 'ok', 'the files that its unit names exist')
 }
 

@@ -40,8 +40,8 @@ const QUIT_KEYS = ['q', '\x03', '\x04']
 export const watchStatus: Run = (invocation) => repeat(invocation, statusScreen)
 export const top: Run = (invocation) =>
   repeat(invocation, (status, look) => {
-    // A node that has applied entries has a state, unless it hides the state and the reports from a
-    // named user.
+    // The node hides `state` and the reports from a user who may not read all keys. A missing state
+    // means that, unless the node has not applied any entry yet.
     if (status.state !== null || status.appliedIndex === 0) return topScreen(status, look)
     throw new CommandError(
       'unauthorised',
@@ -144,10 +144,10 @@ function takeTerminal({ stdin, stdout }: Io, look: Look): (screen: string) => vo
   return (screen) => {
     last = screen
     const lines = screen.trimEnd().split('\n')
-    const room = (stdout.rows || Number.POSITIVE_INFINITY) - 1
-    const more = lines.length > room ? ` and shows ${lines.length - room} more lines` : ''
+    const rowsMax = (stdout.rows || Number.POSITIVE_INFINITY) - 1
+    const more = lines.length > rowsMax ? ` and shows ${lines.length - rowsMax} more lines` : ''
     const foot = paintOf(look).dim(`${new Date().toTimeString().slice(0, 8)}  q ends${more}`)
-    const shown = [...[...lines, ''].slice(0, room), foot].map((line) => ERASE_LINE + line)
+    const shown = [...[...lines, ''].slice(0, rowsMax), foot].map((line) => ERASE_LINE + line)
     stdout.write(HOME + shown.join('\n') + ERASE_BELOW)
   }
 }

@@ -136,7 +136,7 @@ async function echo(
   }
 }
 
-export async function checkRoom(directory: string): Promise<Check> {
+export async function checkFreeSpace(directory: string): Promise<Check> {
   const bytes = await freeBytesAt(directory)
   if (bytes === null) return check('disk', 'skipped', `the free space in ${directory} is unknown`)
   const detail = `${sizeText(bytes)} free in ${directory}`

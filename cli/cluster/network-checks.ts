@@ -1,4 +1,7 @@
-/** What `doctor` says of a node's NAT, links and round trips when it finds no fault in them. */
+/**
+ * The results that `doctor` prints for a node's NAT, links and round trips, if the diagnosis has no
+ * finding about them.
+ */
 import type { NodeStatus } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/diagnosis.ts'
 import { isMissed } from '../../diagnosis/often-away.ts'

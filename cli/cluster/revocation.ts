@@ -1,7 +1,7 @@
 /**
- * What follows `--revoke`. A member's disk reveals the S3 keys of all named users, and users
- * outlast the cluster's secret. The nodes replace the keys of functions, and the operator decides
- * on the rest.
+ * The steps after `--revoke`. A member's disk reveals the S3 keys of all named users, and those
+ * keys stay valid when the cluster secret is rotated. The nodes replace the keys of apps by
+ * themselves. The operator decides whether to replace those of other users.
  */
 
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
@@ -24,14 +24,15 @@ import { OPERATOR, withClient } from '../connect/with-client.ts'
 import type { View } from '../output/types.ts'
 
 /**
- * A client that moves to the leader gives up on an answer after a second, and a rotation may take
- * longer.
+ * These commands do not follow the leader. A client that moves to the leader waits only a second
+ * for a pending answer, and a rotation may take longer.
  */
 const STAYING = { ...OPERATOR, followLeader: false }
 const REMEDY = advice`Give each a new token, and with it new S3 keys: ${onCluster('user token NAME')}`
 
 /**
- * Makes a change. With `--revoke` it then lists the users, or with `--replace-keys` renews them.
+ * Runs `change`. With `--revoke`, it then names the users whose keys are exposed. With
+ * `--replace-keys` too, it gives each of them a new token.
  */
 export async function withRevocation(
   invocation: Invocation,

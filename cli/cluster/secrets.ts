@@ -45,7 +45,7 @@ import {
 import { mayRun } from '../connect/operation.ts'
 import { sharedFlagsOf } from '../connect/shared-flags.ts'
 import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
-import { identityOf, theDirectory, topicOf } from '../data/local-data.ts'
+import { chooseDirectory, identityOf, topicOf } from '../data/local-data.ts'
 import { ADDING_PLACE, addingCommand } from '../installation.ts'
 import { withHint } from './changes.ts'
 import { withRevocation } from './revocation.ts'
@@ -232,7 +232,7 @@ async function existingKey(invocation: Invocation): Promise<NodeKey | null> {
   if (data !== null && nodeDisk.stat(data) === null) return null
   const withKey = (await localNodes(invocation)).filter((slot) => identityOf(slot.path))
   if (withKey.length === 0) return null
-  const { path } = await theDirectory(invocation, 'node with a key', (slot) =>
+  const { path } = await chooseDirectory(invocation, 'node with a key', (slot) =>
     withKey.some((known) => known.path === slot.path),
   )
   const identity = identityOf(path)

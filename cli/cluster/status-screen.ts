@@ -26,7 +26,7 @@ import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
 import { versionsText } from './versions.ts'
 
-export type Look = Pick<View, 'color' | 'isTerminal' | 'width' | 'aim'>
+export type Look = Pick<View, 'color' | 'isTerminal' | 'width' | 'addClusterFlags'>
 type Member = NodeStatus['members'][number]
 type Report = NonNullable<NodeStatus['reports']>[number]
 
@@ -104,8 +104,8 @@ export function paintOf({ color }: Look): ReturnType<typeof colors.createColors>
   return colors.createColors(color)
 }
 
-function shownText(text: Text, { aim }: Look): string {
-  return escapeControls(aim?.(text) ?? plain(text))
+function shownText(text: Text, { addClusterFlags }: Look): string {
+  return escapeControls(addClusterFlags?.(text) ?? plain(text))
 }
 
 function screenOf(blocks: readonly (readonly string[])[]): string {
@@ -171,7 +171,8 @@ function facts(status: NodeStatus, look: Look): string[] {
 
 function outlook(status: NodeStatus, look: Look): string[] {
   const voters = status.members.filter(({ role }) => role === 'voter')
-  // The verdict and the finding say it all then, and need the room.
+  // While a voter is missing, the headline and its finding already say what is at risk, and the
+  // screen needs the space for them.
   if (voters.some(isMissed)) return []
   const { loss, nextStep } = diagnose(status)
   const indent = ' '.repeat(9)

@@ -14,7 +14,7 @@ import { hasAlarm } from '../../diagnosis/hosts.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
-import { aimedJson } from '../command.ts'
+import { jsonWithClusterFlags } from '../command.ts'
 import type { AsAdmin } from '../functions/last-errors.ts'
 import { jsonLine } from '../keys/keys.ts'
 import { tableText } from '../output/tables.ts'
@@ -24,7 +24,7 @@ import { versionsText } from './versions.ts'
 
 /**
  * Prints the status screen. The exit code is 4 (unavailable) if the diagnosis calls the cluster
- * `down`, and otherwise 0. A check gives 1 for anything between that and `healthy`.
+ * `down`, and otherwise 0. With `isCheck`, it is 1 if the cluster is up but not fully healthy.
  */
 export async function showStatus(
   client: ShellClient,
@@ -38,17 +38,18 @@ export async function showStatus(
   await view.print(view.json ? statusJson(status, view) : statusScreen(status, view))
   const { health } = diagnose(status)
   if (health === 'down') return EXIT.unavailable
-  // A lost link becomes a finding only after a moment.
+  // The diagnosis reports a lost link only after a delay, so check the links directly too.
   const isLinked = health === 'healthy' && !status.members.some(isMissed)
-  // A copy that advances is no fault, but the next member must not be stopped before it has ended.
+  // Missing copies that are being restored are not a finding. But a script that restarts the
+  // members in turn must wait until each file has two copies, or none is missing.
   const { missingCopies = 0, fewestCopies = 0 } = status.objects ?? {}
   const isWhole = isLinked && (missingCopies === 0 || fewestCopies >= 2)
   return isCheck && !isWhole ? EXIT.error : EXIT.ok
 }
 
 /** Returns the line of `status --json`: the node's status, and its diagnosis in further fields. */
-export function statusJson(status: NodeStatus, view: Pick<View, 'aim'> = {}): string {
-  return `${aimedJson(view, { ...status, ...diagnose(status) })}\n`
+export function statusJson(status: NodeStatus, view: Pick<View, 'addClusterFlags'> = {}): string {
+  return `${jsonWithClusterFlags(view, { ...status, ...diagnose(status) })}\n`
 }
 
 export async function showMembers(client: ShellClient, view: View): Promise<number> {
@@ -140,7 +141,7 @@ function membersText({ members, applicants = [] }: NodeStatus, view: View): stri
     rows.push(cells.map((cell) => escapeControls(cell)))
   }
   const head = ['ID', 'NAME', 'ROLE', 'LINK', 'LAG', 'RTT', 'URL', 'KEY']
-  // With borders, the shell's table has no room for the KEY column on a terminal of 80 columns.
+  // With borders, the shell's table is too wide for the KEY column on a terminal of 80 columns.
   const count = view.isShell && view.isTerminal ? head.length - 1 : head.length
   return tableText(
     view,

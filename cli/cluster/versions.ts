@@ -1,10 +1,10 @@
 /**
- * The members' versions in one line. They are no column, because scripts count the columns of the
- * tables from both ends.
+ * Summarises the members' versions in one line. A new column in the member tables would break
+ * scripts, which count the columns from both ends.
  */
 import type { NodeStatus } from '../../client/client.ts'
 
-/** Returns null if the node names no versions, as those up to 0.5.0 do. */
+/** Returns null if the node reports no versions, which is so up to 0.5.0. */
 export function versionsText({ members }: NodeStatus): string | null {
   if (!members.some(({ version }) => version)) return null
   const versions = [...new Set(members.map(({ version }) => version))]

@@ -43,7 +43,7 @@ export const use: Run = changing(useContext)
 export const remove: Run = async (invocation) => {
   const [name = ''] = invocation.args
   if (name === LOCAL) throw new UsageError(`the context ${LOCAL} is built in and cannot be removed`)
-  // The question comes before the lock, for which other commands would wait.
+  // Ask before locking the file of contexts, so that other commands do not wait for the answer.
   const { flags } = contextCalled(name, loadContexts(invocation.io.env))
   const isMinor = (flags.topic ?? flags.token) === undefined
   const what = [`This forgets the context ${name} with its ${flagsText(Object.keys(flags))}.`]
@@ -101,8 +101,9 @@ async function addContext(
 }
 
 /**
- * Keeps the omitted flags, but only for the same address, because a credential must not reach
- * another cluster. A new credential replaces the old one of either kind.
+ * When a context is saved again, the flags that are now omitted keep their values. That holds only
+ * if the address is the same, because a credential must not reach another cluster. A new token or
+ * topic replaces both the old token and the old topic.
  */
 function withKept(given: Context['flags'], before: Context['flags']): Context['flags'] {
   const addressOf = ({ data, connect, topic, token }: Context['flags']) =>

@@ -5,12 +5,15 @@ import type { ShellClient } from '../output/types.ts'
 const ATTEMPTS_MAX = 20
 const RETRY_MS = 100
 
-/** The node answers from its own copy, which may be behind. */
+/** Reads a note from the connected node's copy of the state, which may be stale. */
 export async function readNote(client: ShellClient, name: string): Promise<string> {
   return (await callAdmin(client, 'notes.get', { name })).text
 }
 
-/** `change` maps the present text to the new one. It runs again if another change comes first. */
+/**
+ * Updates a note by compare-and-swap. `change` maps the current text to the new one, and runs again
+ * if another writer changed the note meanwhile.
+ */
 export async function changeNote(
   client: ShellClient,
   name: string,

@@ -1,4 +1,7 @@
-/** Runs an admin operation for a command: the node's dry run, the question, and then the call. */
+/**
+ * Runs an admin operation for a command: first a dry run on the node, then the confirmation prompt,
+ * and then the real call.
+ */
 import type { Text } from '../../base/pure/advice.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
@@ -14,7 +17,10 @@ import { EXIT, type Invocation, type Run, report, switchFlag } from '../command.
 import { isAsked, mayProceed, type Plan } from '../output/confirm.ts'
 import { withClient } from './with-client.ts'
 
-/** Like `mayProceed`, with the losses that the node names. A script does not wait for those. */
+/**
+ * Like `mayProceed`, but takes the losses from a dry run of the operation on the node. If nobody
+ * will be asked, as in a script, that dry run is skipped.
+ */
 export async function mayRun<Name extends DryRunName>(
   invocation: Invocation,
   client: Client,
@@ -26,7 +32,7 @@ export async function mayRun<Name extends DryRunName>(
   return mayProceed(invocation, { what: [], losses, isMinor: losses.length === 0, ...plan })
 }
 
-/** Returns a command that is one operation. With `--json` it prints the operation's result. */
+/** Builds a command that calls one admin operation. With `--json` it prints the raw result. */
 export function operationCommand<Name extends PublicName>(
   name: Name,
   read: (invocation: Invocation) => ArgumentsOf<Name>,

@@ -11,8 +11,9 @@ export async function sharedFlagsOf(client: Client): Promise<readonly string[] |
 }
 
 /**
- * Returns a function that makes the command which saves a roaming token on another machine, and
- * chooses its cluster. Without `token` it has a placeholder.
+ * Returns a function that builds the `context add` command for another machine. That command saves
+ * a roaming token, and makes this cluster the default. If `token` is null, the command has a
+ * placeholder.
  */
 export async function contextCommandOf(client: Client): Promise<(token: string | null) => Text> {
   const shared = (await sharedFlagsOf(client)) ?? []
@@ -22,7 +23,8 @@ export async function contextCommandOf(client: Client): Promise<(token: string |
   // A cluster outside any DHT is found only by an address.
   const isPublic = (flag('dht') ?? '--dht=public') === '--dht=public'
   const way = bootstrap ?? (isPublic ? undefined : flag('peer')?.replace('peer', 'connect'))
-  // With a fixed name, the line would replace the context of another cluster, and lose its token.
+  // The name includes the cluster id. With a fixed name, the command would overwrite the context of
+  // another cluster, and its token would be lost.
   const name = `cluster-${(await client.status()).clusterId?.slice(0, 6)}`
   const words = [name, '--use', ...(way ? [way] : [])]
   return (token) =>

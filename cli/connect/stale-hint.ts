@@ -4,7 +4,7 @@ import { CommandError, failureOf, type Run, switchFlag } from '../command.ts'
 
 const HINT = advice`To read what this member has, add --stale. See which members are missing with: ${onCluster('status')}`
 
-/** Makes a command name `--stale` when it fails for lack of a majority. */
+/** Wraps a command so that its error suggests `--stale` if it fails for lack of a leader. */
 export function suggestingStale(run: Run): Run {
   return async (invocation) => {
     try {

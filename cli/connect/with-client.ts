@@ -14,7 +14,7 @@ import { timeoutOf } from '../../client/locate/wanted.ts'
 import type { ClientRole } from '../../client/node.ts'
 import type { NodeDirectory } from '../../directory/directory.ts'
 import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
-import { aimed, CommandError, type Invocation } from '../command.ts'
+import { CommandError, type Invocation, withClusterFlags } from '../command.ts'
 import { confirmOnTerminal, isAsked } from '../output/confirm.ts'
 import type { View } from '../output/types.ts'
 
@@ -119,7 +119,8 @@ export async function askLocalNode<T>(
 
 export interface ClientChoices extends Pick<ClientTarget, 'followLeader' | 'operator'> {
   /**
-   * The work changes what apps are stored in, which needs the admin role only with strict access.
+   * Tries the admin role first, and falls back to the given role. It is for work that changes the
+   * storage of apps, which needs the admin role only if `access` is strict.
    */
   readonly prefersAdmin?: boolean | undefined
 }
@@ -181,8 +182,8 @@ export function viewOf(invocation: Invocation): View {
     color: io.stdout.isTTY === true && !io.env.NO_COLOR,
     width: () => io.stdout.columns,
     print: (text) => new Promise((resolve) => io.stdout.write(text, () => resolve())),
-    remark: (line) => void io.stderr.write(`${aimed(io, line)}\n`),
-    aim: io.aim,
+    remark: (line) => void io.stderr.write(`${withClusterFlags(io, line)}\n`),
+    addClusterFlags: io.addClusterFlags,
     // A getter, so that stdin is opened only by commands that ask for confirmation.
     get confirm() {
       if (!isAsked(invocation)) return null

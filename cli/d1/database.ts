@@ -34,7 +34,7 @@ export type Ask = (request: DatabaseRequest) => Promise<Buffer>
 
 export interface Found extends Database {
   readonly access: Access
-  /** Its folder in the bucket. */
+  /** The database's folder in the bucket of the app that owns it. */
   readonly path: ObjectPath
   readonly ask: Ask
   /** Takes a restore point, if the cluster has them turned on. */
@@ -80,7 +80,7 @@ export function withDatabase<T>(
   })
 }
 
-/** Names all functions that use the database, before a command changes it for them. */
+/** Warns if several apps share the database, because a change then affects all of them. */
 async function nameOthers(
   { io }: Invocation,
   access: Access,
@@ -93,11 +93,14 @@ async function nameOthers(
   if (users.length === 0) return
   const names = [name, ...users.map((one) => one.name)].join(', ')
   warn(io, `the database ${database} is shared, so this command affects each of: ${names}`)
-  const keeper = await recordAt(access, name)
-  for (const text of keeper ? sharingWarnings(keeper, users) : []) warn(io, text)
+  const owningApp = await recordAt(access, name)
+  for (const text of owningApp ? sharingWarnings(owningApp, users) : []) warn(io, text)
 }
 
-/** Returns the arguments of `deploy`, and this command without its cluster flags. */
+/**
+ * Builds two parts of a hint: the arguments with which `deploy` deploys this project, and the
+ * current command without its cluster flags.
+ */
 function commandsOf(invocation: Invocation, verb: string): [project: string, command: string] {
   const flags = (...names: string[]): string[] =>
     names.flatMap((name) => {
@@ -154,9 +157,10 @@ async function lookUp(
     ...all.filter((one) => one.declared === wanted),
     ...all.filter((one) => one.binding === wanted),
   ]
-  // Within one function a database's name counts before a binding's.
+  // Keep one match for each app. A match by database name wins over a match by binding.
   const ofEach = matches.filter((one) => one === matches.find(({ user }) => user === one.user))
-  // The project may be deployed under another name, so its database's name alone counts too.
+  // Prefer the database that the project in the current folder declares. The project may be
+  // deployed under another name, so a match of the database's name alone is the second choice.
   const alike = ofEach.filter(({ declared }) => declared === here?.database)
   const ofProject = alike.filter(({ user }) => user === here?.project)
   const firsts = [ofProject, alike].find(({ length }) => length > 0) ?? ofEach
@@ -165,7 +169,9 @@ async function lookUp(
       `the functions ${firsts.map(({ user }) => user).join(', ')} each have a database ${wanted}: choose one with --function`,
     )
   if (firsts[0] !== undefined) return firsts[0]
-  // The advice below would deploy the project's default environment, which may be another function.
+  // The user may have given an app's name in place of a database's. That needs its own error,
+  // because the general hint below would deploy the project's default environment, which may be
+  // another app.
   const own = [...new Set(all.filter(({ user }) => user === wanted).map((one) => one.declared))]
   if (own.length > 0)
     throw new CommandError(

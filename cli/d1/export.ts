@@ -46,7 +46,10 @@ export const exportDatabase: Run = async (invocation) => {
   ])
 }
 
-/** An undo replaces the files one by one, so `read` is repeated if a new version has come. */
+/**
+ * Runs `read`, and repeats it if the app's version has changed meanwhile. An `undo` replaces the
+ * database's files one by one, so a concurrent read could mix old and new files.
+ */
 async function unlessRestored<T>({ access, name }: Found, read: () => Promise<T>): Promise<T> {
   for (;;) {
     const { version, stopped } = await persistently(() => presentOf(access, name))
@@ -71,7 +74,7 @@ async function writeAll(statements: Iterable<string>, write: Write): Promise<num
     piece = ''
     sizeBytes += bytes.length
     await write(bytes)
-    // A file is written synchronously, and a signal needs a turn of the event loop.
+    // Writes to a file are synchronous, so yield to the event loop to let signal handlers run.
     await setImmediate()
   }
   for (const statement of statements) {

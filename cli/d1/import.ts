@@ -28,10 +28,13 @@ const OF_EXPORT = new RegExp(
 /** workerd cannot open a database that has a wider table. */
 const COLUMNS_MAX = 100
 const PIECE_BYTES = 2 ** 20
-/** This has room for the largest row of D1, in hex. */
+/** The limit for one statement. It is large enough for the largest row of D1, written in hex. */
 const STATEMENT_CHARS_MAX = 9 * PIECE_BYTES
 
-/** Returns the number of changed rows, or null if the file is left to an ordinary transaction. */
+/**
+ * Returns the number of changed rows. Returns null if the file cannot be imported this way but is
+ * small enough for the caller to run it as an ordinary transaction.
+ */
 export async function importExport(
   invocation: Invocation,
   { access, name, database, path, ask }: Found,
@@ -48,7 +51,7 @@ export async function importExport(
   const task = { label: database, unit: 'bytes', total: input.sizeBytes } as const
   let changes: number
   try {
-    // The query also has workerd create the database.
+    // Check that the database is empty. The query also makes workerd create it if it is missing.
     const answer = decodeJson(await ask({ type: 'execute', sql: ANY_TABLE }))
     refuseTable((answer as { readonly rows: readonly string[][] }).rows[0])
     changes = await withProgress(invocation, task, (advance) =>

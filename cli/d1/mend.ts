@@ -1,6 +1,7 @@
 /**
- * `functions mend`: lets a database open whose log has a gap. In 0.5.0 a late write could replace a
- * merged batch, and the changes that were only in that batch are gone.
+ * `functions mend`: repairs a database that cannot be opened because its log has a gap. In 0.5.0, a
+ * delayed write could overwrite a merged batch of the log, and the changes that were only in that
+ * batch are lost.
  */
 
 import { takePoint } from '../../client/admin/safety-point.ts'
@@ -36,21 +37,22 @@ export const mend: Run = (invocation) => {
     if (key === undefined)
       throw new CommandError('not-found', `${name} has no stored object with the id ${id}`)
     const path = { bucket, key }
-    const planned = await withMending(invocation, client, path, async (mending) => mending)
+    const planned = await withLogRepair(invocation, client, path, async (repair) => repair)
     if (planned === null) return report(invocation, { name, id, hasGap: false }, [WHOLE])
-    const { sinceMs, isBridged } = planned
+    const { sinceMs, keepsLaterWrites } = planned
     const what = [
       `The log of the object ${id} of ${name} lacks some writes from after ${new Date(sinceMs).toISOString()}.`,
-      isBridged
+      keepsLaterWrites
         ? "It keeps all later writes, and passes SQLite's integrity check. Those of the gap may be missing, also in part."
         : 'The later writes do not make a sound database without them, so it goes back to that time.',
     ]
-    const value = { name, id, hasGap: true, sinceMs, keepsLaterWrites: isBridged }
+    const value = { name, id, hasGap: true, sinceMs, keepsLaterWrites }
     if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok
-    // A gap stops only the next takeover. An owner that ran on would write behind the new snapshot.
-    const isMended = await whilePaused(invocation.io, access, name, (confirm) =>
-      withMending(invocation, client, path, async (mending) => {
-        if (mending.sinceMs !== sinceMs || mending.isBridged !== isBridged)
+    // Pause the app, because it may still run: a gap only keeps the next host from opening the
+    // database. A host that kept running would append writes after the repaired snapshot.
+    const isRepaired = await whilePaused(invocation.io, access, name, (confirm) =>
+      withLogRepair(invocation, client, path, async (repair) => {
+        if (repair.sinceMs !== sinceMs || repair.keepsLaterWrites !== keepsLaterWrites)
           throw new CommandError(
             'compare-failed',
             'the log has changed since the plan, so nothing was changed',
@@ -58,11 +60,11 @@ export const mend: Run = (invocation) => {
           )
         await takePoint(client, `before functions mend ${name}`)
         markDone(invocation, 'a restore point has the damaged log')
-        await mending.store(confirm)
+        await repair.store(confirm)
         return true
       }),
     )
-    if (isMended === null) return report(invocation, { name, id, hasGap: false }, [WHOLE])
+    if (isRepaired === null) return report(invocation, { name, id, hasGap: false }, [WHOLE])
     return report(invocation, value, [
       ...what,
       'It opens again. An earlier restore point or backup may have the missing writes.',
@@ -70,20 +72,23 @@ export const mend: Run = (invocation) => {
   })
 }
 
-interface Mending {
+interface LogRepair {
   readonly sinceMs: number
   /** Whether the writes after the gap can stay. */
-  readonly isBridged: boolean
-  /** It works only while `work` runs. */
+  readonly keepsLaterWrites: boolean
+  /** Stores the repaired database. Call it only inside `work`, while the local copy exists. */
   store(confirm: () => Promise<void>): Promise<void>
 }
 
-/** Fetches the object. Returns null without calling `work` if its log has no gap. */
-function withMending<T>(
+/**
+ * Downloads the Durable Object at `path`, and passes the planned repair to `work`. Returns null
+ * without calling `work` if the object's log has no gap.
+ */
+function withLogRepair<T>(
   invocation: Invocation,
   client: Client,
   path: ObjectPath,
-  work: (mending: Mending) => Promise<T>,
+  work: (repair: LogRepair) => Promise<T>,
 ): Promise<T | null> {
   return withWorkFolder(async (folder) => {
     const object = new StoredObject(
@@ -95,7 +100,7 @@ function withMending<T>(
     const bridged = gap.across !== null && (await areSound(gap.across)) ? gap.across : null
     return work({
       sinceMs: gap.sinceMs,
-      isBridged: bridged !== null,
+      keepsLaterWrites: bridged !== null,
       store: (confirm) => object.store(bridged ?? gap.before, confirm),
     })
   })

@@ -43,7 +43,10 @@ export const migrate: Run = async (invocation) => {
   )
 }
 
-/** A Pages project may have no wrangler file, or may be named by its output. */
+/**
+ * Loads the project's configuration. A Pages project may have no wrangler file, or `path` may be
+ * its output folder, so those cases are resolved as `deploy` resolves them.
+ */
 async function configAt(path: string, environment: string | null): Promise<Config> {
   const touch = (): void => {}
   if (!isFolder(path)) return configOf(path, environment)

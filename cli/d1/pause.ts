@@ -1,4 +1,7 @@
-/** Pauses a function for a command that changes its database, also if that is interrupted. */
+/**
+ * Pauses an app while a command changes its database. The app is started again afterwards, even if
+ * the command is interrupted.
+ */
 
 import { advice, onCluster, plain } from '../../base/pure/advice.ts'
 import { persistently } from '../../client/admin/cluster-calls.ts'
@@ -11,8 +14,8 @@ import { CommandError, failureOf, type Io, warn } from '../command.ts'
 import { atAnyEnd } from '../signals.ts'
 
 /**
- * Runs `work` while the function is stopped. Its data must be whole after each step, because
- * another command may end the pause at any time. `confirm` throws if one has.
+ * Runs `work` while the app is stopped. Another command may end the pause at any time, so `work`
+ * must leave the data consistent after each step. `confirm` throws if the pause has ended.
  */
 export async function whilePaused<T>(
   io: Io,

@@ -16,7 +16,10 @@ export interface LargeExport {
   readonly folder: string
 }
 
-/** A slow machine needs most of workerd's time limit for this much SQL. */
+/**
+ * An export above this size is imported on this machine (import.ts). On a slow host, this much SQL
+ * already takes most of workerd's time limit.
+ */
 const LARGE_BYTES = 8 * 2 ** 20
 
 export async function withSql<T>(

@@ -85,7 +85,8 @@ async function vacuum(
     withProgress(invocation, { label: name, unit: 'bytes', total: null }, async (advance) => {
       const place = { stallMs: stallMsOf(invocation), client, folder, advance }
       const open = (key: string): StoredObject => new StoredObject(place, { bucket, key })
-      // Most of the first is fetched while the function runs. That is void after an undo.
+      // To shorten the pause, download the first database while the app still runs. That copy is
+      // used only if the app's version changes by the pause alone, and not by an `undo` too.
       const { version } = await presentOf(access, name)
       const [first = ''] = folders
       const early = open(first)

@@ -52,7 +52,8 @@ export async function readBackup(
   name = path,
 ): Promise<BackupFile> {
   const fileBytes = nodeDisk.stat(path)?.sizeBytes ?? 0
-  // What follows the snapshot is not checked here, because the snapshot has checksums of its own.
+  // The file may have assets and a trailer after the snapshot. Those are not verified here, and the
+  // snapshot has checksums of its own.
   const tail = nodeDisk.readPart(path, Math.max(0, fileBytes - TRAILER_BYTES), TRAILER_BYTES)
   const sizeBytes = backupBytesIn(fileBytes, tail ?? NOTHING)
   const length = headerBytesOf(nodeDisk.readPart(path, 0, SNAPSHOT_HEADER_BYTES) ?? NOTHING, name)

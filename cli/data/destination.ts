@@ -55,14 +55,14 @@ export interface Destination {
   readonly path: string
   readonly isSlot: boolean
   readonly objectsDir: string | null
-  /** It is null if only the node's first start will tell. */
+  /** Null if the topic is not known until the node's first start. */
   readonly topic: string | null
   readonly isDrill: boolean
   /** Whether the restore stores the topic and writes an invitation: for a take-over and a drill. */
   readonly invites: boolean
 }
 
-/** It changes nothing. */
+/** Chooses the directory and the topic of a restore, without changing anything on disk. */
 export async function destinationOf(given: Invocation): Promise<Destination> {
   if (switchFlag(given, 'drill')) return drillDestination(given)
   const invocation = withNodeSettings(given)
@@ -80,11 +80,16 @@ export async function destinationOf(given: Invocation): Promise<Destination> {
     (isThere ? readTopic(nodeDisk, data) : null) ??
     (await topicOfService(given, ofService))
   const topic = known === null ? (invites ? randomTopic() : null) : parseTopic(known).text
-  const apart =
+  const objectsDir =
     textFlag(given, 'objects-dir') ??
     (invites ? givenOptions(given).get('objects-dir')?.text : null) ??
     (ofService && joinFlagsOf(ofService)['objects-dir'])
-  const rest = { objectsDir: apart ? resolve(apart) : null, topic, isDrill: false, invites }
+  const rest = {
+    objectsDir: objectsDir ? resolve(objectsDir) : null,
+    topic,
+    isDrill: false,
+    invites,
+  }
   if (data !== null) return { path: resolve(data), isSlot: false, ...rest }
   if (topic === null)
     throw new CommandError(
@@ -112,7 +117,7 @@ async function topicOfService(
     : null
 }
 
-/** Returns the slot that `join` would take. */
+/** Returns the numbered data directory (slot) that `join` would use for this topic. */
 async function freeSlot(discoveryKey: string): Promise<string> {
   const taken = (await listSlots(nodeDisk, dataRoot(), discoveryKey)).filter(
     ({ live, path }) => live || nodeDisk.list(path).some((name) => name.startsWith(RETIRED_PREFIX)),
@@ -122,10 +127,13 @@ async function freeSlot(discoveryKey: string): Promise<string> {
   return join(slotsFolder(dataRoot(), discoveryKey), `${slot}`)
 }
 
-/** The environment and the config file describe the living node, so only flags count here. */
+/**
+ * Chooses the directory of a drill from flags alone, because the environment and the config file
+ * describe the production node.
+ */
 function drillDestination(given: Invocation): Destination {
   const data = textFlag(given, 'data')
-  const apart = textFlag(given, 'objects-dir')
+  const objectsDir = textFlag(given, 'objects-dir')
   if (switchFlag(given, 'take-over'))
     throw new UsageError('--drill and --take-over exclude each other')
   if (data === null)
@@ -136,7 +144,9 @@ function drillDestination(given: Invocation): Destination {
     serviceCommand(given.io.env, path) !== null
   const used = isOfNode
     ? path
-    : apart !== null && nodeDisk.list(apart).some((name) => name !== 'lost+found') && apart
+    : objectsDir !== null &&
+      nodeDisk.list(objectsDir).some((name) => name !== 'lost+found') &&
+      objectsDir
   if (used)
     throw new CommandError(
       'not-empty',
@@ -148,7 +158,7 @@ function drillDestination(given: Invocation): Destination {
   return {
     path,
     isSlot: false,
-    objectsDir: apart && resolve(apart),
+    objectsDir: objectsDir && resolve(objectsDir),
     topic: randomTopic(),
     isDrill: true,
     invites: true,
@@ -156,9 +166,9 @@ function drillDestination(given: Invocation): Destination {
 }
 
 /**
- * Also refuses a directory with unrelated files. The restore replaces subfolders such as
- * `snapshots`, where the user may have stored the snapshot itself. The chunks of objects may be
- * there, because a snapshot lacks them.
+ * Throws unless a restore may fill `path`. Unrelated files are refused too, because the restore
+ * replaces subfolders such as `snapshots`, where the user may have stored the snapshot itself. A
+ * folder of chunks is allowed, because a snapshot does not hold them.
  */
 export function requireEmpty(path: string): void {
   if (readIdentity(nodeDisk, path) !== null)
@@ -188,13 +198,16 @@ export function requireEmpty(path: string): void {
   )
 }
 
-/** Writes what the directory needs beside the state. Returns the path of the invitation, if any. */
+/**
+ * Writes the files that the directory needs besides the state: the drill marker, the topics and the
+ * invitation. Returns the path of the invitation, if there is one.
+ */
 export async function settle(
   { io }: Invocation,
   { path, topic, isDrill, isSlot, invites }: Destination,
   { clusterId, key }: { readonly clusterId: string; readonly key: string | null },
 ): Promise<string | undefined> {
-  // An interrupted attempt may have had other flags.
+  // Remove what an interrupted restore may have left, because it may have had other flags.
   for (const name of [DRILL_FILE, INVITATION_FILE]) nodeDisk.remove(join(path, name))
   if (isDrill)
     nodeDisk.replace(
@@ -202,8 +215,8 @@ export async function settle(
       Buffer.from('This is a drill. Stop its node, and delete this directory.\n'),
     )
   else {
-    // The node may start under a new topic, and then needs the old one for the secrets of
-    // functions.
+    // Remember the topics known so far. If the node starts under a new topic, it needs the old one
+    // to decrypt the secrets of apps.
     const known = [readTopic(nodeDisk, path), topic].filter((one) => one !== null)
     setFormerTopics(nodeDisk, path, [...formerTopics(nodeDisk, path), ...known])
   }
@@ -213,10 +226,12 @@ export async function settle(
   try {
     if (!isDrill && !isSlot) recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
   } catch {
-    // Without a home folder `service install` needs --data, which the printed command has.
+    // Recording fails without a home folder. `service install` then needs --data, and the command
+    // that the restore prints has that flag.
   }
   const invitation = inviteOf(topic, clusterId, key)
-  // Without this file, the next start would make a new topic, and with it an empty cluster.
+  // Without the shared topic file, the next start would generate a new topic, and so create an
+  // empty cluster.
   const shared = io.env.RAFT_P2P_DEFAULT_TOPIC_FILE
   if (shared && !isDrill) ensureTopicFile(shared, invitation)
   return writeInvitation(nodeDisk, path, invitation)
@@ -251,16 +266,18 @@ export function startLines(invocation: Invocation, destination: Destination): Te
       oldData,
     ]
   if (composeCommand(env) !== null && destination.isSlot) return composeLines(env, destination)
-  // sudo drops the variable, without which the nodes would not trust the target.
-  const authorities = env.NODE_EXTRA_CA_CERTS
+  // sudo drops NODE_EXTRA_CA_CERTS, without which the nodes would not trust the certificate of the
+  // backup target. So the printed command sets it.
+  const caVariable = env.NODE_EXTRA_CA_CERTS
     ? `NODE_EXTRA_CA_CERTS=${pastable(resolve(env.NODE_EXTRA_CA_CERTS))} `
     : ''
-  // It drops these too, and the nodes would then announce themselves on the public DHT.
+  // sudo also drops the DHT variables. Without them as flags, the nodes would announce themselves
+  // on the public DHT.
   const dht = env.RAFT_P2P_DHT
   const bootstrap = invocation.flags.bootstrap ?? env.RAFT_P2P_BOOTSTRAP
   const discovery =
     dht === 'off' ? ' --dht off' : bootstrap ? ` --bootstrap ${pastable(`${bootstrap}`)}` : ''
-  const fresh = advice`sudo ${authorities}${afterSudo('service')}`
+  const fresh = advice`sudo ${caVariable}${afterSudo('service')}`
   const owner =
     service === null && env.SUDO_USER && statSync(path).uid === 0 ? ' --run-as root' : ''
   return [
@@ -273,8 +290,9 @@ export function startLines(invocation: Invocation, destination: Destination): Te
 }
 
 /**
- * Containers that came up once on an empty volume have made a topic file of their own. They would
- * go on running that empty cluster, so the file must be replaced first.
+ * Says how to start the containers. If they have already run on an empty volume, they have
+ * generated a topic file of their own. That file must be replaced first, or they would go on
+ * running that empty cluster.
  */
 function composeLines(env: Invocation['io']['env'], { path, topic }: Destination): Text[] {
   const { RAFT_P2P_DEFAULT_TOPIC_FILE: shared, RAFT_P2P_COMPOSE_SERVICE: service = '' } = env

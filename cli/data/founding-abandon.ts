@@ -1,7 +1,7 @@
 /**
- * `founding abandon`: stops waiting for a founder that is lost. A disk must never retract its
- * pledge (rule F5), so the node's whole identity is archived. To the other nodes this looks like
- * one more lost disk.
+ * `founding abandon`: stops waiting for a founder that is lost. A node must never retract its
+ * promise to form a cluster (its pledge; rule F5), so its whole identity is archived. To the other
+ * nodes this looks like one more lost disk.
  */
 
 import { advice, locally } from '../../base/pure/advice.ts'

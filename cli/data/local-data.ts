@@ -23,7 +23,7 @@ import { CommandError, dataFlag, type Invocation } from '../command.ts'
  * command's first argument narrows the choice, and a node in this container is preferred to nodes
  * in other containers. `isNamed` tells `fits` whether `--data` named the directory.
  */
-export async function theDirectory(
+export async function chooseDirectory(
   invocation: Invocation,
   kind: string,
   fits: (node: NodeDirectory, isNamed: boolean) => boolean,
@@ -77,7 +77,7 @@ export async function inStoppedNode<T>(
   none: (path: string) => CommandError,
   work: (path: string) => Promise<T>,
 ): Promise<T> {
-  const { path } = await theDirectory(
+  const { path } = await chooseDirectory(
     invocation,
     'stopped node',
     ({ live, path }, isNamed) => !live && (isNamed || holdsNode(nodeDisk, path)),
@@ -145,5 +145,5 @@ export async function topicOf(invocation: Invocation): Promise<string> {
       )
 }
 
-/** It follows the advice for the other machines. */
+/** A sentence that is printed after the advice on how the other machines join. */
 export const AFTER_ROTATION = advice`If the secret was ever rotated, they need what \`${onCluster('invite')}\` prints here once this node runs.`

@@ -1,4 +1,4 @@
-/** Commands that load a whole state say first if this machine is too small for it. */
+/** A command that loads the whole state into memory first checks that this machine has enough. */
 import { machineMemory } from '../../base/machine-memory.ts'
 import { shortageText } from '../../node/runtime/monitors/memory-shortage.ts'
 import { mayHold } from '../../options/memory.ts'

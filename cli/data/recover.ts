@@ -74,7 +74,8 @@ export const recover: Run = (invocation) =>
       if (reportsDryRun(invocation, { what, value: { data: path } })) return EXIT.ok
       finishReseed(nodeDisk, path)
       const identity = readIdentity(nodeDisk, path)
-      // The state is not loaded here, so the traces of the chunks tell whether there are objects.
+      // Garbage collection is paused if the cluster has objects. The state is not loaded here, so
+      // the files of the object store in the directory show whether it has any.
       const isHeld = [OBJECTS_FOLDER, OBJECTS_NOTES_FILE].some(
         (name) => nodeDisk.stat(`${path}/${name}`) !== null,
       )

@@ -1,11 +1,11 @@
 /**
  * Carries the assets of large sites in a snapshot file. They are files of the object store, so the
- * state has only their metadata. They follow the state, each after its size:
+ * state has only their metadata. They follow the state, each preceded by its size:
  *
  *     state | size, 4 bytes, big-endian | asset | ... | the trailer of protocol/etcd/snapshot-trailer.ts
  *
  * An asset's key ends with its SHA-256, so it needs no name here. Every release that knows the
- * trailer passes over what precedes it, and restores the state alone.
+ * trailer but not this format skips the assets, and restores the state alone.
  */
 
 import { join } from 'node:path'
@@ -32,7 +32,9 @@ import type { BackupFile } from './backup-file.ts'
 import type { Destination } from './destination.ts'
 
 const SIZE_BYTES = 4
-/** A damaged size must not fill the memory. `deploy` takes no asset that is nearly as large. */
+/**
+ * A damaged size field must not cause a huge allocation. `deploy` allows only far smaller assets.
+ */
 const ASSET_BYTES_MAX = 256 * 2 ** 20
 
 interface Asset {
@@ -45,8 +47,9 @@ const appOf = ({ key }: Asset): string => key.slice(0, key.indexOf('/'))
 const hashOf = ({ key }: Asset): string => key.slice(key.indexOf('/') + 1)
 
 /**
- * Writes the assets that the cluster has now, and returns their number and that of the unreadable
- * ones. Call it after the snapshot was taken: a deploy deletes only what five later versions lack.
+ * Writes the assets that the cluster has now, and returns how many were saved and how many could
+ * not be read. Call it after the snapshot was taken. The snapshot's assets still exist then,
+ * because a deploy deletes an asset only after five later versions have not used it.
  */
 export async function appendAssets(
   invocation: Invocation,
@@ -70,7 +73,7 @@ export async function appendAssets(
           bytes = await readFileOrFail(client, { bucket: ASSETS_BUCKET, key: asset.key }, wanted)
         } catch (error) {
           reason = (error as Error).message
-          // Without the cluster, each further asset would fail only after a timeout.
+          // Give up if the cluster has failed, because each further asset would wait for a timeout.
           if (error instanceof RaftError) return
         }
         if (bytes === null || idOfBlob(bytes).hash !== hashOf(asset)) continue
@@ -101,8 +104,8 @@ async function listAssets(client: Client): Promise<Asset[]> {
 }
 
 /**
- * Writes the chunks of the assets that the file has into the new node's folder, and returns the
- * lines for the report. The state is whole without them, so their loss is only a warning.
+ * Writes the chunks of the assets in `file` into the new node's folder, and returns the lines for
+ * the report. The state is usable without the assets, so a missing one is only a warning.
  */
 export async function restoreAssets(
   invocation: Invocation,
@@ -171,7 +174,10 @@ function assetsIn(
   }).filter(({ key, chunks }) => appPartAt(ASSETS_BUCKET, key) === 'assets' && chunks.length > 0)
 }
 
-/** Returns where each asset begins in the file, by its SHA-256. The trailer begins with zeros. */
+/**
+ * Returns the offset of each asset in the file, by its SHA-256. The trailer begins with zeros, so a
+ * size of 0 ends the list.
+ */
 function assetStarts({ path, offer }: BackupFile): Map<string, number> {
   const starts = new Map<string, number>()
   const end = (nodeDisk.stat(path)?.sizeBytes ?? 0) - TRAILER_BYTES

@@ -9,7 +9,7 @@ import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
 import { mayRun } from '../connect/operation.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 
-/** Each member writes its whole state once. */
+/** The wait may be long, because each member must write a new snapshot of its whole state. */
 const WAIT_MS = { step: 250, max: 600_000 }
 
 export const purge: Run = (invocation) =>

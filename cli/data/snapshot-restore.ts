@@ -60,11 +60,11 @@ import { restoreAssets } from './snapshot-assets.ts'
 /** Where the snapshot comes from, and what comes with it. */
 export interface RestoreSource {
   readonly snapshot: InputStream | BackupFile
-  /** Further sentences for `--dry-run` and for the question. */
+  /** Further sentences for `--dry-run` and for the confirmation prompt. */
   readonly what?: readonly Text[]
   /** Further fields for `--json`. */
   readonly fields?: object
-  /** Adds to the state and to the directory before they become a node. */
+  /** Lets `backup restore` change the state and add files, before the node is created. */
   readonly complete?: (
     old: OldState,
     made: Readonly<Record<'path' | 'clusterId', string>>,
@@ -115,10 +115,11 @@ export async function restoreFrom(
     const { old, file } = await load(invocation, source, folder)
     const { offer } = file
     await confirmOnTerminal(invocation, planFor(offer))
-    // A backup has all chunks, and its `complete` writes them.
+    // `backup restore` has `complete`, which writes all chunks, including those of the assets.
     const assets = complete ? [] : await restoreAssets(invocation, file, old, destination)
     removeCopies()
-    // No invitation of the living cluster may ever lead to a drill.
+    // A drill gets an id that is unrelated to the old one, so that an invitation of the production
+    // cluster can never lead to the drill.
     const next = isDrill ? randomId() : successorId(offer.clusterId, randomId())
     const clusterId = destination.invites ? next : copyId(next)
     const completed = await complete?.(old, { path, clusterId })
@@ -140,7 +141,7 @@ export async function restoreFrom(
       urls: [],
       reason: `restored from cluster ${offer.clusterId} at index ${offer.index}`,
       floor: floor(),
-      // An eviction was caused by the old cluster's disks.
+      // Clear `evictedMs`, because that eviction was caused by the disks of the old cluster.
       amend: () =>
         catalog &&
         updateStore(catalog, { isHeld, keepsFound: !isHeld, evictedMs: undefined as never }),

@@ -70,8 +70,8 @@ async function saveWhole(invocation: Invocation, client: Client, snapshot: Snaps
 }
 
 /**
- * Returns whether the cluster has objects whose data the file lacks. A node that stops answering
- * after the transfer must not cost a whole snapshot, so that is only a warning.
+ * Appends the assets, and returns whether the cluster has objects whose data the file lacks. If the
+ * node stops answering now, the snapshot is already saved, so that is only a warning.
  */
 async function addAssets(invocation: Invocation, client: Client, write: Write): Promise<boolean> {
   try {

@@ -92,7 +92,7 @@ export class DemoCluster {
     return join(this.folder, 'n1')
   }
 
-  /** Leads the command line to whichever nodes are up. */
+  /** The flags and environment with which a command finds the demo's running nodes. */
   get reach(): ShellCluster {
     return { flags: ['--context=local'], env: { ...this.#env, [LIFELINE_ENV]: undefined } }
   }
@@ -169,7 +169,7 @@ export class DemoCluster {
           ...['--data', join(this.folder, name), '--no-lan'],
           ...['--dht', 'private', '--bootstrap', bootstrap, '--dht-port', String(dhtPort)],
           ...['--log', 'json'],
-          // Bun cannot confine a function.
+          // Bun cannot sandbox an app, so the demo runs none there.
           ...('Bun' in globalThis ? [] : ['--functions']),
         ],
         port: (await isAnswering(FIRST_PORT + i)) ? 0 : FIRST_PORT + i,

@@ -17,8 +17,8 @@ import type { DotCommand } from '../shell/shell.ts'
 import { DemoCluster } from './demo-cluster.ts'
 
 /**
- * How long to wait for the first leader. Founding waits 2 s for further nodes by design; a loaded
- * machine may take several times that.
+ * How long to wait for the first leader. The nodes wait 2 s for further nodes before they form the
+ * cluster, and a loaded machine may take several times that.
  */
 const LEADER_MS_MAX = 30_000
 const CALL_MS = 10_000

@@ -13,7 +13,10 @@ type Target = Pick<Domain, 'kind' | 'to'>
 
 const ONE_TARGET = 'one of --app NAME, --bucket NAME and --s3'
 
-/** Without a flag, a domain keeps its target. */
+/**
+ * Returns the app, bucket or S3 API that the domain leads to. Without a flag, an existing domain
+ * keeps its target.
+ */
 export async function targetOf(
   invocation: Invocation,
   access: Access,
@@ -48,7 +51,10 @@ export async function targetOf(
   throw new UsageError(`${name} needs ${ONE_TARGET}, because the cluster has ${apps.length} apps`)
 }
 
-/** Returns only what the flags give. */
+/**
+ * Returns where the certificate comes from: the user's files, or a CA. Only the fields whose flags
+ * are given are set.
+ */
 export function sourceOf(
   invocation: Invocation,
   name: string,

@@ -1,4 +1,7 @@
-/** `raft-p2p domain`. It writes the domain's note, and the nodes do the rest (server/domains/). */
+/**
+ * `raft-p2p domain`. It stores the domain in a replicated note (protocol/notes.ts). The nodes then
+ * order the certificate and serve the domain (server/domains/).
+ */
 
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -72,7 +75,7 @@ export const add: Run = async (invocation) => {
         `wildcards and the DNS challenge need feature level ${DNS_LEVEL}, but the cluster is at ${featureLevel}`,
         'Start or upgrade all members first',
       )
-    let authority: string | undefined
+    let newCaUrl: string | undefined
     let wasAutomatic = false
     await changeNote(client, DOMAIN_NOTE + name, async (text) => {
       if (!reports.some((one) => one.servesHttps))
@@ -88,7 +91,7 @@ export const add: Run = async (invocation) => {
       const acme =
         source.acme ??
         before?.acme ??
-        (before === null || chosen ? await usualAuthority(client, domains) : undefined)
+        (before === null || chosen ? await defaultCaUrl(client, domains) : undefined)
       const challenge =
         acme && (isWildcard || (chosen ?? before?.challenge) === 'dns') ? 'dns' : undefined
       const isSame = acme === before?.acme && challenge === before?.challenge
@@ -99,7 +102,7 @@ export const add: Run = async (invocation) => {
           'the DNS challenge needs a member with --dns-hook, but none that is up has it',
           HOOK_ADVICE,
         )
-      if (acme !== before?.acme) authority = acme
+      if (acme !== before?.acme) newCaUrl = acme
       const kept =
         acme === before?.acme ? before : { certificate: before?.certificate, email: before?.email }
       return JSON.stringify({
@@ -118,9 +121,9 @@ export const add: Run = async (invocation) => {
         invocation.io,
         `with --cert, the certificate of ${name} is no longer renewed automatically`,
       )
-    if (authority)
+    if (newCaUrl)
       invocation.io.stderr.write(
-        `Ordering a certificate from ${new URL(authority).host}, under its terms of service ...\n`,
+        `Ordering a certificate from ${new URL(newCaUrl).host}, under its terms of service ...\n`,
       )
     const added = await untilCertified(
       client,
@@ -131,7 +134,7 @@ export const add: Run = async (invocation) => {
   })
 }
 
-async function usualAuthority(client: Client, domains: readonly DomainStatus[]): Promise<string> {
+async function defaultCaUrl(client: Client, domains: readonly DomainStatus[]): Promise<string> {
   const other = domains.find(({ isAutomatic }) => isAutomatic)
   return (
     (other && noteValue(await readNote(client, DOMAIN_NOTE + other.name), isDomain)?.acme) ??

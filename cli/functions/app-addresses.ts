@@ -9,8 +9,9 @@ import type { Io } from '../command.ts'
 import { proxyFor } from '../proxy/running-proxy.ts'
 
 /**
- * `urls` are those that the hosts report. On a laptop in another network they lead nowhere, and a
- * loopback one leads to the laptop itself.
+ * Returns the lines that tell the user where to open the app. `urls` are the addresses that its
+ * hosts report. From a laptop in another network those are unreachable, so the lines then name the
+ * app's domains and a local proxy first.
  */
 export async function addressLines(
   { io, client, target }: { readonly io: Io; readonly client: Client; readonly target: Target },

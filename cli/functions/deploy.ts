@@ -19,7 +19,6 @@ import { needsRoot } from '../../functions/store/page-urls.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
 import { pastable } from '../../options/data-flag.ts'
 import {
-  aimed,
   EXIT,
   failureOf,
   type Invocation,
@@ -29,6 +28,7 @@ import {
   textFlag,
   UsageError,
   warn,
+  withClusterFlags,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { addressLines } from './app-addresses.ts'
@@ -86,7 +86,7 @@ export const deploy: Run = async (invocation) => {
       printWarnings(invocation, { warnings }),
     )
     const { plan, present, losses } = planned
-    // Scripts compare the output of a single module's deploy, so only a person is told.
+    // Scripts compare the output of a single module's deploy, so this warns only on a terminal.
     if (planned.isUnconfined && invocation.io.stderr.isTTY) warn(invocation.io, ALL_KEYS)
     if (switchFlag(invocation, 'dry-run')) await planned.check()
     const what = [
@@ -106,7 +106,7 @@ export const deploy: Run = async (invocation) => {
     const { record, notes } = released
     markDone(invocation, `version ${record.version} of ${record.name} is stored`)
     const started = await rolloutOfCode(access, plan, released).catch((error) => {
-      // This error tells all that was done.
+      // The message of this error already says what was done, so do not list the steps again.
       if (failureOf(error).code === 'not-started') invocation.io.done = []
       throw error
     })
@@ -115,7 +115,8 @@ export const deploy: Run = async (invocation) => {
       plan,
       nodes.flatMap((one) => one.urls),
     )
-    // The hosts' outcomes lack these for a plain module, whose scripts expect only that of /fn/.
+    // For a plain module, the hosts report only the URL under /fn/, which scripts rely on. If the
+    // module has a port or a host name, its URLs at the root are looked up separately.
     const urls =
       planned.hasRoutes && !hasFailed && !plan.recognised
         ? await rootUrls(access, record.name).catch(() => reported)
@@ -151,7 +152,10 @@ export const deploy: Run = async (invocation) => {
   })
 }
 
-/** The version is deployed, so a failure here only leaves the advice out. */
+/**
+ * Suggests a port for an app that has neither a port nor a domain. The version is already deployed,
+ * so a failure here only omits the advice.
+ */
 async function portAdvice(invocation: Invocation, access: Access, name: string): Promise<Text[]> {
   const known = Promise.all([unclaimedPort(access), access.client.status()])
   const [port, status] = await known.catch(() => [])
@@ -168,7 +172,7 @@ export function recognisedNote({ recognised }: Plan): string[] {
 
 export function printWarnings({ io }: Invocation, { warnings }: Pick<Project, 'warnings'>): void {
   for (const text of warnings)
-    io.stderr.write(`raft-p2p: warning: ${escapeControls(aimed(io, text), 'layout')}\n`)
+    io.stderr.write(`raft-p2p: warning: ${escapeControls(withClusterFlags(io, text), 'layout')}\n`)
 }
 
 /** Parses the flags `--cron`, `--watch` and `--retries`. */
@@ -191,12 +195,12 @@ export async function triggersOf(invocation: Invocation): Promise<Choices> {
 async function choicesOf(invocation: Invocation): Promise<Choices> {
   const port = textFlag(invocation, 'port')
   const host = textFlag(invocation, 'host')
-  const keeper = textFlag(invocation, 'share-with')
+  const owningApp = textFlag(invocation, 'share-with')
   return {
     ...(await triggersOf(invocation)),
     ...(switchFlag(invocation, 'keep-running') && { keepsRunning: true }),
     ...(switchFlag(invocation, 'no-keep-running') && { keepsRunning: undefined }),
-    ...(keeper !== null && { shareWith: keeper === NONE ? null : keeper }),
+    ...(owningApp !== null && { shareWith: owningApp === NONE ? null : owningApp }),
     ...(port !== null && { port: port === NONE ? null : portOfFlag(port, 1) }),
     ...(host !== null && { hosts: host === NONE ? [] : hostsOfFlag(host) }),
   }

@@ -28,7 +28,6 @@ import type { FunctionRecord } from '../../functions/store/record.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
 import {
-  aimed,
   CommandError,
   EXIT,
   failureOf,
@@ -37,6 +36,7 @@ import {
   switchFlag,
   textFlag,
   UsageError,
+  withClusterFlags,
 } from '../command.ts'
 import { openClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -68,7 +68,7 @@ interface Session {
   fingerprint: string
   /** The running version, or null before the first deploy. */
   record: FunctionRecord | null
-  /** Identifies the project's migrations when the unapplied ones were last named. */
+  /** Identifies the project's migrations at the time of the last warning about unapplied ones. */
   migrations: string
 }
 
@@ -108,7 +108,7 @@ export const dev: Run = async (invocation) => {
       data: node.directory,
     }
     invocation.io.stdout.write(
-      aimed(
+      withClusterFlags(
         invocation.io,
         advice`Its keys last until Ctrl-C: ${locally(`list --data ${node.directory}`)}\n`,
       ),
@@ -222,13 +222,16 @@ async function deployOnce(session: Session, touch: Touch): Promise<boolean> {
   // Until then no host is found.
   while (started.hosts.length === 0) started = await start()
   const reason = started.hosts[0]?.reason
-  // A server that stays has printed its error, and is started again until its database is up.
+  // A server that crashed at its start but stays deployed has already printed its error. Its host
+  // keeps restarting it, for example until its database is up.
   if (reason && !started.hasFailed) throw new CommandError('dev', reason)
   const first = session.fingerprint === '' ? [...engineNote(record), ...recognisedNote(plan)] : []
   session.fingerprint = fingerprint
   session.record = record
   const ready = `${record.name}, version ${record.version}: http://${LOOPBACK}:${record.port}/`
-  invocation.io.stdout.write(aimed(invocation.io, joined([ready, ...first, ...notes, ''], '\n')))
+  invocation.io.stdout.write(
+    withClusterFlags(invocation.io, joined([ready, ...first, ...notes, ''], '\n')),
+  )
   await nameUnapplied(session, plan, migrations)
   return true
 }

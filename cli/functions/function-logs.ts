@@ -14,7 +14,6 @@ import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
 import type { Access } from '../../functions/serving/access.ts'
 import {
-  aimed,
   EXIT,
   type Invocation,
   report,
@@ -22,6 +21,7 @@ import {
   textFlag,
   UsageError,
   warn,
+  withClusterFlags,
 } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { MOMENT_RULE, momentOf } from '../output/moment.ts'
@@ -36,8 +36,10 @@ export async function printLogs(
 ): Promise<number> {
   const { stderr } = invocation.io
   const wanted = wantedOf(invocation, name)
-  if ((await hostsOf(access)).length === 0) stderr.write(`${aimed(invocation.io, NO_HOST)}\n`)
-  // A host's key ends with its lease, so only the membership tells of a machine that is down.
+  if ((await hostsOf(access)).length === 0)
+    stderr.write(`${withClusterFlags(invocation.io, NO_HOST)}\n`)
+  // A host's registration expires with its lease, so only the list of members shows that a machine
+  // is down.
   const down = (await access.client.status()).members.filter(({ link }) => link === 'down')
   for (const member of down)
     stderr.write(`${escapeControls(member.name)} is down, so any lines that it has are missing\n`)
@@ -48,8 +50,9 @@ export async function printLogs(
 }
 
 /**
- * Lines cross the cluster as writes. If `failure` says that it takes none, this prints the lines on
- * the connected node's own disk. Otherwise it throws that failure.
+ * The fallback for a cluster without a leader. Hosts send their log lines through writes to the
+ * cluster, which then fail. If that is the cause of `failure`, this prints the lines on the
+ * connected node's own disk. Otherwise it throws `failure`.
  */
 export async function printOwnLogs(
   invocation: Invocation,

@@ -86,7 +86,10 @@ function ifExisting(action: Action): Action {
   }
 }
 
-/** A rollback can restore a deleted function, and a setting may precede the first deploy. */
+/**
+ * For actions that accept the name of an app that does not exist. A rollback can restore a deleted
+ * app, and a setting may be stored before the first deploy.
+ */
 function onAnyName(action: Action): Run {
   return onName(async (invocation, access, name) => {
     const unsigned = await unsignedWarning(access, name)
@@ -104,7 +107,10 @@ function onName(action: Action): Run {
   }
 }
 
-/** The client stays with its node, because a move would end the transfer of the kept classes. */
+/**
+ * Runs `work` with admin access to the apps. The client does not follow the leader, because a file
+ * transfer, such as that of an app's retained classes, ends with its connection.
+ */
 export function withAccess<T>(
   invocation: Invocation,
   work: (access: Access, target: Target) => Promise<T>,
@@ -158,7 +164,7 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
   })
 }
 
-/** A repetition only waits for the hosts. */
+/** Starts a stopped app. If it already runs, this only waits for its hosts to serve it. */
 async function startStopped(invocation: Invocation, access: Access, name: string): Promise<number> {
   const before = await presentOf(access, name)
   if (before.version === 0) throw new CommandError('bad-request', `${name} must be deployed first`)
@@ -304,12 +310,13 @@ async function removeFunction(
     )
   }
   if (planned) requireAsPlanned(planned, await presentOf(access, name))
-  // The undo takes the data back to the point, so that must have the last acknowledged write.
+  // Pause the app before the restore point is taken. An undo resets the data to that point, so the
+  // point must include the last acknowledged write.
   if (present.version > 0 && (await guard.expectsPoint(access.client, view)))
     await whilePaused(invocation.io, access, name, (_, paused) =>
       removeAs(planned && paused),
     ).catch(
-      // An app that cannot be paused, as in a full cluster, must still go.
+      // If the app cannot be paused, as in a full cluster, it must still be removed.
       (error) => (hasBegun ? Promise.reject(error) : removeAs(null)),
     )
   else await removeAs(planned)

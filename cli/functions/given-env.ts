@@ -17,7 +17,8 @@ export async function givenEnv({ io }: Invocation, path: string): Promise<readon
       ? await readTextStream(io.stdin, source, INPUT_BYTES_MAX.secret)
       : projectText(path, INPUT_BYTES_MAX.secret)
   const file = envFileIn(text, source)
-  // The values are those that `dev` gives, except that no part of a password with a "$" is lost.
+  // Expand variables as `dev` does, except that an unknown `$NAME` stays as it is. Otherwise a
+  // password that contains a "$" would lose a part.
   const { assignments, errors, warnings } = basename(path).startsWith('.dev.vars')
     ? file
     : expanded(file, 'kept')

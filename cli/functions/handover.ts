@@ -6,16 +6,19 @@ export interface Handover {
    * that the node has accepted there.
    */
   readonly sockets: number
-  /** Whether the node has seen the cluster without functions. */
+  /** Whether the node has seen the cluster while no app was deployed. */
   readonly wasEmpty: boolean
 }
 
 /** The variable holds a Handover as JSON. */
 export const HANDOVER_ENV = 'RAFT_P2P_HANDOVER'
-/** The descriptors of the sockets follow that of the IPC channel. */
+/** The first descriptor of an inherited socket. Descriptor 3 is the IPC channel. */
 const FIRST_FD = 4
 
-/** It removes the variable, because child processes get no socket. */
+/**
+ * Reads the handover, and deletes its variable from the environment, because child processes do not
+ * inherit the sockets.
+ */
 export function takeHandover(): Record<'listener' | 'caller', number | undefined> &
   Pick<Handover, 'wasEmpty'> {
   const { sockets = 0, wasEmpty = false }: Partial<Handover> = JSON.parse(

@@ -8,10 +8,13 @@ import { hostsOf, type Presence } from '../../functions/host/presence.ts'
 import { accessOf } from '../../functions/serving/access.ts'
 import type { Alarm, NodeStatus } from '../../protocol/status.ts'
 
-/** Lends a connection with the highest role that the caller can have. */
+/** Runs `work` on a connection with the highest role that the user can have. */
 export type AsAdmin = <T>(work: (client: Client) => Promise<T>) => Promise<T>
 
-/** `status` must answer without a majority too. */
+/**
+ * The limit for reading the errors. That read needs a majority, and `status` must answer without
+ * one.
+ */
 const WAIT_MS = 2000
 
 export async function withLastErrors(status: NodeStatus, asAdmin: AsAdmin): Promise<NodeStatus> {

@@ -6,7 +6,10 @@ import { UsageError } from '../command.ts'
 
 const ADDRESSES_MAX = 16
 
-/** A DNS name is refused, because its owner could point it at any address. */
+/**
+ * Parses a list of HOST:PORT. A DNS name other than localhost is refused, because its owner could
+ * point it at any address.
+ */
 export function allowedOf(text: string): string[] | undefined {
   if (text === 'none') return undefined
   const addresses = text.split(',').map((one) => {

@@ -12,7 +12,10 @@ export function rollbackLines(record: FunctionRecord): Text[] {
   ]
 }
 
-/** Returns no line for a function without settings. */
+/**
+ * Lists the settings that a rollback does not change, with how to remove each. Returns no lines if
+ * there are none.
+ */
 export function keptLines(record: FunctionRecord): Text[] {
   const { name, settings, secrets, allowed, memoryMb, port, hosts, keepsRunning } = record
   const byCommand = (what: string, action: string, value: string): Text =>

@@ -15,7 +15,7 @@ import { tuneV8ForServer } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
 import { takeHandover } from './handover.ts'
 import { hostSettings } from './host-settings.ts'
-import { menderOf } from './mender.ts'
+import { logRepairer } from './log-repairer.ts'
 
 export const serve: Run = async (invocation) => {
   const idle = textFlag(invocation, 'idle')
@@ -40,7 +40,7 @@ export const serve: Run = async (invocation) => {
   const connect = async () => openClient({ ...(await findCluster(invocation)), ...how })
   const spareFolder = join(dataRoot(io.env), APPLICATION_FOLDER, FUNCTIONS_FOLDER)
   const data = textFlag(invocation, 'data')
-  const mend = menderOf(data === null ? [] : ['--data', data], log)
+  const mend = logRepairer(data === null ? [] : ['--data', data], log)
   const host = new FunctionHost({
     connect,
     mend,
@@ -52,7 +52,7 @@ export const serve: Run = async (invocation) => {
     ...settings,
   })
   try {
-    // The end of the node that has started this process closes the IPC channel, even by kill -9.
+    // The IPC channel closes when the node that started this process ends, even by kill -9.
     const orphaned = new Promise<void>((resolve) => {
       process.once('disconnect', () => resolve())
       if (process.send !== undefined && !process.connected) resolve()
@@ -65,7 +65,7 @@ export const serve: Run = async (invocation) => {
     const url = await Promise.race([started, orphaned])
     if (url === undefined) return EXIT.ok
     if (caller !== undefined) host.adopt(new Socket({ fd: caller }))
-    // A node that has opened the port has also printed its address.
+    // If the node has opened the port and passed it on, it has already printed the address.
     if (listener === undefined) io.stdout.write(`${servedAt(url)}\n`)
     await Promise.race([orphaned, new Promise((resolve) => onEndingSignal(resolve))])
     return EXIT.ok

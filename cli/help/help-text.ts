@@ -10,7 +10,10 @@ const UNITS: Readonly<Record<string, string>> = {
   BYTES: 'BYTES is a size such as 1048576, 512KiB, 64MiB or 1GiB.',
 }
 
-/** Ends a short help. `command` is the name of its command, and is omitted for the program's. */
+/**
+ * Returns the last lines of a short help. `command` is the command's name, and is omitted for the
+ * help of the whole program.
+ */
 export function shortHelpEnd(command?: string): string {
   const root = import.meta.url.endsWith('.ts') ? '../..' : '../../..'
   const manual = join(dirname(fileURLToPath(import.meta.url)), root, 'docs/README.md')
@@ -27,7 +30,10 @@ export function exampleLines(examples: readonly string[] = []): string[] {
   return lines.length === 0 ? [] : ['', 'Examples:', ...lines]
 }
 
-/** `isListed` tells which flags the help has listed, because only their units are explained. */
+/**
+ * Returns the text below the flags. It explains only the placeholders, such as D, of the flags for
+ * which `isListed` is true.
+ */
 export function helpBelow(entry: Entry, isListed: (flag: string) => boolean = () => true): string {
   const { usage, actions = [], notes = [] } = entry
   if (!('load' in entry)) {

@@ -35,7 +35,8 @@ const FOREIGN_WORDS: ReadonlyMap<string, Text> = new Map([
 ])
 
 export function unknownCommand(word: string, table: readonly Entry[]): UsageError {
-  // The nearest word to `keys` is `key`, which is about the node's key pair.
+  // For `keys`, suggest `list`. The closest match would be `key`, which is about the node's key
+  // pair.
   const meant = word === 'keys' ? 'list' : word
   return new UsageError(
     `there is no command ${word}${suggestion(meant, table)}`,
@@ -44,7 +45,8 @@ export function unknownCommand(word: string, table: readonly Entry[]): UsageErro
 }
 
 export function unknownAction(word: string, entry: Entry): UsageError {
-  // Anything but a plain word may be a secret in the wrong place, as in `alerts <url>`.
+  // Do not echo anything but a plain word. It may be a secret in the wrong place, such as the
+  // webhook in `alerts <url>`.
   if (!/^[a-z-]{1,20}$/i.test(word)) return missingAction(entry)
   const name = wordOf(entry)
   return new UsageError(

@@ -28,7 +28,7 @@ import type { DeleteGuard } from '../undo/before-delete.ts'
  */
 const ECHO_BYTES_MAX = 200
 const EXAMPLES_MAX = 5
-/** So many of the deleted keys are examined for one that no undo brings back. */
+/** This many of the keys to delete are checked for one that `undo` cannot restore. */
 const LOOKED_AT_MAX = 200
 const NEWLINE = Uint8Array.of(10)
 const TAB = Uint8Array.of(9)
@@ -134,7 +134,7 @@ export async function planDeletion(
   checkPrefix(key)
   const examples: string[] = []
   const first: KvItem[] = []
-  // Most commands of this file need no plan, and start faster without the module.
+  // Imported lazily, so that the commands that need no plan start faster.
   const planned = new (await import('../../backup/undo/planned.ts')).PlannedVersions()
   for await (const item of client.listBytes(key, { keysOnly: true })) {
     planned.set(item.key, item.revision)
@@ -154,7 +154,10 @@ export async function planDeletion(
   return { what, value: { deleted }, isMinor: deleted === 0, run }
 }
 
-/** A range delete would also take the keys that were written while the question was open. */
+/**
+ * Deletes only the keys that the user has confirmed, and only if they are unchanged. A range delete
+ * would also remove keys that were written while the prompt was waiting.
+ */
 async function deletePlanned(
   client: ShellClient,
   prefix: BytesLike,
@@ -165,7 +168,8 @@ async function deletePlanned(
   const result = { deleted: 0, revision: 0 }
   const remove = async ({ key, revision, lease }: KvItem): Promise<void> => {
     if (!planned.admits(key, revision)) return
-    // The delete of a lock's claim is refused, whereas that of a range passes over it.
+    // A key with a lease may be a lock's claim. `delete` fails on a claim, whereas `deleteRange`
+    // skips it, so such a key is deleted as a range of one key.
     const step: Step =
       lease > 0 && key.length < KEY_BYTES_MAX
         ? ['deleteRange', { from: key, to: Buffer.concat([key, Uint8Array.of(0)]) }]
@@ -192,40 +196,46 @@ async function deletePlanned(
   return EXIT.ok
 }
 
-/** An empty variable in a script must not delete everything. */
+/** Refuses an empty prefix, so that an unset variable in a script does not delete every key. */
 function checkPrefix(prefix: BytesLike): void {
   if (prefix.length === 0)
     throw new UsageError('--prefix needs a prefix that is not empty, or it would delete every key')
 }
 
-type DoomedKeys = Pick<WriteArguments, 'key'> & {
+type DeletedKeys = Pick<WriteArguments, 'key'> & {
   readonly isWithoutPoint?: boolean | undefined
-  /** Whether only some of the keys with the prefix are deleted. */
+  /** Whether the prefix also covers keys that are not deleted. */
   readonly isWider?: boolean
 }
 
-/** Most commands of this file take no point, and start faster without the module. */
+/**
+ * Creates the guard that takes a restore point before a delete. Its module is imported lazily, so
+ * that the other commands start faster.
+ */
 async function guardOf(
-  { key, isWithoutPoint, isWider = false }: DoomedKeys,
+  { key, isWithoutPoint, isWider = false }: DeletedKeys,
   items: readonly KvItem[],
 ): Promise<DeleteGuard> {
   const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
   return new DeleteGuard({ ...keysUnder(key, isWider ? [] : items), isWider }, isWithoutPoint)
 }
 
-/** Runs a script's delete of keys with this prefix, after a point unless there are no such keys. */
+/**
+ * Runs `remove` for an unconfirmed delete, as in a script. It takes a restore point first, unless
+ * no key has the prefix.
+ */
 export async function afterPoint<T>(
   client: ShellClient,
-  doomed: DoomedKeys,
+  deletion: DeletedKeys,
   view: View,
   remove: () => Promise<T>,
 ): Promise<T> {
   const page = await client
-    .listBytes(doomed.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
+    .listBytes(deletion.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
     // A user may have the right to write keys, but not to read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
   if (page?.items.length === 0) return remove()
-  return (await guardOf(doomed, page?.items ?? [])).run(client, view, remove)
+  return (await guardOf(deletion, page?.items ?? [])).run(client, view, remove)
 }
 
 const deletePrefix: Action<WriteArguments> = async (client, given, view) => {

@@ -45,8 +45,9 @@ export async function planRevocation(client: ShellClient, lease: number): Promis
 }
 
 /**
- * Returns null if there is no such lease. A named user may end its own lease without the right to
- * list leases, and then gets undefined.
+ * Returns the number of keys attached to the lease, or null if there is no such lease. Returns
+ * undefined if the user may not list leases, which does not keep a named user from revoking its
+ * own.
  */
 async function keysOf(client: ShellClient, lease: number): Promise<number | null | undefined> {
   const page = await client.leases({ after: Math.max(0, lease - 1) }).catch((error) => {

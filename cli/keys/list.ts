@@ -118,7 +118,7 @@ async function itemTable(
     shown(value),
     String(revision),
   ])
-  // Loaded late: the command line starts without the package that draws tables.
+  // Imported lazily, so that the command line starts without loading the table package.
   const { tableText } = await import('../output/tables.ts')
   const table = tableText(view, ['KEY', 'VALUE', 'REVISION'], rows)
   const { dim } = pc.createColors(view.color)

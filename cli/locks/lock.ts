@@ -29,7 +29,10 @@ export const lock: Run = async (invocation) => {
   })
 }
 
-/** A claim waits through an outage, which would look like a wait for another holder. */
+/**
+ * Warns if the cluster has no quorum or a full disk. A lock request keeps waiting through an
+ * outage, which would otherwise look as if another process held the lock.
+ */
 function warnOfOutage({ io }: Invocation, client: Client): void {
   const timer = setInterval(async () => {
     if (client.leader()?.leaderId != null) return

@@ -1,8 +1,8 @@
 /**
- * Frees dead buffers by young collections while a node moves bulk data. V8 starts a young
- * collection by the size of new objects, which their buffers do not count towards. So without this,
- * every 64 MiB of buffers would cause a full collection, which takes a third of the CPU time of an
- * upload.
+ * Frees unreferenced buffers by running young-generation garbage collections while a node moves
+ * bulk data. V8 schedules those by the size of new objects on its heap, which does not include the
+ * contents of buffers. So without this, every 64 MiB of buffers would cause a full garbage
+ * collection, which takes a third of the CPU time of an upload.
  */
 
 /** A young collection is due when buffers have grown by this much. */
@@ -40,8 +40,9 @@ export class DeadBuffers {
   }
 
   /**
-   * Call it after each young collection. The allocator keeps the peak of dead buffers, so polling
-   * should begin before they cause a full collection.
+   * Call this after each young collection. It starts polling as soon as buffer memory has changed
+   * noticeably. Waiting for a full collection would be too late, because the allocator does not
+   * return the peak memory to the system.
    */
   check(): void {
     if (!this.isPolling && Math.abs(this.#heap.bufferBytes() - this.#lowestBytes) > SIGN_BYTES)
@@ -52,8 +53,8 @@ export class DeadBuffers {
   wake(): void {
     this.#quietPolls = 0
     this.#lowestBytes = this.#heap.bufferBytes()
-    // Node reports the start of a full collection just before the immediates run, so only there is
-    // `isMarking` current.
+    // Poll from an immediate. Node reports the start of a full collection just before the
+    // immediates run, so only then is `isMarking` up to date.
     this.#timer ??= setInterval(() => setImmediate(() => this.poll()), POLL_MS).unref()
   }
 

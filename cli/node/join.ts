@@ -42,8 +42,8 @@ import { openClient } from '../connect/with-client.ts'
 import { onLifelineEnd, removeDemoData } from '../demo/lifeline.ts'
 import { onEndingSignal } from '../signals.ts'
 import { surviveExhaustion } from './exhaustion.ts'
-import { JoinStory } from './join-story.ts'
-import { flagsForStart, lastingWords } from './kept-flags.ts'
+import { JoinProgress } from './join-progress.ts'
+import { flagsForStart, rememberedWords } from './kept-flags.ts'
 import { ownLaunch } from './launch.ts'
 import { ownMachine } from './own-machine.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
@@ -73,9 +73,9 @@ interface Launch {
   readonly command: 'join' | 'start'
   readonly options: NodeOptions
   readonly settled: SettledTopic
-  /** It is called when the node listens. */
+  /** Called when the node listens. */
   readonly onStarted?: (node: LocalNode, log: Log) => void
-  /** It is called once, after the sentence that the node is ready. */
+  /** Called once, after the message that the node is ready. */
   readonly onReady?: (node: LocalNode, log: Log) => Promise<void>
 }
 
@@ -105,14 +105,14 @@ export async function launch(invocation: Invocation, wanted: Launch): Promise<nu
   }
   const log = createLog({ format: options.logFormat, level: options.logLevel, ...output })
   const wantsLog = options.explicit.has('log') || options.explicit.has('log-level')
-  const startFlags = lastingWords(givenOf(invocation)).map(pastable)
-  const story =
+  const startFlags = rememberedWords(givenOf(invocation)).map(pastable)
+  const progress =
     io.stderr.isTTY === true && !wantsLog
-      ? new JoinStory({ ...output, aim: io.aim, startFlags })
+      ? new JoinProgress({ ...output, addClusterFlags: io.addClusterFlags, startFlags })
       : null
-  logReading(story?.log ?? log, settled)
+  logReading(progress?.log ?? log, settled)
   try {
-    return await runNode(invocation, { ...wanted, parsed, log: story?.log ?? log, story })
+    return await runNode(invocation, { ...wanted, parsed, log: progress?.log ?? log, progress })
   } catch (error) {
     if (json || options.logFormat === 'pretty') throw error
     const { code, message, hint, exitCode } = failureOf(error)
@@ -164,11 +164,11 @@ interface Prepared extends Launch {
    * Prints progress on a terminal as plain sentences. Null when the node writes an ordinary log
    * instead.
    */
-  readonly story: JoinStory | null
+  readonly progress: JoinProgress | null
 }
 
 async function runNode(invocation: Invocation, prepared: Prepared): Promise<number> {
-  const { options, parsed, log, story } = prepared
+  const { options, parsed, log, progress } = prepared
   const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
   tuneV8()
@@ -187,7 +187,8 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   }
   await loadNativeCode()
   const { startNode } = await import('../../server/local-node.ts')
-  // A script may call an app as soon as the node is ready.
+  // The node does not report itself ready until the port for apps is open, because a script may
+  // call an app as soon as the node is ready.
   let isOpening = Boolean(options.functions)
   const whyStarting = (): string | null =>
     isOpening ? 'this node is still opening the port of its apps' : null
@@ -224,12 +225,12 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   if (options.stayLeft) markWhenLeft(node, log)
   prepared.onStarted?.(node, log)
   node.once('ready', async () => {
-    if (story !== null) {
+    if (progress !== null) {
       const flags = await flagsToReach(node.directory, invocation.io)
       const command = locally(`put hello world${flags}`)
       const next = options.repl ? 'Try: PUT hello world' : advice`In another terminal: ${command}`
       const hasKeys = options.machine === null && options.machineExec === null
-      story.ready(
+      progress.ready(
         () => node.status(),
         hasKeys ? next : advice`See: ${locally('call --help')}`,
         flags,
@@ -248,8 +249,9 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
 }
 
 /**
- * Node waits for its I/O threads when it exits, so with a call that hangs only a signal ends the
- * process. systemd takes SIGTERM for a clean end.
+ * Kills the process if a file operation hangs. Node waits for its I/O threads at exit, so only a
+ * signal can end it then. SIGTERM is used for exit code 0, because systemd counts that signal as a
+ * clean stop.
  */
 async function endIfDiskHangs(code: number): Promise<void> {
   const isBusy = (): boolean =>

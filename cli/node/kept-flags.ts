@@ -1,9 +1,11 @@
 /**
- * The flags that `start` and `service install` keep for each data directory. Without them a bare
- * `start` would turn the public DHT on again, and a bare `service install` would turn apps off.
- * `join` leaves its flags in the data directory instead, since many may start at the same moment.
- * Only `start --as-before` takes those, because scripts run `start` after `join` to get S3 and
- * apps.
+ * The flags that `start` and `service install` remember for each data directory, in one file per
+ * user. Without them, a bare `start` would turn the public DHT on again, and a bare `service
+ * install` would turn apps off.
+ *
+ * `join` stores its flags in the data directory instead, because many `join` processes may start at
+ * the same moment. Only `start --as-before` uses those, because scripts run a plain `start` after
+ * `join` to get S3 and apps.
  */
 import { join } from 'node:path'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
@@ -16,7 +18,7 @@ import { CommandError, UsageError } from '../command.ts'
 import { wordsOf } from '../service/kept.ts'
 
 const FILE = 'start-flags.json'
-/** These describe one run, or only the founding. */
+/** These flags are not remembered. They apply to one run, or only while the cluster is formed. */
 const PASSING = ['log', 'log-level', 'expect', 'founders']
 
 /** `start` turns these on, and `join` does not. */
@@ -28,7 +30,7 @@ function storedIn(root: string): Record<string, unknown> {
   try {
     bytes = nodeDisk.read(path)
   } catch {
-    // With --data, a node needs no usable home folder.
+    // An unreadable file is ignored, because with --data a node needs no usable home folder.
   }
   const stored = bytes === null ? {} : decodeJsonObject(bytes)
   if (stored !== null) return stored
@@ -40,8 +42,8 @@ function storedIn(root: string): Record<string, unknown> {
 }
 
 /**
- * Returns the kept flags, except those that `--without` names. If the directory is lost, they are
- * those of the last start.
+ * Returns the remembered flags of the directory `data`, except those that `--without` names. If
+ * `data` is null, as after the directory was lost, it returns the flags of the latest start.
  */
 export function keptFlags(
   root: string,
@@ -74,24 +76,27 @@ export function hasKeptFlags(root: string, data: string): boolean {
   }
 }
 
-export function lastingWords(given: GivenOptions): string[] {
+export function rememberedWords(given: GivenOptions): string[] {
   return wordsOf(new Map([...given].filter(([flag]) => !PASSING.includes(flag))))
 }
 
 /** Returns the flags with which `start` runs the same node as this `join`. */
 export function flagsForStart(given: GivenOptions): string[] {
   const off = SERVED.filter((flag) => !given.has(flag)).map((flag) => `--${flag}=false`)
-  return [...lastingWords(given), ...off]
+  return [...rememberedWords(given), ...off]
 }
 
-/** The `join` of a service is left out, because `service install` has kept its flags. */
+/**
+ * Returns the flags that `join` has stored in the data directory. Returns undefined if that `join`
+ * was run by the unit of `service install`, which remembers its flags itself.
+ */
 export function flagsOfJoin(data: string): readonly string[] | undefined {
   const { launch, flags } = storedLaunch(nodeDisk, data) ?? {}
   return launch?.by.endsWith('-service') && launch.name === undefined ? undefined : flags
 }
 
 export function keepFlags(root: string, data: string, given: GivenOptions): void {
-  const words = lastingWords(given)
+  const words = rememberedWords(given)
   const { [data]: _, ...others } = storedIn(root)
   nodeDisk.makeDirectory(join(root, APPLICATION_FOLDER))
   nodeDisk.replace(join(root, APPLICATION_FOLDER, FILE), encodeJson({ ...others, [data]: words }))

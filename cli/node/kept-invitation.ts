@@ -1,6 +1,6 @@
 /**
- * The invitation to the cluster that `start` last ran for this user. It lies outside the data
- * directory, so that a machine which has lost its data still knows that its cluster exists.
+ * Stores an invitation to the cluster that `start` last ran for this user. The file is outside the
+ * data directory, so that a machine which has lost its data still knows that its cluster exists.
  */
 import { join } from 'node:path'
 import { topicInFile } from '../../client/locate/topic-file.ts'
@@ -14,8 +14,8 @@ import { meantTopic, spelledTopic } from '../../protocol/secure/written-topic.ts
 import { identityOf } from '../data/local-data.ts'
 
 /**
- * Returns null if the file is missing or damaged. That must not stop a member, which has the secret
- * in its own directory.
+ * Returns null if the file is missing or damaged. That is not an error, because a member also has
+ * the topic in its data directory.
  */
 export function keptInvitation(root: string): string | null {
   try {
@@ -31,7 +31,8 @@ export function keepInvitation(root: string, invitation: string): void {
   if (before === invitation) return
   const folder = join(root, APPLICATION_FOLDER)
   nodeDisk.makeDirectory(folder)
-  // After a loss of data, this may be the last copy of the earlier cluster's secret.
+  // Keep the invitation to a different, earlier cluster in a file of its own. After a loss of data,
+  // it may be the last copy of that cluster's secret.
   const earlier = before === null ? null : parseTopic(before)
   if (earlier !== null && earlier.text !== parseTopic(invitation).text)
     nodeDisk.replace(
@@ -41,7 +42,10 @@ export function keepInvitation(root: string, invitation: string): void {
   writeInvitation(nodeDisk, folder, invitation)
 }
 
-/** Returns the kept invitation if it is to the cluster of this directory, and else its topic. */
+/**
+ * Returns the stored invitation if it belongs to the cluster in the directory `data`, and otherwise
+ * the topic in that directory.
+ */
 export function storedTopic(root: string, data: string): string | null {
   const kept = keptInvitation(root)
   const topic = readTopic(nodeDisk, data)

@@ -1,4 +1,7 @@
-/** Finds out how this process runs its node, and how a stopped node of this machine was run. */
+/**
+ * Detects how a node is launched (by hand, by systemd or in a container), so that hints can say how
+ * to start it again.
+ */
 import { Resolver } from 'node:dns/promises'
 import { userInfo } from 'node:os'
 import { dataRoot } from '../../directory/directory.ts'
@@ -12,11 +15,14 @@ import { commandAfterSudo, typedCommand } from '../installation.ts'
 import { installedServices } from '../service/systemd.ts'
 import { hasKeptFlags } from './kept-flags.ts'
 
-/** In a Compose network Docker answers at this address, and knows each container's name. */
+/** Docker's DNS server in a Compose network. It knows each container's name. */
 const DOCKER_DNS = '127.0.0.11'
 const DNS_MS_MAX = 500
 
-/** Returns the launch as a function of the data directory, which the node has yet to take. */
+/**
+ * Detects how this process was launched. The result is a function of the data directory, because
+ * the node has not chosen that yet.
+ */
 export async function ownLaunch(
   command: 'join' | 'start',
   env: Io['env'],
@@ -24,7 +30,8 @@ export async function ownLaunch(
   const supervised = (await ofContainer(env)) ?? ofOwnUnit(env)
   return (directory) => {
     const launch = ofService(env, directory) ?? supervised ?? { by: command }
-    // Another user than the node's may run sudo, so that path has no `~`.
+    // Do not abbreviate the path with `~`, because the user who runs sudo may not be the node's
+    // user.
     const program =
       launch.by === 'system-service'
         ? commandAfterSudo({ ...env, HOME: undefined })
@@ -33,7 +40,10 @@ export async function ownLaunch(
   }
 }
 
-/** Returns null if nothing tells, as for a node that `join` of 0.6.0 has run. */
+/**
+ * Returns how the node of this directory was launched, or null if that is unknown, as after a
+ * `join` of 0.6.0.
+ */
 export function launchIn(env: Io['env'], directory: string): Launch | null {
   return (
     ofService(env, directory) ??
@@ -48,7 +58,10 @@ function ofService(env: Io['env'], directory: string): Launch | null {
   return unit.isSystem ? { by: 'system-service' } : { by: 'user-service', user: unit.user }
 }
 
-/** A terminal inherits the variable from its own unit, so the pid must be this one. */
+/**
+ * Detects a hand-written systemd unit that runs this process. SYSTEMD_EXEC_PID must be this pid,
+ * because a terminal inherits that variable from its own unit.
+ */
 function ofOwnUnit(env: Io['env']): Launch | null {
   if (env.SYSTEMD_EXEC_PID !== `${process.pid}`) return null
   const [, above = '', name] =
@@ -59,7 +72,10 @@ function ofOwnUnit(env: Io['env']): Launch | null {
     : { by: 'system-service', name }
 }
 
-/** A node that is started in a container's shell does not come back with the container. */
+/**
+ * Detects that the node is a container's main process. A node that was started from a shell in a
+ * container does not count, because restarting the container would not start it.
+ */
 async function ofContainer(env: Io['env']): Promise<Launch | null> {
   if (composeCommand(env) !== null)
     return { by: 'compose', name: (await nameInDocker()) ?? containerId() }
@@ -74,7 +90,8 @@ async function nameInDocker(): Promise<string | undefined> {
   const resolver = new Resolver({ timeout: DNS_MS_MAX, tries: 1 })
   const reversed = ownIPv4()[0]?.split('.').reverse().join('.')
   if (reversed === undefined) return undefined
-  // `reverse` would take the id from /etc/hosts. The answer is <container>.<network>.
+  // Query the PTR record directly, because `reverse` would return the container's id from
+  // /etc/hosts. The answer has the form <container>.<network>.
   const names = await resolver.resolvePtr(`${reversed}.in-addr.arpa`).catch(() => [])
   return names[0]?.split('.')[0]
 }

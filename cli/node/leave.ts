@@ -15,7 +15,7 @@ import type { NodeStatus } from '../../protocol/status.ts'
 import { withHint } from '../cluster/changes.ts'
 import { CommandError, EXIT, type Invocation, type Run, report, switchFlag } from '../command.ts'
 import { openNode, timeoutOf } from '../connect/with-client.ts'
-import { identityOf, theDirectory } from '../data/local-data.ts'
+import { chooseDirectory, identityOf } from '../data/local-data.ts'
 import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
@@ -31,7 +31,7 @@ const LEAVE_MS_MAX = 15_000
  * `join` command starts a blank node.
  */
 export const leave: Run = async (invocation) => {
-  const node = await theDirectory(invocation, 'running node', (slot) => slot.live)
+  const node = await chooseDirectory(invocation, 'running node', (slot) => slot.live)
   const { path } = node
   const { status, chunks } = await stateOf(invocation, node)
   const votes = await votesAfterLeaving(invocation, status)
@@ -87,11 +87,13 @@ async function tryLeaving(
   oneVoter: boolean,
 ): Promise<void> {
   const client = await openNode(node, timeoutOf(invocation))
-  // A drain moves the last copies away first, so they are no obstacle.
+  // With --drain, the node's last copies of files will have moved, so they must not fail this
+  // check.
   const removal = { id: status.memberId ?? 0, loseData: switchFlag(invocation, 'drain') }
   const attempt = async (): Promise<void> => {
     const { voters } = await dryRun(client, 'members.remove', removal)
-    // Only a real change waits for the answers of the voters that stay (rule 34).
+    // A dry run does not check that the remaining voters answer, as the real change does (rule 34),
+    // so check that here.
     requireVotes(status, voters, oneVoter ? 1 : majority(voters.length))
   }
   await withHint(attempt(), 'leader').finally(() => client.close())

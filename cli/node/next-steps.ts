@@ -1,6 +1,6 @@
 /**
- * What `start` prints on stdout when its node is ready. Only a terminal gets the invitation,
- * because it contains the secret, and any other output may end in a journal.
+ * What `start` prints on stdout when its node is ready. The invitation contains the secret, so it
+ * is printed only on a terminal. Other output may end up in a log.
  */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -61,7 +61,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
       program,
       `deploy ${pastablePath(example, io.env)}${data}`,
     )
-  // The command would replace the target of a cluster that has one.
+  // Suggest a backup schedule only if there is none, because the command would replace its target.
   if (!options.machine && !options.machineExec && !node.status().backup?.cron)
     add(
       'Back up daily. Better name a folder on another disk, or an S3 bucket',
@@ -117,7 +117,8 @@ function loopbackNote({ node, options }: Started): string[] {
 }
 
 /**
- * The commands must also find the node after it has stopped, and without this terminal's variables.
+ * Whether the suggested commands need `--data`. They must find the node even after it has stopped,
+ * and in a terminal without this one's environment variables.
  */
 async function needsData({ node, given }: Started, io: Io): Promise<boolean> {
   if (given.has('data') || io.env.RAFT_P2P_DATA_ROOT) return true

@@ -1,4 +1,7 @@
-/** `leave` offers one voter and a stand-by where it would leave two voters. */
+/**
+ * If `leave` would leave two voters, it offers to keep one voter and one stand-by instead. Two
+ * voters stop working when either is off.
+ */
 import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
 import { ONE_VOTER_LEVEL } from '../../node/members/change-request.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
@@ -11,7 +14,10 @@ export interface VotesAfterLeaving {
   readonly lines: readonly Text[]
 }
 
-/** A script is never asked, and keeps both votes unless it has `--one-voter`. */
+/**
+ * Decides how the remaining members vote. A script is never asked, and keeps two voters unless it
+ * passes `--one-voter`.
+ */
 export async function votesAfterLeaving(
   invocation: Invocation,
   { members, memberId, featureLevel }: NodeStatus,

@@ -33,7 +33,7 @@ import { openNode } from '../connect/with-client.ts'
 import { identityOf, inStoppedNode, nameOf } from '../data/local-data.ts'
 import { isAsked, mayProceed } from '../output/confirm.ts'
 import { serviceCommand } from '../service/systemd.ts'
-import { flagsOfJoin, hasKeptFlags, keptFlags, lastingWords } from './kept-flags.ts'
+import { flagsOfJoin, hasKeptFlags, keptFlags, rememberedWords } from './kept-flags.ts'
 import { launchIn } from './launch.ts'
 import { requireVotes } from './leave.ts'
 import { ASK_MS_MAX, stopNode } from './stop.ts'
@@ -62,8 +62,9 @@ export const rejoin: Run = async (invocation) => {
 }
 
 /**
- * Returns the node that the command is about, if it runs. A script is asked no question, so without
- * `--yes` it gets the refusal that protects a running node.
+ * Returns the running node that the command must stop first, or null. It also returns null in a
+ * script without `--yes`, which cannot be asked, so that the command refuses to touch a running
+ * node.
  */
 async function nodeToStop(invocation: Invocation): Promise<NodeDirectory | null> {
   const isMeant = ['yes', 'dry-run'].some((flag) => switchFlag(invocation, flag))
@@ -76,8 +77,9 @@ async function nodeToStop(invocation: Invocation): Promise<NodeDirectory | null>
 }
 
 /**
- * After `rejoin` the old member keeps its vote, and never uses it again. So the other voters must
- * be a majority, unless the cluster has none anyway, or has no other member.
+ * Throws if the cluster would lose its majority. After `rejoin`, the old member still counts as a
+ * voter but never votes again, so the other voters must form a majority. The check is skipped if
+ * the cluster already has no majority, or has no other member.
  */
 async function keepMajority(node: NodeDirectory): Promise<void> {
   const client = await openNode(node, ASK_MS_MAX)
@@ -138,8 +140,8 @@ function archiveForRejoin(invocation: Invocation, path: string): ReturnType<type
 }
 
 /**
- * Writes an invitation into the archive, and says how to start with it. A blank node with the bare
- * topic could take part in founding a second cluster.
+ * Writes an invitation into the archive, and says how to start with it. With the topic alone, the
+ * blank node could help to create a second cluster.
  */
 function inviteAgain(
   { io }: Invocation,
@@ -152,13 +154,14 @@ function inviteAgain(
   try {
     file = topic && clusterId && writeInvitation(nodeDisk, archived, `${topic}.${clusterId}`)
   } catch {
-    // The data is archived all the same, even if the disk is full.
+    // The write may fail on a full disk. The data is already archived, so the command goes on.
   }
   if (file === null) return [advice`To enter a cluster, ${pasteInvitation(path)}`]
   const flag = `--topic-file ${pastable(file)}`
   const launch = launchIn(io.env, path)
-  // Only `start` finds the invitation by itself, and it applies its kept flags only if it is given
-  // none. A container or a hand-written unit would be restarted with the bare topic.
+  // Only `start` finds the invitation by itself, and it applies its remembered flags only if the
+  // command has no invitation. A container or a hand-written unit would be restarted with the topic
+  // alone, so those need `--topic-file`.
   const isByStart = launch?.by === 'start' || launch?.by === 'join'
   const { how = '', command = null } = isByStart ? startAdvice(launch, dataFlag(path), true) : {}
   const byHand = [
@@ -177,14 +180,17 @@ function inviteAgain(
   ]
 }
 
-/** `start --new` applies no kept flags, so the command has them. */
+/**
+ * Returns the command that creates an empty cluster. It spells out the remembered flags, because
+ * `start --new` does not apply them.
+ */
 function beginAnew({ io }: Invocation, path: string): Text {
   const root = dataRoot(io.env)
   const words = `start --new ${dataFlag(path)}`
   const ofJoin = flagsOfJoin(path)
   if (ofJoin === undefined && !hasKeptFlags(root, path))
     return advice`To begin an empty cluster, add the node's usual flags to: ${locally(words)}`
-  const flags = lastingWords(keptFlags(root, path, null, ofJoin)).map(pastable)
+  const flags = rememberedWords(keptFlags(root, path, null, ofJoin)).map(pastable)
   return advice`Begin an empty cluster with: ${locally([words, ...flags].join(' '))}`
 }
 

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process, from its first work until
- * the node stops. A separate process keeps functions from delaying heartbeats.
+ * `raft-p2p join --functions`: runs `raft-p2p serve` as a child process, from the moment it is
+ * first needed until the node stops. A separate process keeps apps from delaying heartbeats.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createServer, type Server, type Socket } from 'node:net'
@@ -17,7 +17,10 @@ import { hostSettings } from '../functions/host-settings.ts'
 import { ownCommand } from '../own-command.ts'
 
 const RESTART_MS = 1000
-/** A host that hangs at its start must not keep a node unready that can serve keys. */
+/**
+ * The node becomes ready after this time even if `serve` hangs at its start, because it can serve
+ * keys without it.
+ */
 const OPEN_MS_MAX = 30_000
 
 export interface Beside {
@@ -86,7 +89,10 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
   }
 }
 
-/** Node has no public way to get this number, and `spawn` does not take a server. */
+/**
+ * Returns the socket's file descriptor, for which Node has no public API. `spawn` needs it, because
+ * its `stdio` option does not accept a server.
+ */
 function descriptorOf(socket: Server | Socket): number {
   return (socket as unknown as { _handle: { fd: number } })._handle.fd
 }
@@ -115,7 +121,10 @@ class HostProcess {
     })
   }
 
-  /** A failed start must not end the node. The next attempt opens the port by itself. */
+  /**
+   * Starts `serve`, and retries after a failure, which must not end the node. A retry inherits no
+   * sockets, and opens the port by itself.
+   */
   start(sockets: readonly (Server | Socket)[] = [], wasEmpty = false): void {
     if (this.#isOver) return
     const again = (): void => {

@@ -1,6 +1,7 @@
 /**
- * Decides which node `start` runs. It changes nothing. A blank node founds alone, so it must never
- * get the bare topic of a cluster that this machine has known: it gets an invitation instead.
+ * Decides which node `start` runs, without changing anything on disk. A blank node may create a
+ * cluster on its own. So if this machine has belonged to a cluster, the node gets an invitation to
+ * it, and never the topic alone.
  */
 
 import { resolve } from 'node:path'
@@ -39,7 +40,7 @@ export interface Choice {
    */
   readonly kind: 'member' | 'new' | 'given' | 'former'
   readonly topic: string
-  /** If null, the node takes the topic's first slot. */
+  /** The data directory. If null, the node takes the topic's first numbered directory (slot). */
   readonly data: string | null
 }
 
@@ -50,7 +51,7 @@ export async function chooseNode(wish: Wish): Promise<Choice> {
     data === null ? null : await directoryAt(nodeDisk, data, { discovery: '', slot: null })
   if (wish.isNew && (named !== null || wish.topic !== null)) return newCluster(wish, named)
   if (named !== null && isTaken(named)) return memberIn(named, wish)
-  // With --data, a node needs no usable home folder.
+  // Ignore a failure if --data is given, because the node then needs no usable home folder.
   const listed = await listNodes(nodeDisk, root).catch((error) =>
     named ? [] : Promise.reject(error),
   )
@@ -59,7 +60,8 @@ export async function chooseNode(wish: Wish): Promise<Choice> {
   const wanted = wish.topic ?? kept
   const own = all.filter(({ path }) => isSameTopic(storedTopic(root, path), wanted))
   const [member, ...more] = named === null ? own.filter(isTaken) : []
-  // A repeated `start --new` must not leave the cluster behind that it has made.
+  // Pass on the existing member, so that a repeated `start --new` fails instead of abandoning the
+  // cluster that the first one created.
   if (wish.isNew) return newCluster(wish, member && more.length === 0 ? member : null)
   if (member && more.length > 0) throw otherNodes([member, ...more], wish)
   if (member) return memberIn(member, wish)
@@ -68,7 +70,8 @@ export async function chooseNode(wish: Wish): Promise<Choice> {
   const used = places.find(({ path }) => lastInvitation(path) !== null)?.path
   const path = data ?? used ?? null
   const last = used === undefined ? null : lastInvitation(used)
-  // The kept invitation is newer than an archive, and may have a key.
+  // For the same topic, prefer the stored invitation to one that is rebuilt from an archive. It is
+  // newer, and may contain an invitation key.
   const former = last === null || isSameTopic(last, kept) ? kept : last
   if (wish.topic !== null) {
     const known = [former, kept, ...own.map((one) => lastInvitation(one.path))].find((one) =>
@@ -93,7 +96,10 @@ function newCluster({ topic }: Wish, named: NodeDirectory | null): Choice {
   return { kind: 'new', topic: randomTopic(), data: named?.path ?? null }
 }
 
-/** A running node is returned too: the lock of its directory then refuses the second one. */
+/**
+ * Chooses the existing member in this directory. If it already runs, the directory's lock later
+ * refuses the second process.
+ */
 function memberIn({ path }: NodeDirectory, wish: Wish): Choice {
   const topic = wish.topic ?? storedTopic(dataRoot(wish.env), path)
   if (topic === null)
@@ -104,7 +110,10 @@ function memberIn({ path }: NodeDirectory, wish: Wish): Choice {
   return { kind: 'member', topic, data: path }
 }
 
-/** Damaged data counts as a member's, so that the node reports the damage. */
+/**
+ * Whether the directory holds a member, or a node that has promised to form a cluster. Damaged data
+ * counts too, so that the node starts and reports the damage.
+ */
 function isTaken({ path, live, left }: NodeDirectory): boolean {
   if (live) return true
   if (left || !holdsNode(nodeDisk, path)) return false
@@ -126,7 +135,10 @@ function isSameTopic(one: string | null, other: string | null): boolean {
   return Boolean(one && other && parseTopic(one).text === parseTopic(other).text)
 }
 
-/** The flags of another command's node are unknown here, so it is never started unasked. */
+/**
+ * Throws if this machine has a node that `start` did not run. That node's flags are unknown here,
+ * so it is started only if the user names it.
+ */
 function refuseBeside(all: readonly NodeDirectory[], wish: Wish): void {
   const taken = all.filter(isTaken)
   if (taken.length > 0) throw otherNodes(taken, wish)

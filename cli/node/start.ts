@@ -41,7 +41,8 @@ export const start: Run = async (invocation) => {
   const { kind, topic, data } = choice
   const ofJoin = switchFlag(invocation, 'as-before') ? joinFlagsOf(choice, wish) : undefined
   const earlier = keptFlags(dataRoot(env), data, textFlag(invocation, 'without'), ofJoin)
-  // A config file says all by itself, so a key that is deleted there must end.
+  // Remembered flags are not used with a config file. That file is the complete configuration, so
+  // deleting a key from it must turn the option off.
   const isRepeated = (kind === 'member' || kind === 'former') && !invocation.config
   const isDefault = (flag: string, text: string): boolean =>
     SERVED.includes(flag) && text === 'true'
@@ -54,9 +55,11 @@ export const start: Run = async (invocation) => {
   const keptWords = wordsOf(kept).map(pastable)
   const added = addedFlags(given)
   for (const flag of added) given.set(flag, { text: 'true', origin: `--${flag}` })
-  // A topic from the caller may be that of a cluster whose members are off.
+  // The node may create a cluster on its own, unless the user gave the topic. That topic may belong
+  // to an existing cluster whose members are off.
   const isAlone = kind !== 'given' && !given.has('expect') && !given.has('founders')
-  // This default is not explicit, or a cluster that three have founded would warn of it.
+  // The default `--expect 1` must not count as explicit. Otherwise a cluster that was created by
+  // three nodes would warn that the flag differs from its setting.
   const explicit = new Set(given.keys())
   if (isAlone) given.set('expect', { text: '1', origin: '--expect' })
   const options = { ...optionsOf(invocation, given, topic), data, explicit }
@@ -108,7 +111,10 @@ export const start: Run = async (invocation) => {
   })
 }
 
-/** Returns undefined if `start` has run the node last, so that the same line can be repeated. */
+/**
+ * Returns the flags of the last `join`, for `--as-before`. Returns undefined if `start` ran the
+ * node last, so that repeating `start --as-before` is not an error.
+ */
 function joinFlagsOf({ kind, data }: Choice, { env }: Wish): readonly string[] | undefined {
   if ((kind === 'member' || kind === 'former') && data !== null) {
     const flags = flagsOfJoin(data)
@@ -120,7 +126,10 @@ function joinFlagsOf({ kind, data }: Choice, { env }: Wish): readonly string[] |
   )
 }
 
-/** Files and apps need the key-value store. */
+/**
+ * Returns the flags that `start` turns on by default. There are none with a custom state machine,
+ * because files and apps need the key-value store.
+ */
 function addedFlags(given: GivenOptions): string[] {
   if (given.has('machine') || given.has('machine-exec')) return []
   return SERVED.filter((flag) => !given.has(flag))
@@ -135,7 +144,8 @@ async function prepareDirectory({ kind, data }: Choice): Promise<void> {
       advice`See it with: ${locally(`status ${dataFlag(data)}`)}\nA second node on this machine needs an invitation and its own --data DIR`,
     )
   if (kind !== 'new' || !holdsNode(nodeDisk, data)) return
-  // A node that is no member, such as that of a lone `join`, ties the directory to its topic.
+  // The directory may hold a node that never became a member, such as one left by a `join` that
+  // found no peers. Archive it, because it ties the directory to its old topic.
   const { lock } = await takeDirectory(nodeDisk, { data })
   try {
     archive(nodeDisk, data)

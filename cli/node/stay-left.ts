@@ -53,8 +53,8 @@ export async function idleIfLeft(data: string | null, log: Log): Promise<boolean
 
 /**
  * If the node of this directory was removed, waits for a signal and returns true. It writes no
- * marker file. That would also stop the other nodes of this host, and a recreated container would
- * skip the directory and join as a new member.
+ * marker file, because a marker would also stop the other nodes of this host, and would make a
+ * recreated container skip the directory and join as a new member.
  */
 export async function idleIfRemoved(directory: string, log: Log): Promise<boolean> {
   if (standingIn(nodeDisk, directory) !== 'removed') return false

@@ -8,7 +8,7 @@ import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { CommandError, type Run, report, switchFlag, UsageError } from '../command.ts'
 import { openNode } from '../connect/with-client.ts'
-import { nameOf, theDirectory } from '../data/local-data.ts'
+import { chooseDirectory, nameOf } from '../data/local-data.ts'
 
 export const ASK_MS_MAX = 3000
 /**
@@ -25,7 +25,7 @@ export const stop: Run = async (invocation) => {
   }
   const nodes = switchFlag(invocation, 'all')
     ? (await localNodes(invocation)).filter((slot) => slot.live)
-    : [await theDirectory(invocation, 'running node', (slot) => slot.live)]
+    : [await chooseDirectory(invocation, 'running node', (slot) => slot.live)]
   if (nodes.length === 0) {
     throw new CommandError('no-data', 'there is no running node on this machine')
   }

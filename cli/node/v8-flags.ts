@@ -20,7 +20,7 @@ const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
  * must stay below 64 MiB: after that many new buffers V8 collects anyway, and then marks on the
  * main thread at every further allocation, which stalls the event loop.
  */
-const HEAP_ROOM_BYTES = 36 * 1024 * 1024
+const HEAP_HEADROOM_BYTES = 36 * 1024 * 1024
 /** The growth of a larger heap is left to V8. */
 const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
@@ -54,8 +54,8 @@ export function tuneV8ForServer(): V8Flags | null {
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
-  // V8 discards all optimised code that uses typed arrays when a buffer first shrinks. Without
-  // this, that would be under load, after a snapshot.
+  // The first time that any buffer shrinks, V8 discards all optimised code that uses typed arrays.
+  // Trigger that now, or it would happen under load, after a snapshot.
   new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
@@ -138,7 +138,7 @@ export class V8Flags {
 
   /**
    * Called after each full collection. While those are frequent, it sets the heap's headroom (the
-   * growth that triggers the next one) to HEAP_ROOM_BYTES. V8 counts new buffers against the
+   * growth that triggers the next one) to HEAP_HEADROOM_BYTES. V8 counts new buffers against the
    * headroom, which by default is about 8 MiB for a small heap with few new objects. With that
    * default, V8 would collect after every fifty writes of 64 KiB, which takes half of a node's CPU
    * time.
@@ -146,9 +146,9 @@ export class V8Flags {
   collectedFully(atMs: number, heapBytes: number): void {
     const isFrequent = atMs - this.#collectedFullyMs < GAP_MS_MIN
     this.#collectedFullyMs = atMs
-    const needsRoom = isFrequent && heapBytes < SMALL_HEAP_BYTES_MAX
+    const needsHeadroom = isFrequent && heapBytes < SMALL_HEAP_BYTES_MAX
     // 0 restores V8's default.
-    const percent = needsRoom ? Math.ceil((100 * HEAP_ROOM_BYTES) / heapBytes) : 0
+    const percent = needsHeadroom ? Math.ceil((100 * HEAP_HEADROOM_BYTES) / heapBytes) : 0
     if (percent === this.#percent) return
     this.#percent = percent
     this.#set('heap-growing', `--heap-growing-percent=${percent}`)

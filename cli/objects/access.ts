@@ -1,7 +1,7 @@
 /**
  * `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client.
- * Only that goes to stdout, so it can be redirected. The holder of a roaming token gets its own
- * keys.
+ * Only the configuration goes to stdout, so that it can be redirected. A caller with a roaming
+ * token gets the S3 keys of its own user.
  */
 
 import { createHash } from 'node:crypto'
@@ -52,7 +52,7 @@ export const access: Run = async (invocation) => {
   const s3Secret = await secretOf(invocation)
   return withFiles(invocation, 'admin', async (client, view, target) => {
     const { token, finder } = target
-    // A grant on a misspelt bucket would go unnoticed.
+    // Check that the bucket exists, because a grant on a misspelt name would go unnoticed.
     await ask(client, 'files.list', { bucket, prefix, delimiter: '/', after: '' })
     const own = named === null && !isReadOnly ? await roamingUser(client, token) : undefined
     const user = own ?? named ?? defaultUser(path, isReadOnly)
@@ -64,7 +64,7 @@ export const access: Run = async (invocation) => {
         : `This lets the user ${user} ${isReadOnly ? 'only read' : 'read and write'} ${pathText(path)}.`,
       ...(endsSecret ? [loss] : []),
     ]
-    // After a secret on stdin, no answer can follow there.
+    // If the secret comes from stdin, the user cannot answer a prompt there.
     const isMinor = !endsSecret || textFlag(invocation, 'secret-file') === '-'
     if (!(await mayProceed(invocation, { what, isMinor, wasUnasked: true }))) return EXIT.ok
     const others = own
@@ -132,7 +132,10 @@ async function userOf(client: Client, name: string): Promise<UserInfo | undefine
   })) as UserInfo | undefined
 }
 
-/** An administrator does not count, because its own keys would open every bucket. */
+/**
+ * Returns the user of a roaming token. Returns undefined for an administrator, whose own S3 keys
+ * would open every bucket.
+ */
 async function roamingUser(client: Client, token: string | null): Promise<string | undefined> {
   const name = roamingTokenOf(token)?.name
   if (name === undefined) return undefined
@@ -143,8 +146,9 @@ async function roamingUser(client: Client, token: string | null): Promise<string
 }
 
 /**
- * Each bucket, prefix and kind of access gets a user of its own, so that no printed keys gain
- * rights later. No bucket's name has an underscore.
+ * Returns the default user name. Each bucket, prefix and kind of access gets its own user, so that
+ * keys which were printed earlier never gain rights. The names cannot collide, because a bucket
+ * name has no underscore.
  */
 function defaultUser({ bucket, key }: ObjectPath, isReadOnly: boolean): string {
   const prefix = key === '' ? '' : `_${createHash('sha256').update(key).digest('hex').slice(0, 12)}`
@@ -178,7 +182,7 @@ async function grant(
       `${name} could write to ${bucket} until now, and --read-only has ended that`,
     )
   if (user?.roles.includes(ROOT_ROLE)) return ['everything (role root)']
-  // Grants on keys do not count, because S3 keys open only buckets.
+  // List only grants on buckets, because S3 credentials give no access to the key-value store.
   return (user?.grants ?? [])
     .filter(({ keys }) => typeof keys === 'object' && 'bucket' in keys && keys.bucket !== bucket)
     .map(grantText)

@@ -107,7 +107,10 @@ export function setPublic(isPublic: boolean): Run {
   }
 }
 
-/** In a private bucket or prefix, only its ACL makes an object public. Returns how many had one. */
+/**
+ * Removes the ACL public-read from each object at `path`, and returns how many had it. The bucket
+ * or prefix is already private, so any public object there has that ACL.
+ */
 async function closeObjects(client: Client, path: ObjectPath): Promise<number> {
   let count = 0
   for await (const { files } of pagesOf(client, path, '')) {

@@ -1,4 +1,4 @@
-/** Plans a change of the layout, and follows a drain, for `layout` and `leave`. */
+/** Plans a change of the layout, and waits for a drain to finish, for `layout` and `leave`. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { advice, locally, onCluster, textIn } from '../../base/pure/advice.ts'
@@ -13,7 +13,10 @@ import { isAsked, offer } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
 
 const POLL_MS = 500
-/** A drain that has moved nothing for this long is reported as stuck, if a member explains that. */
+/**
+ * A drain that has moved nothing for this long is reported as stuck, if there is a visible cause
+ * such as a full or unreachable disk.
+ */
 const STUCK_MS = 30_000
 /** Without a terminal, the progress is printed this often. */
 const LINE_MS = 10_000
@@ -111,7 +114,7 @@ export async function drainBeforeLeaving(invocation: Invocation, client: Client)
   if (warning === undefined) return
   if (!switchFlag(invocation, 'drain')) {
     const refusal = await checkDrain(client, members).then(() => null, failureOf)
-    // The question has said this already.
+    // The confirmation prompt of `leave` has already shown this warning.
     if (refusal !== null && isAsked(invocation)) return
     if (refusal !== null)
       return warn(

@@ -4,7 +4,10 @@ import { type Invocation, warn } from '../command.ts'
 
 const warned = new WeakSet<Invocation>()
 
-/** Gives the draft of `file` the object's date and executable bit, if its disk allows that. */
+/**
+ * Sets the object's date and executable bit on the temporary file `fd`, which will become `file`.
+ * If the file system refuses, it warns.
+ */
 export function dateDownload(
   invocation: Invocation,
   file: string,
@@ -19,8 +22,8 @@ export function dateDownload(
 }
 
 /**
- * The content has arrived, so this is no failure. A disk that refuses the date of one file refuses
- * that of all, so a command warns once.
+ * Warns that a date or mode could not be set. That is not a failure, because the content has
+ * arrived. It warns once per command, because the file system will refuse the other files too.
  */
 export function warnOfMetadata(invocation: Invocation, file: string, error: unknown): void {
   if (warned.has(invocation)) return

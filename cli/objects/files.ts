@@ -23,7 +23,7 @@ import {
 import { suggestingStale } from '../connect/stale-hint.ts'
 import { isAsked, mayProceed, type Plan, reportsDryRun } from '../output/confirm.ts'
 import { withProgress } from '../output/progress.ts'
-import { DeleteGuard, type Doomed } from '../undo/before-delete.ts'
+import { DeleteGuard, type Deletion } from '../undo/before-delete.ts'
 import { list, timeText } from './bucket.ts'
 import type { ObjectPath } from './paths.ts'
 import { isFolder, objectOf, pathOf, pathText } from './paths.ts'
@@ -80,7 +80,7 @@ export const rm: Run = async (invocation) => {
     invocation,
     'write',
     async (client) => {
-      // The node accepts the removal of an absent key, which would hide a misspelt one.
+      // Check that the object exists. Removing an absent key succeeds, which would hide a typo.
       await ask(client, 'files.where', path).catch((error) => {
         if (error?.code !== 'not-found' || !isFolder(path)) throw error
         throw new CommandError(error.code, messageIn(error), RECURSIVE)
@@ -109,8 +109,8 @@ const removeFolder: Run = async (invocation) => {
     isAsked(invocation) || switchFlag(invocation, 'dry-run') ? new PlannedVersions() : null
   const [guard, plan] = await withFiles(invocation, 'write', async (client, view) => {
     const ofApp = await appWarningAt(client, path)
-    const doomed = await doomedAt(client, path, ofApp.length > 0)
-    const guard = new DeleteGuard(doomed, switchFlag(invocation, 'without-point'))
+    const deletion = await deletionAt(client, path, ofApp.length > 0)
+    const guard = new DeleteGuard(deletion, switchFlag(invocation, 'without-point'))
     if (planned === null) {
       for (const line of ofApp) warn(invocation.io, line)
       return [guard, null] as const
@@ -138,7 +138,8 @@ const removeFolder: Run = async (invocation) => {
                 (one) => planned?.admits(one.key, versionOf(one)) ?? true,
               )
               if (files.length === 0) continue
-              // The versions also keep a repeated or delayed request from removing a newer upload.
+              // Send the versions even without a plan, so that a repeated or delayed request cannot
+              // remove a newer upload.
               const keys = files.map(({ key }) => key)
               const versions = files.map(versionOf)
               const request = { bucket: path.bucket, keys, versions }
@@ -175,8 +176,11 @@ async function appWarningAt(client: Client, path: ObjectPath): Promise<string[]>
   return warning ? [warning] : []
 }
 
-/** The state of a deployed app can only be restored whole, by `undo app`. */
-async function doomedAt(client: Client, path: ObjectPath, isOfApp: boolean): Promise<Doomed> {
+/**
+ * Describes what is deleted, for the hint on how to undo it. If the bucket holds the state of a
+ * deployed app, that can only be restored as a whole, by `undo app`.
+ */
+async function deletionAt(client: Client, path: ObjectPath, isOfApp: boolean): Promise<Deletion> {
   const files = { kind: 'files', name: `${path.bucket}/${path.key}` } as const
   if (!isOfApp) return files
   const { bucketOf } = await import('../../functions/workerd/account.ts')

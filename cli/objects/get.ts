@@ -1,4 +1,6 @@
-/** `files get`: fetches an object or a folder. A file gets its name only when it is whole. */
+/**
+ * `files get`: fetches an object or a folder. A file gets its final name only when it is complete.
+ */
 
 import { lstatSync, type Stats, statSync } from 'node:fs'
 import { unwritable } from '../../base/files/file-errors.ts'
@@ -27,7 +29,10 @@ import { asFolder, isFolder, objectOf, pathOf, pathText } from './paths.ts'
 import { ask, filesAt, withFiles } from './requests.ts'
 import { type OpenedFile, receive, stallMsOf } from './transfer.ts'
 
-/** A grant on `films/door/` does not cover the key `door`, so a refusal may mean a folder too. */
+/**
+ * After these errors, the path is tried as a folder. `unauthorised` is among them, because a grant
+ * on `films/door/` does not cover the key `films/door`.
+ */
 const NO_OBJECT = ['not-found', 'unauthorised']
 
 export const get: Run = suggestingStale(async (invocation) => {
@@ -38,7 +43,7 @@ export const get: Run = suggestingStale(async (invocation) => {
   const isIntoFolder =
     !isStdout(named) && (named.endsWith('/') || look(named, statSync)?.isDirectory())
   const stallMs = stallMsOf(invocation)
-  // A wrong pattern is an error before anything is asked of the cluster.
+  // Validate the patterns before the first request to the cluster.
   exclusionOf(invocation, named)
   return withFiles(invocation, 'read', async (client, _, target) => {
     let absence: unknown
@@ -88,7 +93,7 @@ async function getObject(
   if (reportsDryRun(invocation, { what, value: { ...path, size: info.size, file, replaces } }))
     return EXIT.ok
   const fetchInto = (write: Write): ReturnType<typeof receive> => {
-    // A bar would be drawn into the data.
+    // No progress bar if the data goes to the terminal, because the two would mix.
     if (isStdout(file) && invocation.io.stdout.isTTY) return receive(client, download, write)
     return withProgress(
       invocation,
@@ -116,7 +121,10 @@ function look(path: string, stat: typeof lstatSync): Stats | undefined {
   }
 }
 
-/** Returns the path that is named after the key's last part. It must not lead out of the folder. */
+/**
+ * Returns the path in `folder` that is named after the key's last part. Throws if that path could
+ * lead out of the folder.
+ */
 function nameIn(folder: string, key: string): string {
   const name = key.slice(key.lastIndexOf('/') + 1)
   const hint = advice`Name the file: ${onCluster('files get BUCKET/KEY FILE')}`

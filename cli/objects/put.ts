@@ -30,7 +30,7 @@ import { openSource, type Source } from './upload-source.ts'
 
 export const put: Run = (invocation) =>
   store(invocation).catch((error) => {
-    // The node's message also serves S3 clients, and does not name the bucket.
+    // Add the bucket's name. The node's message lacks it, because S3 clients get the same message.
     const { code, message } = failureOf(error)
     if (code !== 'not-found' || !message.includes('the bucket does not exist')) throw error
     const { bucket } = pathOf(invocation.args[1])

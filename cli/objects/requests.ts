@@ -28,7 +28,7 @@ export function withFiles<T>(
   )
 }
 
-/** Sends one of the reads that obey `--stale`. */
+/** Sends a read request, which is a stale read if the command has `--stale`. */
 export function ask<Name extends 'buckets.list' | 'files.list' | 'files.where' | 'files.open'>(
   client: Client,
   name: Name,
@@ -46,8 +46,8 @@ export async function filesAt(client: Client, { bucket, key }: ObjectPath): Prom
 }
 
 /**
- * Yields the pages of the objects whose keys begin with the path's key. With the delimiter '', no
- * folders are rolled up.
+ * Yields the pages of the objects whose keys begin with the path's key. With the delimiter '/', the
+ * keys in a subfolder are listed as one prefix. With '', all keys are listed.
  */
 export function pagesOf(
   client: Client,

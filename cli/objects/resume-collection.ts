@@ -1,6 +1,6 @@
 /**
- * `files resume-collection`: the operator's agreement to garbage collection, which a restore or a
- * recovery has put on hold.
+ * `files resume-collection`: lets garbage collection run again, after a restore or a recovery has
+ * paused it.
  */
 
 import { callAdmin, dryRun } from '../../client/admin/call.ts'

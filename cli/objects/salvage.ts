@@ -28,7 +28,7 @@ import { mayProceed } from '../output/confirm.ts'
 import { bucketOf, type ObjectPath, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
 
-/** The node reads a whole version for one request. */
+/** The timeout is long, because the node reads a whole version of a file to answer one request. */
 const LONG = { timeoutMs: 3_600_000 }
 
 export const salvage: Run = (invocation) => {
@@ -48,8 +48,8 @@ export const salvage: Run = (invocation) => {
     const lost: ObjectPath[] = []
     for (const bucket of buckets) {
       for (const key of await damagedUnits(client, bucket)) {
-        // After a recovery the catalog calls every file damaged until the disks have listed their
-        // chunks again, so a file may turn out to be complete.
+        // After a recovery, the catalog lists every file as damaged until the disks have reported
+        // their chunks again. So the node may answer that the file is complete.
         const asked = { bucket, key, saysComplete: true }
         const earlier = await callAdmin(client, 'files.salvage', asked, LONG).catch((error) =>
           Promise.reject(withoutDoubt(error)),
@@ -78,7 +78,8 @@ export const salvage: Run = (invocation) => {
       `What was written to them since is given up. If ${down.join(' or ') || 'a former member'} can return with its disk, wait for that instead.`,
     ]
     if (!(await mayProceed(invocation, { what, value: { offers, lost } }))) return EXIT.ok
-    // The returning member would otherwise delete the only copy of the newest version.
+    // A member that is down may have the only copy of the newest version. Without a restore point,
+    // it would delete that copy when it returns.
     if (down.length > 0 && !switchFlag(invocation, 'without-point')) {
       const id = await safetyPoint(client, 'before files salvage')
       warn(

@@ -1,10 +1,12 @@
-/** `--stale` of the commands for files. It holds for each read on the command's connections. */
+/**
+ * Implements `--stale` for the file commands. It applies to every read on a command's connections.
+ */
 import type { Client } from '../../client/client.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import type { Staleness } from '../../protocol/objects.ts'
 import { type Invocation, switchFlag, warn } from '../command.ts'
 
-/** A member that follows a leader lags by less than this, which is not worth a warning. */
+/** A follower normally lags by less than this, so a fresher answer gets no warning. */
 const CURRENT_MS = 2000
 
 const staleClients = new WeakMap<Client, Invocation>()
@@ -16,7 +18,10 @@ export function obeyingStale(invocation: Invocation, client: Client): Client {
   return client
 }
 
-/** Sends a request with the fields that its client's reads need. It warns once of an old answer. */
+/**
+ * Sends a read, with stale consistency if the client was registered for it. If the answer is out of
+ * date, it warns once per command.
+ */
 export async function withStaleReads<Answer>(
   client: Client,
   send: (reading: object) => Promise<Answer>,

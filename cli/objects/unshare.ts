@@ -1,4 +1,4 @@
-/** `files unshare`: revokes one link to a file, as the dashboard makes them. */
+/** `files unshare`: revokes one of the file links that the dashboard creates. */
 
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
@@ -12,7 +12,10 @@ import { withClient } from '../connect/with-client.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { pathText } from './paths.ts'
 
-/** An expired link stays in the list for this long, because a node's clock may be behind. */
+/**
+ * An expired link stays on the list of revoked links for this long, because a node's clock may be
+ * behind.
+ */
 const KEPT_MS = 24 * 3_600_000
 
 export const unshare: Run = async (invocation) => {
@@ -31,7 +34,8 @@ export const unshare: Run = async (invocation) => {
         `this needs feature level ${ACCESS_LEVEL}, but the cluster uses ${featureLevel}`,
         'Upgrade all members first',
       )
-    // A mistyped link would be revoked in vain, and the real one would go on working.
+    // Verify the link first. Revoking a mistyped link would succeed, and leave the real one
+    // working.
     const { token: read } = await callAdmin(client, 'token', { role: 'read' })
     const shown = { ticket, lastEventId: '', origin: null, scope: JSON.stringify({ bucket, key }) }
     const holder = holderOfTicket({ tokens: { read, write: '', admin: '' } }, shown)

@@ -16,7 +16,7 @@ export interface Source extends UploadSource {
   readonly name: string
   /** The size of a regular file when it was opened. */
   readonly size: number | null
-  /** A stream has none. */
+  /** The file's date and mode. Undefined for a stream. */
   readonly metadata?: FileMetadata
   readonly close?: () => Promise<void>
 }
@@ -50,7 +50,8 @@ async function* contentOf(
   before: Stats,
 ): AsyncGenerator<Uint8Array> {
   for (let at = 0; ; ) {
-    // A small file should not cost the memory of a piece. One of /proc may exceed its size.
+    // Size the buffer by the file, so that a small file does not allocate a full piece. The minimum
+    // is for files in /proc, which may be longer than their reported size.
     const length = Math.min(FILE_PIECE_BYTES, Math.max(READ_BYTES_MIN, before.size - at))
     const { buffer, bytesRead } = await handle
       .read(Buffer.allocUnsafe(length), 0, length, at)

@@ -4,37 +4,38 @@ import { joined, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Loss } from '../../protocol/status.ts'
 import {
-  aimed,
   CommandError,
   type Invocation,
   type Io,
   report,
   switchFlag,
   textFlag,
+  withClusterFlags,
 } from '../command.ts'
 import { IN_SHELL } from '../stdio.ts'
 
 /** What a command is about to do. */
 export interface Plan {
-  /** Sentences that name what goes, such as "This removes the user ada." */
+  /** Sentences that say what is lost, such as "This removes the user ada." */
   readonly what: readonly Text[]
   /** The losses that a dry run has returned. They are shown after `what`. */
   readonly losses?: readonly Loss[]
   /** The fields that `--dry-run --json` prints beside `dryRun` and `plan`. */
   readonly value?: object
   /**
-   * Marks a command that was released without a question. A script that was started on a terminal
-   * must keep working, so such a command does not ask with `--json` or with redirected output.
+   * Marks a command that asked for no confirmation in earlier releases. Existing scripts must keep
+   * working even when they are started from a terminal, so such a command does not ask with
+   * `--json` or with redirected output.
    */
   readonly wasUnasked?: boolean
-  /** Skips the question, because nothing goes, or only the one item that the user has named. */
+  /** Skips the prompt, because nothing is lost, or only the one item that the user has named. */
   readonly isMinor?: boolean
 }
 
 /**
- * Shows what cannot be undone, before the first change. With `--dry-run` it prints the plan and
- * returns false, and the command must end with exit code 0. Otherwise it acts as
- * `confirmOnTerminal`.
+ * Shows the plan and asks for confirmation, as `confirmOnTerminal` does. Call it before the first
+ * change. With `--dry-run` it prints the plan and returns false, and the command must then end with
+ * exit code 0.
  */
 export async function mayProceed(invocation: Invocation, plan: Plan): Promise<boolean> {
   if (reportsDryRun(invocation, plan)) return false
@@ -48,7 +49,10 @@ function linesOfPlan({ what, losses = [] }: Plan): Text[] {
   return [...what, ...losses.flatMap(({ text }) => text.split('\n'))]
 }
 
-/** Whether a plan with `wasUnasked` would be shown. A script need not wait for a costly one. */
+/**
+ * Whether the plan of a `wasUnasked` command would be shown: in a dry run, or to a user on a
+ * terminal. If not, the command can skip computing a costly plan.
+ */
 export function needsPlan(invocation: Invocation): boolean {
   if (switchFlag(invocation, 'dry-run')) return true
   return !invocation.json && invocation.io.stdout.isTTY === true && isAsked(invocation)
@@ -142,8 +146,8 @@ async function prompt(io: Io, what: readonly Text[], question: string): Promise<
     )
   }
   const output = io.stdout.isTTY === true ? io.stdout : io.stderr
-  for (const line of what) output.write(`${escapeControls(aimed(io, line), 'layout')}\n`)
-  // Loaded late: most commands never ask.
+  for (const line of what) output.write(`${escapeControls(withClusterFlags(io, line), 'layout')}\n`)
+  // Imported lazily, because most commands never ask.
   const { createInterface } = await import('node:readline/promises')
   const terminal = createInterface({ input: io.stdin, output })
   try {

@@ -3,15 +3,19 @@
 import { UsageError } from '../../base/command-error.ts'
 import { parseDurationMs } from '../../base/duration.ts'
 
-/** These may be a date in either order, a time of day, or a duration that lacks its unit. */
+/**
+ * Matches input such as `1.12` or `14:30`, which could be a date in either order, a time of day, or
+ * a duration without its unit.
+ */
 const AMBIGUOUS = /^(\d+([.,:]\d+)+\.?|\d\d?[/-]\d\d?|[\d.]+ *ago)$/i
 const TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?)?$/
 
 export const MOMENT_RULE = 'a time such as 2027-01-31T14:00, or a duration such as 2h'
 
 /**
- * Returns the start or the end of the given day or second, or null. A time without a zone is local,
- * and a duration counts back from now. Throws UsageError for a text such as `31.12`.
+ * Parses a date, a time or a duration into milliseconds since the epoch, or returns null. `edge`
+ * chooses the start or the end of the given day or second. A time without a zone is local, and a
+ * duration counts back from now. Throws UsageError for ambiguous text such as `31.12`.
  */
 export function momentOf(text: string, edge: 'start' | 'end'): number | null {
   if (AMBIGUOUS.test(text))

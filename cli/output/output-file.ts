@@ -13,9 +13,15 @@ import { atAnyEnd } from '../signals.ts'
 export type Write = (bytes: Uint8Array) => Promise<void>
 
 export interface OutputOptions extends Pick<AtomicFileOptions, 'isSwept'> {
-  /** It gets the complete draft, before that is flushed and named. It is not called for stdout. */
+  /**
+   * Called with the complete temporary file, before it is synced and renamed. Not called for
+   * stdout.
+   */
   readonly finish?: (fd: number) => void
-  /** The caller calls `syncOutputFolder` after its last file. */
+  /**
+   * Skips the sync of the file's folder. The caller must call `syncOutputFolder` after its last
+   * file.
+   */
   readonly isOneOfMany?: boolean
 }
 
@@ -68,7 +74,7 @@ export function reportOutput(
   value: unknown,
   lines: readonly Text[],
 ): ExitCode {
-  const { stdout, stderr, env, aim } = io
-  const beside = { stdout: isStdout(file) ? stderr : stdout, stderr, env, aim }
+  const { stdout, stderr, env, addClusterFlags } = io
+  const beside = { stdout: isStdout(file) ? stderr : stdout, stderr, env, addClusterFlags }
   return report({ io: beside as Invocation['io'], json }, value, lines)
 }

@@ -64,11 +64,11 @@ export function progressLine(task: Task, done: number, elapsedMs: number, column
   const percent = `${Math.floor(share * 100)}%`.padStart(4)
   const amounts = `${formatAmount(Math.min(done, total))} of ${formatAmount(total)}${suffix}`
   // Size the bar for the longest possible text, so that its width stays constant.
-  const room =
+  const freeColumns =
     columns -
     `${label} [] 100%  ${formatAmount(total)} of ${formatAmount(total)}${suffix}  9999 s left `
       .length
-  const width = Math.max(BAR_COLUMNS.min, Math.min(BAR_COLUMNS.max, room))
+  const width = Math.max(BAR_COLUMNS.min, Math.min(BAR_COLUMNS.max, freeColumns))
   const filled = '='.repeat(Math.floor(share * width)).padEnd(width)
   return `${label} [${filled}] ${percent}  ${amounts}${left}`.slice(0, columns - 1)
 }

@@ -27,23 +27,23 @@ export function tableText(
     chars: { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' },
     style: { head: view.color ? ['cyan'] : [], border: view.color ? ['grey'] : [] },
   })
-  const room = Math.max(12, Math.floor((view.width() - 3 * head.length - 1) / head.length))
-  const spare = spareRoom(view, head, rows, room)
-  for (const row of rows) table.push(row.map((cell) => cut(cell, room + spare)))
+  const columnWidth = Math.max(12, Math.floor((view.width() - 3 * head.length - 1) / head.length))
+  const spare = unusedWidth(view, head, rows, columnWidth)
+  for (const row of rows) table.push(row.map((cell) => cut(cell, columnWidth + spare)))
   return `${table.toString()}\n`
 }
 
 /**
- * Returns how much of the terminal's width stays unused if each column is cut to `room` characters.
- * The caller adds that to the cells' limit.
+ * Returns how much of the terminal's width stays unused if each column is cut to `columnWidth`
+ * characters. The caller adds that to the cells' limit.
  */
-function spareRoom(
+function unusedWidth(
   view: View,
   head: readonly string[],
   rows: readonly (readonly string[])[],
-  room: number,
+  columnWidth: number,
 ): number {
-  const narrow = widthsOf(head, rows).reduce((sum, width) => sum + Math.min(width, room), 0)
+  const narrow = widthsOf(head, rows).reduce((sum, width) => sum + Math.min(width, columnWidth), 0)
   return Math.max(0, view.width() - 3 * head.length - 1 - narrow)
 }
 

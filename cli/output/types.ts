@@ -61,8 +61,8 @@ export interface ShellOptions {
  */
 export type Confirm = ((what: readonly Text[]) => Promise<boolean>) | null
 
-/** Shows `text` with its commands completed for this front end (cli/advice.ts). */
-export type Aim = (text: Text) => string
+/** Renders a hint, and adds the user's cluster flags to the commands in it (cli/advice.ts). */
+export type AddClusterFlags = (text: Text) => string
 
 /**
  * A command's interface to the user: output, confirmation and cancellation. The command line and
@@ -88,7 +88,7 @@ export interface View {
   /** Prints a note for the user to stderr, apart from the result. */
   readonly remark: (line: Text) => void
   readonly confirm: Confirm
-  readonly aim?: Aim | undefined
+  readonly addClusterFlags?: AddClusterFlags | undefined
   readonly cluster?: ShellCluster | undefined
   /** Cancels the calls of the command. */
   readonly signal?: AbortSignal | undefined

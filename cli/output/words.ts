@@ -37,7 +37,7 @@ const SIMPLE: Readonly<Record<string, number>> = {
 export class LineReader {
   readonly #line: string
   #at = 0
-  /** What `rest` has returned. */
+  /** The text that `rest` has returned, or '' if it was not called. */
   takenRest = ''
 
   constructor(line: string) {

@@ -7,19 +7,22 @@ import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tu
 
 export interface LinkEnd {
   readonly reason: string
-  /** It is set if the node has refused the credentials, or is too old to serve a proxy. */
+  /** Set if the node has refused the credentials, or is too old to serve a proxy. */
   readonly refusal?: 'unauthorised' | 'unsupported'
 }
 
-/** A link without a byte for this many ticks gets no new connection, and later ends. */
+/**
+ * After `suspect` ticks without a received byte, a link gets no new connections. After `gone` ticks
+ * it is closed.
+ */
 const SILENT_TICKS = { suspect: 2, gone: 8 }
 const CLOSE = { malformed: 1002, unauthorised: 4401 }
 const TOO_OLD = 'a proxy needs nodes of 0.5.0 or later, but the node that answers is older'
 
 export class NodeLink {
-  /** It is null until the node has reported. */
+  /** The node at the other end. Null until its first report arrives. */
   node: { readonly key: string; readonly name: string; readonly isReady: boolean } | null = null
-  /** The least round trip, because a transfer lengthens the others. */
+  /** The shortest round trip so far. Longer samples include the queueing behind transfers. */
   rttMs = Number.POSITIVE_INFINITY
   /** For how many ticks the node has said that it is not ready. */
   unreadyTicks = 0
@@ -51,7 +54,8 @@ export class NodeLink {
     this.ended = new Promise((resolve) => {
       socket.onclose = ({ code, reason }) => {
         this.tunnels.cut()
-        // An older node takes the first note for a frame of the client protocol.
+        // An older node reads the proxy's first message as a malformed frame of the client
+        // protocol.
         if (code === CLOSE.malformed && this.node === null)
           resolve({ reason: TOO_OLD, refusal: 'unsupported' })
         else
@@ -67,7 +71,7 @@ export class NodeLink {
     return this.#silentTicks >= SILENT_TICKS.suspect
   }
 
-  /** Call it once in NOTE_MS. */
+  /** Call this every NOTE_MS. */
   tick(): void {
     const { receivedBytes = 0 } = this.#socket
     this.#silentTicks = receivedBytes === this.#receivedBytes ? this.#silentTicks + 1 : 0
@@ -79,7 +83,8 @@ export class NodeLink {
 
   /** Returns null if the node does not take the connection, or falls silent. */
   async open(service: ProxyService, s3Port?: number): Promise<Duplex | null> {
-    // The apps refuse the pages that this proxy serves from buckets.
+    // Tell the node the local S3 port, so that it can refuse requests to apps from pages that were
+    // loaded from a bucket through this proxy.
     if (service === 'apps' && s3Port) this.tunnels.note({ s3Port })
     let watch: NodeJS.Timeout | undefined
     const silence = new Promise<null>((resolve) => {

@@ -1,4 +1,4 @@
-/** Keeps a link to each node in reach, and opens each connection at the best of them. */
+/** Keeps a link to each reachable node, and opens each new connection over the best link. */
 
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -14,22 +14,33 @@ import { type LinkEnd, NodeLink } from './node-link.ts'
 
 interface Address {
   link?: NodeLink | undefined
-  /** The node that has last answered there. */
+  /** The key of the node that last answered at this address. */
   nodeKey?: string
   failures: number
   /** The ticks since its last link has ended. */
   idleTicks: number
 }
 
-/** While another node serves, the pause after a failed dial doubles up to this. */
+/**
+ * The pause after a failed dial doubles up to this limit. Without a ready node, there is no pause
+ * unless the proxy was refused.
+ */
 const PAUSE_TICKS_MAX = 30
-/** An election is over within this time. A node that is not ready for longer loses its callers. */
+/**
+ * If a node is not ready for longer than this while another is, its connections are cut. An
+ * election takes less time.
+ */
 const UNREADY_TICKS_MAX = 4
-/** Without a link for this long the search starts afresh, because the network may have changed. */
+/**
+ * After this many ticks without a link, discovery starts afresh, because the network may have
+ * changed.
+ */
 const LONELY_TICKS_MAX = 15
-/** A tick that comes this late follows a sleep of the machine, or a step of its wall clock. */
+/** A tick that is this late means that the machine was suspended, or that its wall clock jumped. */
 const SLEEP_MS_MIN = 60_000
-/** It was a sleep if no link answers at one of this many following ticks. */
+/**
+ * For this many ticks after such a late tick, discovery starts afresh as soon as no link answers.
+ */
 const WAKING_TICKS = 5
 /** A new connection waits this long for a link. */
 const WAIT_MS_MAX = 20_000
@@ -47,11 +58,15 @@ export class NodePool {
 
   constructor(target: Target, credentials: Pick<TopicAccess, 'capability' | 'user'>) {
     this.#target = target
-    // The keys of later epochs outlast a new search.
+    // The array `keys` is shared by all searches, so the keys that are learned after a rotation of
+    // the secret survive a restart of discovery.
     this.#access = { ...credentials, role: 'read', isProxy: true, keys: [] }
   }
 
-  /** The links in the order of preference. The last best one stays first unless it is far worse. */
+  /**
+   * The usable links, best first. The previous best link stays first unless another is clearly
+   * faster.
+   */
   get links(): NodeLink[] {
     const costOf = (link: NodeLink): number => (link.rttMs + 2) * (link === this.#best ? 0.7 : 1)
     const links = this.#all
@@ -129,7 +144,7 @@ export class NodePool {
       }
       this.#dialAll(WebSocket, isServed || this.failure?.refusal !== undefined)
       lonelyTicks = this.#all.some(({ node }) => node !== null) ? 0 : lonelyTicks + 1
-      // The monotonic clock stands still during a sleep.
+      // Use the wall clock, because the monotonic clock stops while the machine is suspended.
       const wallMs = Date.now()
       await pause(NOTE_MS, null, { signal }).catch(() => {})
       if (signal.aborted) return

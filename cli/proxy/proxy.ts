@@ -11,7 +11,6 @@ import { findCluster, type Target } from '../../client/locate/find-cluster.ts'
 import { PROXY_PORTS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import {
-  aimed,
   CommandError,
   EXIT,
   type Invocation,
@@ -19,6 +18,7 @@ import {
   report,
   textFlag,
   UsageError,
+  withClusterFlags,
 } from '../command.ts'
 import { timeoutOf } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -33,8 +33,8 @@ const HINTS = {
 }
 const POLL_MS = 100
 /**
- * At its start, the proxy ends when all nodes in reach have refused it for this long. One may only
- * lag.
+ * A starting proxy gives up when all reachable nodes have refused it for this long. It does not
+ * give up at once, because a node may only be behind.
  */
 const REFUSED_MS_MAX = 3000
 const LINGER_MS = 2000
@@ -107,8 +107,9 @@ async function poolOf(target: Target): Promise<NodePool> {
 }
 
 /**
- * Says which node is in use. It throws if none admits the proxy at first. A later refusal may come
- * from a node that has yet to replay its log.
+ * Prints which node is in use, whenever that changes. It throws only if no node admits the proxy at
+ * the start. A later refusal is tolerated, because it may come from a restarted node that has not
+ * replayed its log yet.
  */
 async function follow(
   invocation: Invocation,
@@ -133,14 +134,14 @@ async function follow(
     const line = node
       ? `using the node ${node.name}${node.isReady ? '' : ', which is not ready'}`
       : pool.failure?.refusal
-        ? `refused: ${aimed(invocation.io, pool.problem)}`
+        ? `refused: ${withClusterFlags(invocation.io, pool.problem)}`
         : 'no node is in reach; searching'
     if (line !== said) invocation.io.stderr.write(`${escapeControls(line)}\n`)
     said = line
   }
 }
 
-/** It also listens on ::1, where browsers try `localhost` first. */
+/** Listens on 127.0.0.1, and also on ::1, which browsers try first for `localhost`. */
 async function listen(
   service: ProxyService,
   wanted: number,
@@ -175,7 +176,8 @@ async function serve(
   socket.on('error', () => {})
   const stream = await pool.open(service, ports.s3)
   if (stream !== null) {
-    // An answer without a length would look whole after an orderly close. Deno cannot reset.
+    // Reset the connection if the tunnel breaks. After an orderly close, a truncated HTTP response
+    // without a length would look complete. Deno cannot send a reset.
     if (!('Deno' in globalThis))
       stream.once('error', () => socket.destroyed || socket.resetAndDestroy())
     return splice(socket, stream)

@@ -50,7 +50,10 @@ export async function proxyFor(
   return { port, command: onCluster(`proxy${flag}`) }
 }
 
-/** Rejects if there is no record. A proxy that was killed has left its record behind. */
+/**
+ * Returns null if the recorded process no longer exists, because a killed proxy leaves its record
+ * behind. Rejects if there is no record.
+ */
 async function recordedPort(io: Io, target: Target, service: ProxyService): Promise<number | null> {
   const record: unknown = JSON.parse(readFileSync(await pathOf(io, target), 'utf8'))
   return isRecord(record) && processExists(record.pid) ? (record[service] ?? null) : null

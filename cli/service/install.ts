@@ -90,7 +90,8 @@ export const install: Run = async (invocation) => {
     textAt(systemd.topicPath) === topic
   if (isSame) systemd.control('enable', UNIT)
   else {
-    // A node without a leader serves nobody, and new flags may be what it needs.
+    // If the node has no leader, restart it without waiting for the cluster. It serves nobody, and
+    // the new flags may be the fix.
     const isServing = await service
       .ask(async (client) => (await client.status()).leaderId !== null)
       .catch(() => false)
@@ -99,7 +100,8 @@ export const install: Run = async (invocation) => {
     chownSync(systemd.topicPath, plan.account.uid, plan.account.gid)
     writeFile(systemd.unitPath, unit, 0o644)
     makeDataDirectory(plan)
-    // A node that has left stays out at boot, but this command asks for a new member.
+    // Remove the marker of `--stay-left`. It keeps a node that has left from rejoining at boot, but
+    // this command explicitly asks for a new member.
     rmSync(markIn(data), { force: true })
     systemd.control('daemon-reload')
     systemd.control('enable', UNIT)
@@ -148,7 +150,7 @@ export const uninstall: Run = async (invocation) => {
   ]
   if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
   systemd.remove()
-  // Hints must no longer name the service.
+  // Remove the record of how the node was launched, so that hints no longer name the service.
   rmSync(join(data, LAUNCH_FILE), { force: true })
   if (existsSync(markIn(data)) || standingIn(nodeDisk, data) === 'removed')
     return report(invocation, { data }, [
@@ -174,7 +176,9 @@ function writeFile(path: string, text: string, mode: number): void {
   chmodSync(path, mode)
 }
 
-/** The node creates its directory itself, unless only root may do that. */
+/**
+ * Creates the data directory if its parent belongs to another user. Otherwise the node creates it.
+ */
 function makeDataDirectory({ unit: { data }, account: { uid, gid } }: Plan): void {
   let parent = data
   while (!existsSync(parent)) parent = dirname(parent)
@@ -200,7 +204,7 @@ function checkAccount({ unit: { command, data }, account: { name, uid, gid } }: 
   )
 }
 
-/** Refuses what only a service of the system can do. */
+/** For a user service: throws if the node needs a system service, or already has one. */
 function checkRights(invocation: Invocation, { options, unit }: Plan): void {
   const port = lowestPortOf(options)
   if (installedIn(textAt(SYSTEM_UNIT) ?? '')?.data === unit.data)
@@ -231,13 +235,17 @@ function underSudo(invocation: Invocation, { data }: Unit): Text {
     ...(given.has('data') ? [dataFlag(data)] : []),
     ...(without === null ? [] : [`--without ${pastable(without)}`]),
     ...(source?.kind === 'file' ? [`--topic-file ${pastable(source.value)}`] : []),
-    // A secret is not printed. A shell refuses the placeholder, so it comes last.
+    // Print a placeholder for the secret topic. It comes last, so that a shell refuses the line
+    // instead of taking `>` for a redirection.
     ...(source && source.kind !== 'file' && !holdsNode(nodeDisk, data) ? ['<topic>'] : []),
   ]
   return advice`sudo ${variables.join('')}${afterSudo(['service install', ...words].join(' '))}`
 }
 
-/** After an uninstall, `start` and `service install` go on with these flags. */
+/**
+ * Stores the flags outside the unit, so that `start` and `service install` still have them after an
+ * uninstall.
+ */
 function remember({ io }: Invocation, { unit, given }: Plan): void {
   try {
     keepFlags(`${unit.env.RAFT_P2P_DATA_ROOT}`, unit.data, given)
@@ -256,14 +264,15 @@ function enableLinger({ io }: Invocation, { account }: Plan): void {
 }
 
 /**
- * Names the settings that end: those of the installed unit, or of a node that was started by hand.
+ * Lists the settings that the new unit drops, compared with the installed unit or with a node that
+ * was started by hand.
  */
 async function droppedBy(
   { options, unit, replaced }: Plan,
   systemd: Systemd,
   service: Service,
 ): Promise<string[]> {
-  // The changes of `systemctl edit` stay in force only for the same service.
+  // Drop-ins from `systemctl edit` are lost only if a system service replaces a user service.
   const before = replaced ? editedTextAt(replaced.unitPath) : textAt(systemd.unitPath)
   const ofUnit = droppedFrom(before ?? '', unit)
   const wasInvited =

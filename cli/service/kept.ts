@@ -10,7 +10,10 @@ import { joinFlagsOf, programOf, type Unit, unitIn, unitText } from './unit.ts'
 
 /** The unit sets these itself, or has no use for them. */
 export const OWN_FLAGS = ['data', 'topic-file', 'default-topic-file', 'stay-left', 'repl']
-/** Giving one flag of a pair replaces the other, which could contradict it. */
+/**
+ * Pairs of flags that could contradict each other. Giving one drops the remembered value of the
+ * other.
+ */
 const RIVALS = [
   ['machine', 'machine-exec'],
   ['expect', 'founders'],
@@ -98,7 +101,10 @@ export function wordsOf(given: GivenOptions): string[] {
   })
 }
 
-/** Variables become flags, because another terminal, or sudo, may not have them. */
+/**
+ * Returns the given options as flags. Environment variables become flags too, because another
+ * terminal, or sudo, may not have them.
+ */
 export function typedFlags({ flags, io, config }: Invocation): string[] {
   return [
     ...(config ? [`--config=${resolve(config.path)}`] : []),

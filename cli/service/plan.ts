@@ -43,17 +43,17 @@ export interface Plan {
   readonly options: NodeOptions
   readonly given: GivenOptions
   readonly unit: Unit
-  /** The user's own service of this node, which one of the system takes over. */
+  /** The user service of this node, if the new system service replaces one. */
   readonly replaced: Systemd | null
 }
 
-/** What the command itself names. */
+/** The directory and the topic that the command names, if any. */
 interface Named {
   readonly data: string | null
   readonly topic: WrittenTopic | null
 }
 
-/** It changes nothing. Throws for flags that `join` would refuse. */
+/** Plans the service without changing anything. Throws for flags that `join` would refuse. */
 export async function planOf(invocation: Invocation, systemd: Systemd): Promise<Plan> {
   const { io } = invocation
   const own = unitIn(textAt(systemd.unitPath) ?? '')
@@ -69,7 +69,8 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
   const root = (!isMoved && ofUnit.env.RAFT_P2P_DATA_ROOT) || dataRoot(account.env)
   const { topicPath } = (own === null && replaced) || systemd
   const { data, topic } = await nodeOf(invocation, named, { root, before, topicPath })
-  // A config file says all by itself, so a key that is deleted there must end.
+  // The remembered flags of `start` are not used with a config file. That file is the complete
+  // configuration, so deleting a key from it must turn the option off.
   const kept = before || invocation.config ? ofUnit : keptOf(invocation, rememberedOf(root, data))
   const config = kept.flags.config ? await loadConfigFile(kept.flags.config) : invocation.config
   const flags = { ...invocation.flags, ...kept.flags }
@@ -90,9 +91,10 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
     ...(config ? [`--config=${resolve(config.path)}`] : []),
     ...wordsOf(givenOptions({ flags, io }, flags)),
   ]
-  const { NODE_EXTRA_CA_CERTS: authorities, PATH } = io.env
-  const isTrusted = authorities && !textFlag(invocation, 'without')?.includes('NODE_EXTRA_CA_CERTS')
-  // Relative paths in a config file or a command keep their meaning until one of the two changes.
+  const { NODE_EXTRA_CA_CERTS: caFile, PATH } = io.env
+  const isTrusted = caFile && !textFlag(invocation, 'without')?.includes('NODE_EXTRA_CA_CERTS')
+  // Keep the working directory as long as --config and --machine-exec are unchanged, because
+  // relative paths in them depend on it.
   const isAsBefore = (flag: string): boolean => {
     const [old, now] = [before?.command, command].map((words) =>
       words?.find((one) => one.startsWith(`--${flag}=`)),
@@ -102,7 +104,7 @@ export async function planOf(invocation: Invocation, systemd: Systemd): Promise<
   const env = {
     ...kept.env,
     RAFT_P2P_DATA_ROOT: root,
-    ...(isTrusted && { NODE_EXTRA_CA_CERTS: resolve(authorities) }),
+    ...(isTrusted && { NODE_EXTRA_CA_CERTS: resolve(caFile) }),
     ...(options.machineExec &&
       PATH && { PATH: [...new Set(`${PATH}:${kept.env.PATH ?? PATH}`.split(':'))].join(':') }),
   }
@@ -153,7 +155,10 @@ function ownUser(): UserInfo<string> {
   }
 }
 
-/** The node keeps its user, so that its data need not move, and that user's commands find it. */
+/**
+ * Chooses the user that runs the service. By default the node keeps its user, so that its data need
+ * not move, and that user's commands still find it.
+ */
 export function accountOf(
   invocation: Invocation,
   { isSystem }: Systemd,
@@ -255,8 +260,9 @@ async function usualDirectory(
   const all = (await listNodes(nodeDisk, root, key)).filter(
     ({ path, left }) => !left && holdsNode(nodeDisk, path),
   )
-  // A restored directory that has never run takes any topic, and `sudo` may have made it. A blank
-  // node beside it would found an empty cluster.
+  // Also look for a restored directory that has never run. It accepts any topic, and may be in
+  // root's data folder if `sudo` made it. If it were missed, a blank node would create an empty
+  // cluster.
   for (const one of all.length === 0 ? new Set([root, callersRoot]) : [])
     all.push(...(await listNodes(nodeDisk, one)).filter(({ path }) => isJustRestored(path)))
   const nodes = all.some(({ live }) => live) ? all.filter(({ live }) => live) : all
@@ -271,7 +277,10 @@ function isJustRestored(path: string): boolean {
   return existsSync(join(path, INVITATION_FILE)) && identityOf(path)?.bootCounter === 0
 }
 
-/** The unit names the command by a path that an upgrade keeps: with npm, as it was called. */
+/**
+ * Returns the runtime, its flags and the script for the unit, as paths that survive an upgrade.
+ * With npm, that is the path by which this command was called.
+ */
 function program(before: Unit | null): string[] {
   const [runtime, args] = ownCommand()
   const script = resolve(process.argv[1] ?? '')

@@ -28,7 +28,10 @@ const LISTEN_MS_MAX = 60_000
 const ASK_MS = 5000
 const REPORT_MS = 2000
 const POLL_MS = 500
-/** A claim counts as abandoned when the cluster has been whole for this long under it. */
+/**
+ * A member claims its turn to restart in a replicated note. Another member's claim counts as
+ * abandoned once the cluster could have spared this node for this long.
+ */
 const CLAIM_MS_MAX = 30_000
 
 export const restart: Run = async (invocation) => {
@@ -70,7 +73,8 @@ export function refuseRemoved(data: string): void {
 }
 
 /**
- * Returns why the cluster needs this node now, or null. Fewer than three voters never spare one.
+ * Returns why the cluster cannot spare this node now, or null. For a voter among fewer than three
+ * it returns null, because waiting would never help.
  */
 export function whyNeeded(status: NodeStatus): string | null {
   const { members, memberId, objects } = status
@@ -124,7 +128,8 @@ export class Service {
         const reason = whyNeeded(await client.status())
         if (ifText !== seen || reason !== null) [seen, seenMs] = [ifText, performance.now()]
         if (reason !== null) return reason
-        // A member that has just failed still counts as alive for a moment.
+        // Wait until the cluster has been stable for a while, because a member that has just failed
+        // still counts as alive for a moment.
         if (performance.now() - seenMs < REPORT_MS + electionMs) return ''
         if (!canClaim) return null
         if (ifText !== '' && performance.now() - seenMs < CLAIM_MS_MAX)
@@ -176,7 +181,8 @@ export class Service {
         wanted ??= reports?.find(({ memberId }) => memberId === leaderId)?.appliedIndex
         if (leaderId === null || wanted === undefined) return 'it knows no leader'
         if (appliedIndex < wanted) return 'it is behind the leader'
-        // A claim that stays only delays the next restart.
+        // Release the claim. A failure is ignored, because a leftover claim only delays the next
+        // restart.
         if (this.#claim !== '')
           await callAdmin(client, 'notes.set', {
             name: RESTART_NOTE,
@@ -189,7 +195,10 @@ export class Service {
     return this.ask((client) => client.status())
   }
 
-  /** Repeats `check` until it has no reason left to wait. A reason that lasts is printed once. */
+  /**
+   * Repeats `check` until it returns null instead of a reason to wait. A reason that lasts is
+   * printed once.
+   */
   async #until(
     what: string,
     hint: Text,

@@ -1,4 +1,4 @@
-/** Finds out whether a unit would start, while its node still runs. */
+/** Checks whether a unit would start, before its running node is stopped. */
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { isAbsolute } from 'node:path'
@@ -26,9 +26,13 @@ export function missingFile(unit: Unit, except = ''): string | null {
   return path ? `its ${what} ${path} does not exist` : null
 }
 
-/** Lets the unit's own program check its flags, topic and config file. Returns why that fails. */
+/**
+ * Runs the unit's command with `--print-config`, which checks its flags, topic and config file.
+ * Returns why that fails, or null.
+ */
 export function failedTrial(unit: Unit, { uid, gid }: Owner): string | null {
-  // Only systemd can expand the specifiers and variables that an operator may have added.
+  // Skip the trial if the command has specifiers or variables that an operator has added, because
+  // only systemd can expand them.
   if (
     !unit.command.includes('join') ||
     unit.command.some((one) => /^[-@+!:]\/|%[a-z]|\$/i.test(one))
@@ -42,12 +46,16 @@ export function failedTrial(unit: Unit, { uid, gid }: Owner): string | null {
     encoding: 'utf8',
     timeout: TRIAL_MS_MAX,
   })
-  // The trial lacks the supplementary groups of the service's user, which may open a file.
+  // Ignore permission errors. The trial runs without the supplementary groups of the service's
+  // user, which may give access to a file.
   if (status === 0 || /EACCES|permission|may not/i.test(stderr ?? '')) return null
   return `a trial of its command has failed: ${error?.message ?? (stderr.trim() || `exit code ${status}`)}`
 }
 
-/** A file that this user may not see, or whose path has a specifier of systemd, may well exist. */
+/**
+ * Whether the file is known to be missing. A path that this user may not see, or that contains a
+ * systemd specifier, is assumed to exist.
+ */
 function isGone(path: string): boolean {
   try {
     return isAbsolute(path) && !/%[a-z]/i.test(path) && !statSync(path, { throwIfNoEntry: false })

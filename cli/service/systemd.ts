@@ -1,4 +1,4 @@
-/** The service manager of the caller: the system's for root, and otherwise the user's own. */
+/** Controls the caller's systemd: the system manager for root, and otherwise the user's manager. */
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -58,14 +58,17 @@ export function serviceCommand(env: Io['env'], data: string): Text | null {
   return unit === undefined ? null : commandFor(unit)
 }
 
-/** Returns the command that lets a user's services outlast the login, or null if they do. */
+/**
+ * Returns the command that keeps a user's services running after logout, or null if lingering is
+ * already enabled.
+ */
 export function lingerCommand(user: string): string | null {
   return existsSync(`/var/lib/systemd/linger/${user}`)
     ? null
     : `sudo loginctl enable-linger ${pastable(user)}`
 }
 
-/** Returns the copy of the secret that the service of this data directory has, or null. */
+/** Returns the path of the topic file that the service of this data directory uses, or null. */
 export function serviceTopicPath(env: Io['env'], data: string): string | null {
   const unit = installedServices(env).find((one) => one.data === data)
   return unit === undefined ? null : topicPathOf(unit, env)
@@ -149,7 +152,8 @@ export class Systemd {
 
   /** Stops the service, and removes its unit. */
   remove(): void {
-    // The manager of a user who neither lingers nor is logged in does not run.
+    // Start the user's manager first. It runs only while the user is logged in or has lingering
+    // enabled.
     if (this.#user) runProgram('systemctl', 'start', `user@${this.#user.uid}`)
     this.control('disable', '--now', UNIT)
     rmSync(this.unitPath)

@@ -26,7 +26,8 @@ export function groupCommand(entry: Entry): ShellSpec | undefined {
   const usual = actions.find(({ isDefault }) => isDefault)
   return {
     usage: `${name} ${usual === undefined ? words.join('|') : `[${words.join('|')}]`} ...`,
-    // The shell has only the actions of a command such as `lock`, so its help does not fit.
+    // The shell offers only the actions of a command such as `lock`, so the help of the command
+    // itself would be wrong here.
     ...('load' in entry && { help: actions.map(({ help }) => help).join('; ') }),
     async load() {
       const readers = new Map<CommandSpec | undefined, ReadLine>()

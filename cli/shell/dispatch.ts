@@ -128,7 +128,10 @@ export function findCommand(typed: string, readers: LineReaders, dotCommands: Do
   }
 }
 
-/** A command that deletes is never suggested, because users run suggestions without checking. */
+/**
+ * Returns the error for an unknown command. DEL is never suggested, because users run suggestions
+ * without checking.
+ */
 function unknown(word: string, dotCommands: DotCommands): UsageError {
   const meant = nearestName(word, [...dotCommands.keys(), ...SHELL_COMMANDS.map(nameOf)])
   const suggestion = meant === undefined || meant === 'DEL' ? '' : `. Did you mean ${meant}?`
@@ -138,7 +141,10 @@ function unknown(word: string, dotCommands: DotCommands): UsageError {
   )
 }
 
-/** A value is the rest of the line, even where that looks like a mistake. */
+/**
+ * Returns a warning if the value contains `--ttl` or `--lease`, or ends with white space. The value
+ * is the rest of the line, so these are stored, but they are probably mistakes.
+ */
 function remarkOnValue(command: ShellCommand, text: string): string | null {
   const [, rest = ''] = /^\S+\s+(?:--(?:ttl|lease)\s+\S+\s+)*(.*)/s.exec(text) ?? []
   const [, flag, given = '...'] = /\s--(ttl|lease)(?:[ =](\S+)|\s|$)/.exec(rest) ?? []

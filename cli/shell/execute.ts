@@ -8,7 +8,7 @@ import { jsonLine } from '../keys/keys.ts'
 import type { DotCommand, ShellClient, View } from '../output/types.ts'
 import { findCommand, type LineReaders } from './dispatch.ts'
 
-/** An advised command that begins so is shown as the shell's own, such as `STATUS`. */
+/** A hint that suggests one of these commands shows it in the shell's syntax, such as `STATUS`. */
 const OWN_COMMAND = /^(status|members|leader)\b(?! -)/
 
 /**

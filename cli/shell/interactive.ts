@@ -36,7 +36,7 @@ class InteractiveShell {
   /** Lines that were typed or pasted while a command ran. */
   readonly #typedAhead: Entered[] = []
   readonly #values: LongValues
-  /** Whether the input that readline is reading came as more than one key. */
+  /** Whether the latest input was longer than a key press, and so was probably pasted. */
   #isPasted = false
   readonly #noteInput = (chunk: string | Uint8Array): void => {
     this.#isPasted = chunk.length > '\r\n'.length
@@ -135,7 +135,7 @@ class InteractiveShell {
     }
     if (this.#readline.line === '' && !this.#values.isOpen) this.#values.prompted()
     this.#refreshPrompt()
-    // The cursor stays behind the part of a paste that has come so far.
+    // `true` keeps the cursor at the end of a paste that has only partly arrived.
     this.#readline.prompt(true)
   }
 

@@ -1,7 +1,7 @@
 /**
  * Joins the lines of a value that is typed or pasted on a terminal, such as indented JSON. The
- * brackets tell where it ends, because not every terminal marks a paste, and one paste may hold
- * several commands. Scripts keep to one command per line.
+ * closing bracket or quote marks its end, because not every terminal marks a paste, and one paste
+ * may hold several commands. This does not apply to scripts, which have one command per line.
  */
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { wordFor } from '../output/words.ts'
@@ -23,7 +23,9 @@ export class LongValues {
   /** The bracket or quote with which the value begins, and how many are open. */
   #opener = ''
   #depth = 0
-  /** Where the value begins if it is an argument of a function, which must become one word. */
+  /**
+   * The offset of the value if it is an argument of CALL or ASK, which must be quoted as one word.
+   */
   #argumentAt: number | null = null
   #followsValue = false
 
@@ -44,7 +46,8 @@ export class LongValues {
   add(line: string, isPasted: boolean): Entered[] {
     if (!this.isOpen) return this.#begin(line)
     if (line === '' && !isPasted) return [{ text: this.#take(), warning: UNCLOSED }]
-    // No line of JSON begins with a command, but a line of quoted text may.
+    // Inside brackets, a line that begins with a command name ends the value, because no line of
+    // JSON begins so. Inside quotes it may be ordinary text.
     if (/[[{]/.test(this.#opener) && this.#isCommand(line))
       return [{ text: this.#take(), warning: UNCLOSED }, ...this.#begin(line)]
     this.#lines.push(line)
@@ -58,7 +61,9 @@ export class LongValues {
     return [{ text: text.slice(0, start) + word + text.slice(end) }]
   }
 
-  /** Call it when the user has seen a prompt, so that the next line is no part of a paste. */
+  /**
+   * Call this when the user has seen a prompt. The next line is then not part of an earlier paste.
+   */
   prompted(): void {
     this.#followsValue = false
   }
@@ -102,7 +107,7 @@ export class LongValues {
       const found = findCommand(line, this.#session.readers, this.#session.dotCommands)
       return (found.type === 'run' && found.value) || ''
     } catch {
-      // Running the line shows its error.
+      // Ignore the error here. It is shown when the line runs.
       return ''
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Runs a command of the command line for the shell. It gets a process of its own, so that Ctrl-C
- * ends only the command, and its work cannot stall a node in the shell's process. The shell keeps
- * the keyboard, and asks the command's questions (output/confirm.ts).
+ * Runs a command-line command from the shell. It gets a process of its own, so that Ctrl-C ends
+ * only the command, and its work cannot stall a node in the shell's process. The shell keeps stdin,
+ * and shows the command's confirmation prompts on its behalf (output/confirm.ts).
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -14,7 +14,8 @@ export const repl: Run = async (invocation) => {
   const { io, json } = invocation
   const target = await findCluster(invocation)
   const client = await openClient({ ...target, role: 'admin', timeoutMs: timeoutOf(invocation) })
-  // The flags of a saved context have been added, and may not be given beside its name. Its token
+  // With a saved context, `invocation.flags` already includes the context's flags. Pass only its
+  // name on to child commands. They refuse those flags beside `--context`, and the context's token
   // must stay out of the process list.
   const { context, token, timeout } = invocation.flags
   const given =

@@ -20,7 +20,10 @@ export const CLIENT_COMMANDS: readonly Entry[] = [
   BENCH,
 ]
 
-/** These keep the syntax of the command line, which runs them (passed.ts). */
+/**
+ * In the shell, these commands keep their command-line syntax and run as child processes
+ * (passed.ts).
+ */
 export const PASSED_COMMANDS: readonly Entry[] = [
   BUCKET,
   FILES,

@@ -22,7 +22,8 @@ export const exportEverything: Run = async (invocation) => {
   if (folder === '' || isStdout(folder))
     throw new UsageError('export --all needs a folder, but got none')
   const from = textFlag(invocation, 'from')
-  // A signal of the system simply ends the process, and the next run resumes.
+  // This signal is never aborted. SIGINT or SIGTERM simply ends the process, and the next run
+  // resumes the export.
   const { signal } = new AbortController()
   const options = {
     hasSecrets: switchFlag(invocation, 'secrets'),

@@ -23,7 +23,7 @@ import { keysText } from './texts.ts'
 
 type Pages = AsyncIterable<readonly KvItem[]>
 
-/** The flags that mean something only beside another one. */
+/** Maps each flag to the flag that it requires. */
 const NEEDED = {
   secrets: 'all',
   from: 'all',

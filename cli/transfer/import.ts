@@ -123,7 +123,10 @@ async function putAll(
   return done
 }
 
-/** Returns false if the key has changed since the plan, and stays. */
+/**
+ * Puts one key. Returns false, without writing, if the key has changed since the user confirmed the
+ * plan.
+ */
 async function put(
   client: Client,
   { key, value, mediaType, ttlMs }: NumberedKey,
@@ -135,7 +138,7 @@ async function put(
     if: [[key, 'revision', '=', planned.versionOf(key) ?? ABSENT]],
     do: [['put', key, value, options]],
   })
-  // A later line may have the key again.
+  // Record the new revision, because a later line may put the same key again.
   if (succeeded) planned.set(key, revision)
   else planned.keep(key)
   return succeeded

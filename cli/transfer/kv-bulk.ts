@@ -106,7 +106,7 @@ export const importBulk: Run = async (invocation) => {
   })
 }
 
-/** The last entry of a key wins. */
+/** Parses and validates the bulk file. If a key occurs twice, its last entry wins. */
 function entriesIn(text: string, file: string): BulkEntry[] {
   let where = ''
   try {

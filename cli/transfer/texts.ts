@@ -5,7 +5,7 @@ export function keysText(count: number): string {
   return `${count} ${count === 1 ? 'key' : 'keys'}`
 }
 
-/** Input from stdin leaves nothing there to answer a question with. */
+/** An import from stdin is not confirmed, because the user could not answer a prompt there. */
 export function importPlan(file: string, keys: number, overwritten: number): Plan {
   return {
     what: [`This puts ${keysText(keys)}, and so overwrites ${keysText(overwritten)}.`],

@@ -16,23 +16,23 @@ const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
 const APP_KEY = new RegExp(`^${FUNCTIONS_PREFIX}([a-z\\d-]+)(/|$)`)
 
 /** What is deleted, as `undo` names it. */
-export interface Doomed {
+export interface Deletion {
   readonly kind: UndoKind
   readonly name: string
   /** Whether the name covers more than is deleted. */
   readonly isWider?: boolean
-  /** They say what the undo does not bring back. */
+  /** Sentences that say what the undo does not bring back. */
   readonly notes?: readonly string[]
 }
 
 export class DeleteGuard {
-  readonly #doomed: Doomed
+  readonly #deletion: Deletion
   readonly #isWithoutPoint: boolean
-  /** What the user has read before confirming. It is null in a script. */
+  /** The way to undo the delete that the user saw before confirming. Null in a script. */
   #preview: WayBack | null = null
 
-  constructor(doomed: Doomed, isWithoutPoint = false) {
-    this.#doomed = doomed
+  constructor(deletion: Deletion, isWithoutPoint = false) {
+    this.#deletion = deletion
     this.#isWithoutPoint = isWithoutPoint
   }
 
@@ -40,14 +40,17 @@ export class DeleteGuard {
   async preview(client: ShellClient, view: Pick<View, 'confirm' | 'signal'>): Promise<string> {
     this.#preview = await this.#ask(client, view, view.confirm !== null, true)
     const { text, hasPoint } = this.#preview
-    return [text, ...((hasPoint && this.#doomed.notes) || [])].join(' ')
+    return [text, ...((hasPoint && this.#deletion.notes) || [])].join(' ')
   }
 
   async expectsPoint(client: ShellClient, view: Pick<View, 'signal'>): Promise<boolean> {
     return (this.#preview ?? (await this.#ask(client, view, false, true))).hasPoint
   }
 
-  /** Takes the point, and runs `remove`. The undo line follows unless that has been refused. */
+  /**
+   * Takes the restore point and runs `remove`. Then it prints the command that undoes the delete,
+   * unless the cluster refused the delete.
+   */
   async run<T>(
     client: ShellClient,
     view: Pick<View, 'confirm' | 'signal' | 'remark'>,
@@ -71,12 +74,13 @@ export class DeleteGuard {
   }
 
   #undoLines({ point, isOfUser }: WayBack): Text[] {
-    const { kind, name, isWider, notes = [] } = this.#doomed
+    const { kind, name, isWider, notes = [] } = this.#deletion
     const from = undoPrefixOf(name)
     const command = commandAt({ kind, from, to: from, isMissingOnly: kind !== 'app' }, point)
     const more = isWider || from !== name ? ', and later deletes under a wider prefix' : ''
     const what = `this${kind === 'app' ? ", and all later changes of the app's data" : more}`
-    // The flags that lead to the cluster would name the user's own credentials.
+    // For a named user, print the command without cluster flags. An administrator must run it, and
+    // those flags would select the user's credentials.
     const line = isOfUser
       ? `An administrator can undo ${what}: ${plain(command)}`
       : advice`To undo ${what}: ${command}`
@@ -89,7 +93,7 @@ export class DeleteGuard {
     isConfirmed: boolean,
     isDryRun: boolean,
   ): Promise<WayBack> {
-    const { kind, name } = this.#doomed
+    const { kind, name } = this.#deletion
     const what = `${kind} ${name}`
     const isWithoutPoint = this.#isWithoutPoint
     const request = { what, isDryRun, isWithoutPoint }
@@ -98,8 +102,10 @@ export class DeleteGuard {
   }
 }
 
-/** `items` are the keys with the prefix, or the first of them. */
-export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[]): Doomed {
+/**
+ * Describes a delete of the keys with this prefix. `items` are those keys, or the first of them.
+ */
+export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[]): Deletion {
   const name = typeof prefix === 'string' ? prefix : new TextDecoder().decode(prefix)
   const keys = items.map(({ key }) => new TextDecoder().decode(key))
   const [app, ...others] = new Set(keys.flatMap((key) => APP_KEY.exec(key)?.[1] ?? []))

@@ -8,7 +8,10 @@ import { showWaits } from '../backup/given.ts'
 import { type Invocation, textFlag } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 
-/** Nothing is lost if the first request fails, so that is tried briefly, or for `--timeout`. */
+/**
+ * Connects, lists the restore points, and runs `work`. The first request is retried only briefly,
+ * and not at all with `--timeout`, because nothing is lost if it fails.
+ */
 export function withPoints<T>(
   invocation: Invocation,
   work: (client: Client, points: readonly PointInfo[]) => Promise<T>,
@@ -18,6 +21,6 @@ export function withPoints<T>(
   showWaits(invocation)
   const begin = async (client: Client): Promise<T> =>
     work(client, await persistently(() => callAdmin(client, 'points.list', {}), { givesUp }))
-  // Only a client that follows the leader learns the addresses of the other members.
+  // The client follows the leader, because only then does it learn the other members' addresses.
   return withClient(invocation, 'admin', begin, OPERATOR)
 }

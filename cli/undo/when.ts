@@ -9,7 +9,8 @@ export function whenOf(invocation: Invocation): When | null {
   const text = textFlag(invocation, 'at')?.trim()
   if (text === undefined) return null
   if (/^\d+$/.test(text)) return { id: Number(text) }
-  // Lists print whole seconds, and such a time must find its own line.
+  // Take the end of the second, because lists print whole seconds, and a time that is copied from a
+  // list must match that entry.
   const untilMs = momentOf(text, 'end')
   if (untilMs !== null) return { untilMs }
   throw new UsageError(`--at takes a number, ${MOMENT_RULE}, not ${JSON.stringify(text)}`)

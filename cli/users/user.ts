@@ -28,7 +28,10 @@ import { OPERATOR, withClient } from '../connect/with-client.ts'
 import type { Plan } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
 
-/** `deploy` and other commands fetch the admin token, so its thief may have done so too. */
+/**
+ * Printed when an administrator loses its token. Such a user can fetch the admin token, as `deploy`
+ * does, so a thief of the user's token may have fetched it too.
+ */
 const AFTER_ADMIN = advice`This user could read the admin token. If its own was stolen, also run: ${onCluster('token rotate --revoke')}`
 
 export const list: Run = operationCommand(
@@ -76,14 +79,15 @@ async function perform(
         )
           return EXIT.ok
       }
-      // The stderr of a script may end in a log, which must not get the token.
+      // Show the token in the hint only on a terminal, because a script's stderr may end up in a
+      // log.
       const isShown = view.isTerminal && invocation.io.stderr.isTTY
       const mayHint =
         (action === 'add' || action === 'token') && !view.json && (isShown || kind.admin)
-      // An administrator who renews their own token is refused from then on, so this comes first.
+      // Prepare the hint first. An administrator who renews their own token is refused afterwards.
       const contextCommand = mayHint ? await contextCommandOf(client) : null
       const result = await callAdmin(client, `users.${action}`, args).catch((error) => {
-        // A node of 0.5.0 quotes the field that it does not know.
+        // A node of 0.5.0 does not know the field `admin`, and quotes it in its error.
         if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
           throw error
         throw new CommandError(
@@ -112,7 +116,10 @@ async function perform(
   )
 }
 
-/** Returns the field that the flags ask for. Older nodes refuse it, even if it is false. */
+/**
+ * Returns the request's `roaming` and `admin` fields. They are omitted unless needed, because older
+ * nodes refuse them even if they are false.
+ */
 async function tokenKindOf(
   invocation: Invocation,
   client: Client,
@@ -120,7 +127,7 @@ async function tokenKindOf(
   const admin = switchFlag(invocation, 'admin')
   const roaming = admin || switchFlag(invocation, 'roaming')
   if (!roaming && !switchFlag(invocation, 'no-roaming')) return {}
-  // After this linearizable read, the node knows the present level.
+  // A linearizable read first, so that the status has the current feature level.
   await callAdmin(client, 'users.list', {})
   const { featureLevel = 1 } = await client.status()
   if (featureLevel >= ROAMING_LEVEL) return { roaming, ...(admin && { admin }) }

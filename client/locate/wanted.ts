@@ -21,7 +21,7 @@ export interface Wanted {
     readonly env: Env
     readonly stderr?: NodeJS.WriteStream
     /** Adds the command's cluster flags to the commands that a warning advises. */
-    readonly aim?: (text: Text) => string
+    readonly addClusterFlags?: (text: Text) => string
   }
 }
 
@@ -32,8 +32,8 @@ export function textFlag({ flags }: Pick<Wanted, 'flags'>, flag: string): string
 }
 
 /** Prints a warning to `stderr`. Does nothing for the client library, which passes no `stderr`. */
-export function warn({ stderr, aim }: Omit<Wanted['io'], 'env'>, text: Text): void {
-  stderr?.write(`raft-p2p: warning: ${escapeControls(aim?.(text) ?? plain(text))}\n`)
+export function warn({ stderr, addClusterFlags }: Omit<Wanted['io'], 'env'>, text: Text): void {
+  stderr?.write(`raft-p2p: warning: ${escapeControls(addClusterFlags?.(text) ?? plain(text))}\n`)
 }
 
 export function timeoutOf(wanted: Wanted): number {

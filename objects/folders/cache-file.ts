@@ -1,9 +1,7 @@
 /**
- * The file in which the hashes of one folder wait for the next run. It must never fail a command,
- * return damaged lines, or lie inside that folder.
- *
- * Its first line is the SHA-256 of the others. It is replaced whole, so of two concurrent runs the
- * later one wins.
+ * The cache file that keeps the hashes of one folder's files between runs. It must never make a
+ * command fail, return damaged lines, or be inside the copied folder. Its first line is the SHA-256
+ * of the others. It is replaced atomically, so of two concurrent runs the later one wins.
  */
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
@@ -13,15 +11,15 @@ import { writeWhole } from '../../base/files/atomic-file.ts'
 import { cachesFolder } from '../../base/files/home.ts'
 import { makeOwnedDirectory } from '../../base/files/owner.ts'
 
-/** A release that changes the meaning of a line changes this, and so uses other files. */
+/** Part of each cache file's name. A release that changes the meaning of a line must raise it. */
 const FORMAT = 1
 const UNUSED_MS_MAX = 90 * 24 * 3600_000
 
 export class CacheFile {
-  /** It is null if there is no place for it. */
+  /** Null if there is no suitable folder for the cache. */
   readonly #path: string | null
 
-  /** A folder has one file for each `remote` path that it is copied to or from. */
+  /** A folder has one cache file for each `remote` path that it is copied to or from. */
   constructor(env: Readonly<NodeJS.ProcessEnv>, folder: string, remote: string) {
     const root = realPathOf(resolve(folder))
     const place = placesIn(env).find((one) => prepare(one, root))
@@ -42,7 +40,7 @@ export class CacheFile {
     }
   }
 
-  /** It also removes the files of folders that have not been copied for long. */
+  /** Saves the lines, and removes the cache files that have not been used for UNUSED_MS_MAX. */
   save(lines: readonly string[]): void {
     if (this.#path === null) return
     const body = lines.join('\n')
@@ -52,12 +50,15 @@ export class CacheFile {
       for (const path of fs.readdirSync(place).map((name) => join(place, name)))
         if (Date.now() - fs.lstatSync(path).mtimeMs > UNUSED_MS_MAX) fs.unlinkSync(path)
     } catch {
-      // The next run reads the files again.
+      // Without the cache, the next run just hashes the files again.
     }
   }
 }
 
-/** The second place serves a copy of the home folder itself, and a user without a home. */
+/**
+ * Returns the candidate folders for the cache. The temporary folder is the fallback when the home
+ * folder itself is being copied, or the user has none.
+ */
 function placesIn(env: Readonly<NodeJS.ProcessEnv>): string[] {
   const caches = cachesFolder(env)
   return [
@@ -67,8 +68,9 @@ function placesIn(env: Readonly<NodeJS.ProcessEnv>): string[] {
 }
 
 /**
- * Makes the place, and returns whether it is fit. Whoever can write there could hide a changed file
- * from a copy, so it must be this user's alone.
+ * Creates the cache folder, and returns whether it is suitable. It must be outside the copied
+ * folder, and writable only by this user, because whoever can write there could make a copy skip a
+ * changed file.
  */
 function prepare(place: string, root: string): boolean {
   if (join(realPathOf(resolve(place)), '/').startsWith(join(root, '/'))) return false
@@ -81,7 +83,7 @@ function prepare(place: string, root: string): boolean {
   }
 }
 
-/** The last parts of the path need not exist. */
+/** Resolves the symbolic links in a path whose last parts need not exist. */
 function realPathOf(path: string): string {
   try {
     return fs.realpathSync.native(path)

@@ -1,16 +1,23 @@
 /**
- * Lists the objects that local names may correspond to, and skips the pages between them. So a
- * small folder costs little in a large bucket, and no folder costs more than a whole listing.
+ * Lists the objects that may correspond to a set of local files, and skips the pages of the listing
+ * between them. A small folder is thus cheap to compare with a large bucket, and no folder costs
+ * more than a full listing.
  */
 import { packUtf8, unpackUtf8 } from '../../base/pure/utf8.ts'
 import { isObjectKey } from '../../protocol/object-names.ts'
 import type { FileInfo, FilePage } from '../../protocol/objects.ts'
 import { NON_ASCII } from './spellings.ts'
 
-/** In packed UTF-8, which sorts as a listing does, this is above every byte of a key. */
+/**
+ * Keys are compared as packed UTF-8 (one character for each byte), which sorts as a listing does.
+ * This character is greater than every byte of a key.
+ */
 const ABOVE_ALL = '\xff'
 
-/** Returns the objects by their names below the prefix. It may return others too. */
+/**
+ * Returns the objects by their names below the prefix. It may include objects that were not asked
+ * for.
+ */
 export async function counterpartsOf(
   prefix: string,
   names: readonly string[],
@@ -22,7 +29,8 @@ export async function counterpartsOf(
     for (const one of files) found.set(one.key.slice(prefix.length), one)
     return next === null ? ABOVE_ALL : packUtf8(next)
   }
-  // The first page is always read, so that a missing bucket or grant fails an empty folder too.
+  // Always read the first page, so that a missing bucket or grant is an error even for an empty
+  // folder.
   let reached = await read('')
   if (reached === ABOVE_ALL) return found
   for (const start of startsOf(prefix, names)) {
@@ -36,8 +44,9 @@ export async function counterpartsOf(
 }
 
 /**
- * Returns the keys to look up, and the folders to list whole, packed and in order. The first part
- * of a name that is not ASCII may be stored composed or decomposed, and so may each part below it.
+ * Returns the keys to look up and the folders to list in full, packed and sorted. A path segment
+ * with non-ASCII characters may be stored in NFC or NFD. So the first such segment is tried in both
+ * forms, and if it is a folder, everything below it is listed.
  */
 function startsOf(prefix: string, names: readonly string[]): string[] {
   const starts = new Set<string>()
@@ -55,7 +64,7 @@ function startsOf(prefix: string, names: readonly string[]): string[] {
 function keyBefore(key: string): string {
   const points = [...key]
   const last = points.pop()?.codePointAt(0) as number
-  // The code points below U+E000 are surrogates, which no key has.
+  // The code points just below U+E000 are surrogates, which no key contains, so skip them.
   const lower = points.join('') + String.fromCodePoint(last === 0xe000 ? 0xd7ff : last - 1)
   return isObjectKey(`${lower}\u{10ffff}`) ? `${lower}\u{10ffff}` : lower
 }

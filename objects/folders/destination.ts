@@ -1,4 +1,4 @@
-/** The local folder of `files get`. It knows which of its folders are not flushed yet. */
+/** The local folder that `files get` writes to. It tracks which subfolders still need an fsync. */
 import { type BigIntStats, existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
@@ -15,7 +15,9 @@ export class Destination {
   readonly root: string
   /** The folders whose entries `flush` must make durable. */
   readonly #unflushed = new Set<string>()
-  /** Whether each name that `look` has passed is a folder, and no link. */
+  /**
+   * Caches, for each parent that `look` has checked, whether it is a real folder and not a link.
+   */
   readonly #folders = new Map([['', true]])
   readonly #isDryRun: boolean
 
@@ -36,8 +38,9 @@ export class Destination {
   }
 
   /**
-   * Returns what has this name, or undefined if it cannot tell. It checks each folder on the way
-   * only once, so nothing may be written on the strength of it.
+   * Returns the `lstat` of a name, or undefined if it is missing or cannot be checked. The result
+   * must not be used to decide that a write is safe, because each parent folder is checked only
+   * once.
    */
   look(name: string): BigIntStats | undefined {
     if (NO_PATH.test(name)) return undefined
@@ -53,7 +56,8 @@ export class Destination {
   }
 
   /**
-   * A folder that exists is noted for `flush` too, because an interrupted run may have filled it.
+   * Creates the folders for a name, and returns its path (place.ts). Existing folders are also
+   * marked for `flush`, because an interrupted run may have added files to them.
    */
   placeOf(name: string, isEmpty: boolean): string | null {
     return placeOf(this.root, name, isEmpty, this.#isDryRun ? null : this.#unflushed.add(this.root))

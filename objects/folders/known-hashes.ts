@@ -1,20 +1,20 @@
 /**
  * Remembers the ETag of each file by its *stamp*: device, inode, size, mtime and ctime. A program
- * can restore the mtime after a write, but not the ctime. This must never vouch for a file that has
- * changed; docs/internals/folders.md lists the cases.
+ * can restore the mtime after a write, but not the ctime. The cache must never report a changed
+ * file as unchanged; docs/internals/folders.md lists the cases.
  */
 import { type BigIntStats, lstatSync, statfsSync } from 'node:fs'
 import type { CacheFile } from './cache-file.ts'
 
-/** What a copy keeps of a file's `lstat`. */
+/** The fields of a file's `lstat` that copying needs. */
 export interface LocalFile extends Pick<BigIntStats, 'mtimeNs' | 'mode'> {
   readonly size: number
   readonly stamp: string
 }
 
 /**
- * The types of `statfs` on Linux whose inodes are stable, and whose ctime follows each write by
- * this machine's clock. FAT has neither. NFS, SMB and FUSE promise neither.
+ * The Linux file systems (by `statfs` type) that have stable inodes, and that update the ctime on
+ * each write, using this machine's clock. FAT does neither. NFS, SMB and FUSE guarantee neither.
  */
 const TRUSTED_TYPES = Object.values({
   ext4: 0xef53,
@@ -58,8 +58,9 @@ export class KnownHashes {
   }
 
   /**
-   * Runs `read`, which reads the file and returns its ETag. That is remembered only if the file was
-   * at rest before, because a write in the tick of the last one leaves the stamp as it is.
+   * Runs `read`, which reads the file and returns its ETag. The ETag is cached only if the file's
+   * last change was more than a clock tick ago. A second write within the same tick would not
+   * change the stamp.
    */
   async learn(path: string, read: () => Promise<string>): Promise<string> {
     const nowMs = Date.now()
@@ -73,9 +74,9 @@ export class KnownHashes {
   }
 
   /**
-   * Remembers a file that this run has just flushed and renamed. `own` is its `fstat` as a draft.
-   * Its ctime is fresh, so it is the mtime that must show a further
-   * write: that is certain only if it is no time of this moment.
+   * Caches the ETag of a file that this run has just written and renamed. `own` is its `fstat`
+   * before the rename. Its ctime is from this very tick, so only the mtime can reveal another
+   * write. That works only if the mtime was set to a clearly different time.
    */
   noteWritten(path: string, own: BigIntStats, etag: string): void {
     const now = lookAt(path)
@@ -84,7 +85,7 @@ export class KnownHashes {
     if (isApart && !hasWholeSeconds(now)) this.#add(path, now, etag)
   }
 
-  /** The lines that this run has not used are dropped, so the cache never outgrows its folder. */
+  /** Saves only the lines that this run has used, so that the cache does not keep deleted files. */
   save(): void {
     if (this.#hasNews) this.#file.save([...this.#used])
   }
@@ -117,7 +118,7 @@ function lookAt(path: string): BigIntStats | undefined {
 function isOnTrustedDisk(path: string): boolean {
   try {
     const { type } = statfsSync(path)
-    // macOS numbers its types as it loads them. That of the system's disk is APFS.
+    // macOS has no fixed type numbers, so compare with the type of the system disk, which is APFS.
     if (process.platform === 'darwin') return type === statfsSync('/').type
     return process.platform === 'linux' && TRUSTED_TYPES.includes(type >>> 0)
   } catch {

@@ -4,9 +4,9 @@ import { join, resolve } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 
 /**
- * Makes the folders of a key below `folder`, and returns its file, or null for a folder's marker.
- * Throws if the key or a symbolic link could lead elsewhere. `passed` gets each of those folders.
- * If it is null, none is made.
+ * Creates the folders of a key below `folder`, and returns the file's path, or null if the key only
+ * marks a folder. Throws if the key or a symbolic link could lead outside `folder`. Each folder on
+ * the path is added to `passed`. If `passed` is null, no folder is created.
  */
 export function placeOf(
   folder: string,

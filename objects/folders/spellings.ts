@@ -1,6 +1,6 @@
 /**
- * Matches names that differ only in Unicode normalisation, as `é` does from `e` with a combining
- * accent. All names are paths within the copied folder, and that of a folder ends with a slash.
+ * Matches names that differ only in Unicode normalisation, such as `é` and `e` with a combining
+ * accent. All names are paths within the copied folder, and the name of a folder ends with a slash.
  */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,14 +11,15 @@ export type Spellings = (composed: string) => readonly string[]
 export const NON_ASCII = /[^\0-\x7f]/
 
 /**
- * Returns the function that gives a source its name at the destination:
+ * Returns a function that maps the name of a source file to its name at the destination. Two names
+ * are equivalent if they have the same composed form. The first rule that fits applies:
  *
- * 1. Its own, if that exists there, or if another source looks the same.
- * 2. That of the only file there that looks the same.
- * 3. Its own last part, in the folder that these rules give its parent.
+ * 1. The name stays if it exists at the destination, or if another source is equivalent to it.
+ * 2. If exactly one name at the destination is equivalent, that name is used.
+ * 3. The last segment stays, and these rules are applied to the parent folder.
  *
- * The result always looks like the source, and sources that look alike keep their bytes. So two
- * sources never share a destination.
+ * The result is always equivalent to the source, and equivalent sources keep their exact names. So
+ * two sources never share a destination.
  */
 export function matchNames(
   sources: Iterable<string>,
@@ -27,7 +28,8 @@ export function matchNames(
   const alike = spellingsAmong(sources)
   const match = (name: string): string => {
     const composed = name.normalize()
-    // The Kelvin sign is composed as `K`, and `alike` does not know the sources in ASCII.
+    // A name that is ASCII after normalisation is never renamed. The Kelvin sign normalises to `K`,
+    // and could collide with an ASCII source, which `alike` does not index.
     if (!NON_ASCII.test(composed)) return name
     const found = existing(composed)
     if (found.includes(name) || alike(composed).length > 1) return name
@@ -38,7 +40,7 @@ export function matchNames(
   return match
 }
 
-/** It knows the folders above these names too. */
+/** Indexes these names, and their parent folders, by composed form. ASCII names are left out. */
 export function spellingsAmong(names: Iterable<string>): Spellings {
   const groups = new Map<string, string[]>()
   for (const name of names) {
@@ -48,7 +50,10 @@ export function spellingsAmong(names: Iterable<string>): Spellings {
   return (composed) => groups.get(composed) ?? []
 }
 
-/** It reads only the folders on the way to a name, each once, and follows no link. */
+/**
+ * Looks up spellings on the disk. It reads only the folders on the path to a name, each once, and
+ * follows no symbolic link.
+ */
 export function spellingsOnDisk(root: string): Spellings {
   const groups = new Map<string, string[]>()
   const read = new Set<string>()
@@ -75,7 +80,7 @@ function namesIn(folder: string): string[] {
   }
 }
 
-/** Returns false if the name was known. */
+/** Returns false if the name was already indexed. */
 function addSpelling(groups: Map<string, string[]>, name: string): boolean {
   const composed = name.normalize()
   const group = groups.get(composed) ?? []

@@ -1,4 +1,6 @@
-/** Finds what a local folder holds. It follows no symbolic link inside it. */
+/**
+ * Lists the contents of a local folder, recursively. It follows no symbolic link inside the folder.
+ */
 import { isUtf8 } from 'node:buffer'
 import { lstatSync, readdirSync } from 'node:fs'
 import { unreadable } from '../../base/files/file-errors.ts'

@@ -50,7 +50,10 @@ export class EtcdConnection {
     )
   }
 
-  /** etcd 3.4 lacks this call. There only a token shows that authentication is enabled. */
+  /**
+   * Whether etcd has authentication enabled. etcd 3.4 lacks the `AuthStatus` call, so there the
+   * answer is whether it has issued a token.
+   */
   hasAuthentication(): Promise<boolean> {
     return this.call<{ enabled: boolean }>('Auth/AuthStatus').then(
       ({ enabled }) => enabled,

@@ -51,9 +51,10 @@ export const fromEtcd: Run = async (invocation) => {
       .then(async (state) => [state, await etcd.hasAuthentication()] as const)
       .finally(() => etcd.close())
     if (!switchFlag(invocation, 'skip-unsupported')) requireSupported(imported.findings)
-    // Such an etcd has refused a certificate that names no user.
+    // An etcd with authentication refuses a client certificate that names no user. The setting
+    // `access=certificates` makes the new cluster do the same.
     const all = { ...(hasAuthentication && { access: 'certificates' }), ...settings }
-    requireRoom(imported.machine.bytes, settings.maxStateBytes)
+    requireFits(imported.machine.bytes, settings.maxStateBytes)
     await withProgress(
       invocation,
       { label: 'saving', unit: 'bytes', total: null },
@@ -137,7 +138,7 @@ function requireSupported(findings: readonly Finding[]): void {
   if (lines.length > 0) throw new CommandError('too-large', lines.join('\n'), hint)
 }
 
-function requireRoom(bytes: number, maxStateBytes: number): void {
+function requireFits(bytes: number, maxStateBytes: number): void {
   const { roomBytes } = stateLimits(maxStateBytes)
   if (bytes <= roomBytes) return
   throw new CommandError(

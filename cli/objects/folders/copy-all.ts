@@ -18,11 +18,11 @@ import { ask } from '../requests.ts'
 import { obeyingStale } from '../stale.ts'
 import type { Exclusion } from './exclusions.ts'
 
-/** An `updated` file had the right content, and has got only its date or mode. */
+/** `updated` means that the content was already right, and only the date or mode was set. */
 export type Outcome = 'added' | 'replaced' | 'updated' | 'present' | 'folder'
 
 export interface Job {
-  /** It names the source in a failure. */
+  /** The name of the source, for error messages. */
   readonly path: string
   readonly size: number
   readonly run: (client: Client, advance: Advance) => Promise<Outcome>
@@ -38,29 +38,32 @@ export interface FolderCopy {
   readonly invocation: Invocation
   readonly client: Client
   readonly target: Target
-  /** Its key is empty or ends with a slash. */
+  /** The bucket and the prefix, which is empty or ends with a slash. */
   readonly prefix: ObjectPath
   readonly folder: string
   readonly excludes: Exclusion
   readonly hashes: KnownHashes
-  /** The jobs then only find out what they would do. */
+  /** If true, the jobs only report what they would do. */
   readonly isDryRun: boolean
 }
 
 export interface Work {
   readonly jobs: readonly Job[]
-  /** These two count the files that need no job. */
+  /** The number of files that are known to be up to date. Like skipped links, they need no job. */
   readonly present: number
   readonly skippedLinks?: number
-  /** It runs after the last job, and before any hash is saved or any success reported. */
+  /** Runs after the last job, and before the hashes are saved and success is reported. */
   readonly finish?: () => Promise<void>
 }
 
 /** A connection carries one transfer at a time. */
 const CONNECTIONS_MAX = 16
-/** A handshake costs about as many round trips as this many small files. */
+/**
+ * Another connection is opened only for this many jobs, because its handshake takes about as many
+ * round trips as this many small files.
+ */
 const JOBS_PER_CONNECTION = 4
-/** A few large files fill any line. More of them would only take memory, and time out. */
+/** A few large files at once saturate any uplink. More would only use memory, and time out. */
 const LARGE = { bytesMin: 2 ** 20, atOnce: 3 }
 
 /** Loads the hashes that earlier copies between this folder and this prefix have left. */
@@ -112,7 +115,8 @@ export async function copyAll(
         const doubt = maybeApplied ? '; it may have been stored, so repeat the command' : ''
         failed.push({ path, problem: message + doubt })
         code = Math.max(code, exitCode)
-        // A lost chunk fails one file, but without the cluster each would wait for its timeout.
+        // `unavailable` may mean that one file has lost a chunk, and then the others go on. If the
+        // cluster is down, stop, because each further file would wait for its timeout.
         if (exitCode === EXIT.unavailable && !(await isServing(client))) return
       }
       advance(size - done)
@@ -173,7 +177,8 @@ function isServing(client: Client): Promise<boolean> {
 }
 
 /**
- * The work needs only the first connection, because a node at `--max-clients` refuses the others.
+ * Runs `work` on up to `count` connections. A further connection that fails to open is ignored,
+ * because a node at `--max-clients` refuses it, and the first one can do all the work.
  */
 async function onConnections(
   { invocation, client, target }: FolderCopy,
@@ -181,7 +186,7 @@ async function onConnections(
   count: number,
   work: (client: Client) => Promise<void>,
 ): Promise<void> {
-  // Each open file has a listener that removes its draft at an exit.
+  // Each open download adds an `exit` listener, which removes its temporary file.
   process.setMaxListeners(process.getMaxListeners() + count)
   const running = [work(client)]
   for (let at = 1; at < count; at++)

@@ -5,16 +5,25 @@ import ignore, { type Ignore } from 'ignore'
 import { expandHome } from '../../../base/text/read.ts'
 import { type Invocation, UsageError } from '../../command.ts'
 
-/** Takes a path within the folder. That of a folder ends with a slash. */
+/**
+ * Tests whether a path, relative to the folder, is excluded. The path of a subfolder ends with a
+ * slash.
+ */
 export interface Exclusion {
   (name: string): boolean
-  /** The patterns with a slash that no name has matched so far. Such a path is often mistyped. */
+  /**
+   * The patterns that contain a slash and have not matched anything yet. They get a warning,
+   * because such a path is often mistyped.
+   */
   readonly unmatched: ReadonlyMap<string, unknown>
 }
 
 const OPTIONS = { ignorecase: false, allowRelativePaths: true }
 
-/** Each of these would match nothing, so the files that it means would be copied. */
+/**
+ * Common mistakes in a pattern, each with the form that is required. Such a pattern would match
+ * nothing, so the files that the user meant to exclude would be copied.
+ */
 const SLIPS: readonly (readonly [found: RegExp, required: string])[] = [
   [/^[\s!/]*$|[\r\n]/, 'one pattern such as "*.tmp" or "/cache/"'],
   [/^!?\.\.?(\/|$)/, 'a path within the folder, such as "/cache" for one at its top'],
@@ -34,7 +43,8 @@ export function exclusionOf({ flags }: Pick<Invocation, 'flags'>, folder: string
     const [, required] = SLIPS.find(([found]) => found.test(judged)) ?? []
     if (required)
       throw new UsageError(`--exclude must be ${required}, but is ${JSON.stringify(pattern)}`)
-    // A flag is never a comment: `#recycle` is a folder on many a NAS.
+    // Escape a leading `#`, which begins a comment in .gitignore. `#recycle` is a common folder on
+    // a NAS.
     const forms = [pattern.replace(/^#/, '\\#'), ...paths].map((one) => one.normalize())
     rules.add(forms)
     if (pattern.includes('/'))
@@ -50,14 +60,15 @@ export function exclusionOf({ flags }: Pick<Invocation, 'flags'>, folder: string
 }
 
 /**
- * A shell completes `--exclude` with a path such as `~/album/private`, which matches nothing as a
- * pattern. If it leads into the folder, this returns the patterns for what it names there.
+ * A shell completes `--exclude` to a path such as `~/album/private`, which matches nothing as a
+ * pattern. If that path is inside `folder`, this returns equivalent patterns, such as `/private`.
  */
 function asPathsIn(folder: string, pattern: string): string[] {
   const [, not = '', given = ''] = /^(!?)(.*)$/s.exec(pattern) ?? []
   if (!given.replace(/\/$/, '').includes('/')) return []
   const path = resolve(expandHome(given))
-  // The path itself may be a link within the folder, or lead there through one.
+  // Try the path with and without resolving symbolic links. It may be a link inside the folder, or
+  // reach the folder through a link.
   const paths = [path, join(realOf(dirname(path)), basename(path)), realOf(path)]
   const inner = [resolve(folder), realOf(resolve(folder))]
     .flatMap((root) => paths.map((one) => relative(root.normalize(), one.normalize())))
@@ -69,12 +80,12 @@ function asPathsIn(folder: string, pattern: string): string[] {
   return forms.map((one) => `${not}/${one}${given.endsWith('/') ? '/' : ''}`)
 }
 
-/** Follows the links in that part of an absolute path which exists. */
+/** Resolves the symbolic links in an absolute path whose last parts may not exist. */
 function realOf(path: string): string {
   return existsSync(path) ? realpathSync(path) : join(realOf(dirname(path)), basename(path))
 }
 
-/** Throws UsageError if the command has a flag that only a folder can obey. */
+/** Throws UsageError if the command has a flag that applies only to copying a folder. */
 export function refuseFolderFlags({ flags }: Invocation, found: string): void {
   const flag = ['exclude', 'skip-links'].find((one) => flags[one] !== undefined)
   if (flag !== undefined) throw new UsageError(`--${flag} is for a folder, but ${found}`)

@@ -1,4 +1,7 @@
-/** `files get` of a folder. It must never write outside it, or let two keys share one file. */
+/**
+ * `files get` of a folder. It must never write outside the folder, or write two keys to the same
+ * file.
+ */
 import { type BigIntStats, constants, fstatSync, lstatSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -6,8 +9,8 @@ import type { Client } from '../../../client/client.ts'
 import { applyMetadata, fileNeedsUpdate } from '../../../client/files/local-metadata.ts'
 import { Destination } from '../../../objects/folders/destination.ts'
 import { type LocalFile, localFileOf } from '../../../objects/folders/known-hashes.ts'
+import { NameCollisions } from '../../../objects/folders/name-collisions.ts'
 import { matchNames, spellingsOnDisk } from '../../../objects/folders/spellings.ts'
-import { Twins } from '../../../objects/folders/twins.ts'
 import type { FileInfo } from '../../../protocol/objects.ts'
 import { CommandError } from '../../command.ts'
 import { withOutput } from '../../output/output-file.ts'
@@ -26,11 +29,11 @@ export function getFolder(copy: FolderCopy, listed: readonly FileInfo[]): Promis
   const destination = new Destination(copy.folder, copy.isDryRun)
   const localName = matchNames(names, spellingsOnDisk(destination.root))
   const parents = parentsOf(names)
-  const twins = new Twins(names)
+  const collisions = new NameCollisions(names)
   const fetcher = new Fetcher(copy)
   const isKnown = (object: FileInfo): boolean => {
     const name = nameOf(object)
-    if (twins.has(name) || parents.has(name)) return false
+    if (collisions.has(name) || parents.has(name)) return false
     const found = destination.look(localName(name))
     if (!found?.isFile()) return false
     return hashes.vouchesFor(localFileOf(found), object.etag) && !fileNeedsUpdate(found, object)
@@ -47,10 +50,11 @@ export function getFolder(copy: FolderCopy, listed: readonly FileInfo[]): Promis
         )
       const path = destination.placeOf(localName(name), object.size === 0)
       if (path === null) return 'folder'
-      return twins.run(name, path, () => fetcher.fetch(path, object, client, advance))
+      return collisions.run(name, path, () => fetcher.fetch(path, object, client, advance))
     },
   })
-  // A marker of a folder that exists needs no job, and is not counted.
+  // An empty object whose key ends with a slash only marks a folder. If that folder exists, the
+  // object needs no job and is not counted.
   const wanted = objects.filter((one) => {
     const name = nameOf(one)
     if (one.size > 0 || !name.endsWith('/')) return true
@@ -69,7 +73,10 @@ function parentsOf(names: readonly string[]): Set<string> {
   return parents
 }
 
-/** Makes single files equal to their objects. Each is flushed, but its folder is not. */
+/**
+ * Brings single local files up to date with their objects. Each file is synced to disk, but the
+ * caller must sync the folders.
+ */
 class Fetcher {
   readonly #copy: FolderCopy
   readonly #stallMs: number
@@ -126,8 +133,9 @@ class Fetcher {
   }
 
   /**
-   * The old date would hide a write that came after the comparison, so such a file is left as it
-   * is. The stamp changes here, and so the next run reads the file once more.
+   * Sets the date and mode of a file whose content is right. It throws if the file has changed
+   * since the comparison, because setting the old date would hide that write. The update changes
+   * the file's stamp (known-hashes.ts), so the next run hashes the file once more.
    */
   async #update(old: LocalFile & { readonly path: string }, object: FileInfo): Promise<void> {
     const handle = await open(old.path, constants.O_RDONLY | constants.O_NOFOLLOW)

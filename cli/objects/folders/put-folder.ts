@@ -1,4 +1,4 @@
-/** `files put` of a folder. It reads nothing outside it. */
+/** `files put` of a folder. It reads nothing outside the folder. */
 
 import { mediaTypeOfName } from '../../../base/media-types.ts'
 import { callAdmin } from '../../../client/admin/call.ts'
@@ -28,7 +28,7 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
     ask(copy.client, 'files.list', { ...query, after }),
   )
   const storedName = matchNames(names, spellingsAmong(stored.keys()))
-  // A user with narrow grants is not told this count.
+  // A user with narrow grants does not get `unreadableChunks`, so each object is then checked.
   const isAllReadable = (await copy.client.status()).objects?.unreadableChunks === 0
   const store = async (entry: Entry, client: Client, advance: Advance): Promise<Outcome> => {
     if (entry.problem !== undefined) throw new CommandError('io', entry.problem)
@@ -43,7 +43,7 @@ export async function putFolder(copy: FolderCopy): Promise<number> {
         await send(client, { ...upload, mediaType: '', source: sourceOf('') }, advance)
       return 'folder'
     }
-    // An object keeps its ETag when its chunks are lost, and a new upload is the remedy.
+    // An object that has lost chunks still has its ETag. Upload it again, which repairs it.
     if (
       old &&
       (await hasSameContent(copy, client, { ...file, path }, old)) &&

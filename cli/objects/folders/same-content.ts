@@ -23,8 +23,9 @@ export async function hasSameContent(
 }
 
 /**
- * Returns the ETag that the file would have if it were stored like this object, which must have its
- * size. That of a multipart object is the MD5 of the parts' MD5s, so without parts nothing matches.
+ * Returns the ETag that the file would have if it were stored in the same parts as the object. The
+ * two must have the same size. The ETag of a multipart object is the MD5 of its parts' MD5s, so it
+ * never matches if `partSizes` is empty.
  */
 export async function etagOfFile(
   path: string,
@@ -49,8 +50,8 @@ function isMultipart(etag: string): boolean {
 }
 
 /**
- * The file may have grown since its size was compared. So the last part takes one more byte if
- * there is one, and the hash of the file's beginning never passes for that of the whole.
+ * Hashes one part of a file. The file may have grown since its size was compared, so the last part
+ * includes one more byte if there is one. A file that has grown then never matches.
  */
 async function md5Of(
   path: string,

@@ -131,8 +131,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/state/catalog/catalog.ts#decodeObject':
     "the catalog's own rows: unit/objects/catalog.test.ts",
   'objects/points/reading.ts#ChunkReader': 'checksummed chunks: unit/objects/shared-points.test.ts',
-  'backup/repository.ts#isSpareTwin': 'matches a path against fixed patterns',
-  'backup/room.ts#isTargetFull': 'looks at an error of this process',
+  'backup/repository.ts#isOptionalCopy': 'matches a path against fixed patterns',
+  'backup/target-space.ts#isTargetFull': 'looks at an error of this process',
   'backup/damage.ts#readFrom': 'returns the bytes of a file unread',
   'backup/damage.ts#isServing': 'looks only at whether a read succeeds',
   'backup/damage.ts#isTargetFailure': 'looks at an error of this process',

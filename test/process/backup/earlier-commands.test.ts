@@ -9,7 +9,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { twinOf } from '../../../backup/repository.ts'
+import { otherCopyOf } from '../../../backup/repository.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { snapshotVersion } from '../../../node/storage/snapshots/snapshot-format.ts'
 import { filesIn } from '../../support/backup-lab.ts'
@@ -151,7 +151,7 @@ withReleases(
       assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
       assert.equal(
         files()
-          .map((path) => twinOf(path))
+          .map((path) => otherCopyOf(path))
           .sort(),
         files(),
       )

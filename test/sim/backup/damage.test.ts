@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { planPrune } from '../../../backup/prune.ts'
-import { PATHS, Repository, type StoredBackup, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, PATHS, Repository, type StoredBackup } from '../../../backup/repository.ts'
 import { salvage } from '../../../backup/salvage/salvage.ts'
 import { settingsOn } from '../../../backup/settings.ts'
 import { StateReader } from '../../../backup/state-reader.ts'
@@ -174,7 +174,7 @@ async function lastBackup(location: string): Promise<[Repository, StoredBackup, 
 }
 
 const lose = (folder: string, path = '', damage: (path: string) => void = rmSync): void => {
-  for (const one of withTwin(path)) damage(join(folder, one))
+  for (const one of copiesOf(path)) damage(join(folder, one))
 }
 const LOSSES = Object.entries({ deleted: rmSync, EIO: DAMAGES.EIO })
 

@@ -13,7 +13,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { exclusively } from '../../../backup/exclusive.ts'
 import { planPrune, prune } from '../../../backup/prune.ts'
-import { Repository, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, Repository } from '../../../backup/repository.ts'
 import { BackupRun } from '../../../backup/run.ts'
 import { inParallel } from '../../../base/in-parallel.ts'
 import { askFiles } from '../../../client/file-requests.ts'
@@ -165,8 +165,8 @@ for (const how of S3_DAMAGES)
     const [lost, damaged] = segments
       .slice(segments.length >> 1)
       .map(({ id }) => site.s3.keys('segments/').find((path) => path.endsWith(id)))
-    for (const path of withTwin(`${lost}`)) site.s3.objects.delete(path)
-    for (const path of withTwin(`${damaged}`)) site.s3[how](path)
+    for (const path of copiesOf(`${lost}`)) site.s3.objects.delete(path)
+    for (const path of copiesOf(`${damaged}`)) site.s3[how](path)
     assert.match(await site.verify().then(String, String), 'is missing')
     await site.backUp()
     await site.verify()

@@ -10,7 +10,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runScheduled } from '../../../backup/in-node/scheduled-run.ts'
 import { readBack } from '../../../backup/read-back.ts'
-import { PATHS, Repository, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, PATHS, Repository } from '../../../backup/repository.ts'
 import { BackupRun } from '../../../backup/run.ts'
 import type { Outcome, Schedule } from '../../../backup/schedule.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
@@ -68,7 +68,7 @@ async function isWholeAfterRun(): Promise<boolean> {
 async function middleSegment(): Promise<string[]> {
   const [newest] = await repository.backups((await repository.names()).slice(-1))
   const segments = await repository.segmentsOf(newest as NonNullable<typeof newest>)
-  return withTwin(PATHS.segment(`${segments[segments.length >> 1]?.id}`)).map((path) =>
+  return copiesOf(PATHS.segment(`${segments[segments.length >> 1]?.id}`)).map((path) =>
     join(lab.folder, path),
   )
 }

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NodeBackups } from '../../../backup/in-node/node-backups.ts'
-import { PATHS, Repository, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, PATHS, Repository } from '../../../backup/repository.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { CommandError, type Io } from '../../../cli/command.ts'
@@ -212,7 +212,7 @@ const EVENTS: Record<string, () => Promise<void>> = {
     const segments = await repository.segmentsOf(newest)
     // The middle of the ballast never changes, so every backup shares it.
     const { id = '' } = segments[segments.length >> 1] ?? {}
-    for (const path of [PATHS.segment(id), dice.pick(withTwin(PATHS.index(newest.name)))])
+    for (const path of [PATHS.segment(id), dice.pick(copiesOf(PATHS.index(newest.name)))])
       writeFileSync(join(world.folder, path), 'damaged', { flag: 'r+' })
   },
   async 'changed bytes'() {

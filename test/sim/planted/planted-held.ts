@@ -56,7 +56,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
   {
     name: 'backups: the second copy of a damaged file is not read',
     file: 'backup/repository.ts',
-    find: '    for (const one of withTwin(path).reverse()) {\n',
+    find: '    for (const one of copiesOf(path).reverse()) {\n',
     replace: '    for (const one of [path]) {\n',
     breaks: 'rule 67',
     heldBy: ['test/sim/backup/damage.test.ts'],

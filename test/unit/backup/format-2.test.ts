@@ -6,7 +6,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { planPrune, prune } from '../../../backup/prune.ts'
 import { readBack } from '../../../backup/read-back.ts'
-import { PATHS, Repository, type StoredBackup, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, PATHS, Repository, type StoredBackup } from '../../../backup/repository.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
 import { chunksOfExtent } from '../../../node/state/catalog/records.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
@@ -87,13 +87,13 @@ test('each copy of an index repairs the other, and without both nothing is prune
     bytesPerSecond: undefined,
     signal: new AbortController().signal,
   }
-  for (const path of withTwin(PATHS.index(second.name))) {
+  for (const path of copiesOf(PATHS.index(second.name))) {
     writeFileSync(join(location, path), 'changed')
     assert.equal(await greetings(), ['hello', 'goodbye'])
     assert.equal((await readBack(null as never, repository, reading)).damaged, [])
     await repository.read(path)
   }
-  for (const path of withTwin(PATHS.index(second.name))) rmSync(join(location, path))
+  for (const path of copiesOf(PATHS.index(second.name))) rmSync(join(location, path))
   for (const isAlone of [true, false])
     assert.match(await pruned(isAlone).then(String, String), 'is missing')
 })

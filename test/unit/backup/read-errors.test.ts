@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { planPrune } from '../../../backup/prune.ts'
-import { PATHS, Repository, withTwin } from '../../../backup/repository.ts'
+import { copiesOf, PATHS, Repository } from '../../../backup/repository.ts'
 import { tiersOf } from '../../../backup/settings.ts'
 import { FolderTarget } from '../../../backup/targets/folder.ts'
 import { CommandError } from '../../../base/command-error.ts'
@@ -109,7 +109,7 @@ test('a prune deletes nothing because of a file that it cannot read', async () =
   const [name = ''] = await repository.names()
   const before = filesIn(lab.folder)
   for (const path of [PATHS.manifest(name), PATHS.index(name), PATHS.settings]) {
-    failReads((one) => withTwin(path).includes(one))
+    failReads((one) => copiesOf(path).includes(one))
     assert.match(await lab.raft('backup prune T --keep 1d:1d', 1), /unreadable|is damaged/)
     assert.equal(filesIn(lab.folder), before)
   }

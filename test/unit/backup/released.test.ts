@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { verifyBackups } from '../../../backup/calls/verify.ts'
-import { PATHS, Repository, twinOf } from '../../../backup/repository.ts'
+import { otherCopyOf, PATHS, Repository } from '../../../backup/repository.ts'
 import { settingsOn } from '../../../backup/settings.ts'
 import type { Stage } from '../../../backup/state-copy.ts'
 import { objectsIn } from '../../../backup/state-reader.ts'
@@ -146,7 +146,7 @@ for (const kind of ['encrypted', 'plain'] as const) {
   test(`0.6.0: each file of the ${kind} backup but a chunk is read from its twin, and repaired`, async () => {
     const { repository, backup } = await opened(WRITTEN[2], kind)
     const paths = filesIn(repository.location).filter((one) => !/^(chunks|raft-p2p)/.test(one))
-    assert.equal(paths.map(twinOf).sort(), paths)
+    assert.equal(paths.map(otherCopyOf).sort(), paths)
     const verified = (repairs: boolean) => verifyBackups(repository, { repairs, stage })
     for (const damage of Object.values(HIDDEN_DAMAGES))
       for (const path of paths) {
@@ -160,7 +160,7 @@ for (const kind of ['encrypted', 'plain'] as const) {
         assert.equal(await repository.readOne(path), content, path)
       }
     // Without `hasTwins`, a missing twin would pass as that of an earlier release.
-    rmSync(join(repository.location, `${twinOf(PATHS.manifest(backup.name))}`))
+    rmSync(join(repository.location, `${otherCopyOf(PATHS.manifest(backup.name))}`))
     const { damagedCopies, singleCopies } = await verified(false)
     assert.equal([damagedCopies.length, singleCopies], [1, 0])
   })

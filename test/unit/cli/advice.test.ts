@@ -12,7 +12,7 @@ import {
   onMachine,
   onMember,
 } from '../../../base/pure/advice.ts'
-import { aimOf, wordsElsewhere } from '../../../cli/advice.ts'
+import { clusterFlagAdder, wordsElsewhere } from '../../../cli/advice.ts'
 import {
   CommandError,
   type Io,
@@ -34,7 +34,7 @@ import { writeFiles } from '../../support/project-files.ts'
 const test = suite('advice')
 test.after(cleanUp)
 
-const inProd = aimOf({ flags: { context: 'prod' } }, {})
+const inProd = clusterFlagAdder({ flags: { context: 'prod' } }, {})
 const DATA = 'my: raft-p2p status, `raft-p2p points`.txt'
 
 /** Returns an error's message as the command line shows it after the way over the wire. */
@@ -44,7 +44,10 @@ function received(body: object): string {
 
 test('a command for a member gets no flags of a laptop', () => {
   assert.is(inProd(onMember('invite')), 'raft-p2p invite')
-  assert.is(aimOf({ flags: { data: '/d' } }, {})(onMember('invite')), 'raft-p2p invite --data /d')
+  assert.is(
+    clusterFlagAdder({ flags: { data: '/d' } }, {})(onMember('invite')),
+    'raft-p2p invite --data /d',
+  )
   const argv = ['backup', '--context', 'prod', 'get', 'my file', '--token=secret', '--at', '1']
   assert.is(wordsElsewhere(argv), "backup get 'my file' --at 1")
 })
@@ -59,7 +62,7 @@ test("the user's data is altered in no report, warning or error", () => {
   for (const json of [false, true]) {
     const printed: string[] = []
     const stdout = { write: (one: string) => printed.push(one) }
-    const io = { stdout, stderr: stdout, aim: inProd } as unknown as Io
+    const io = { stdout, stderr: stdout, addClusterFlags: inProd } as unknown as Io
     report({ io, json }, { text }, [text])
     warn(io, text)
     for (const error of [new CommandError('io', text), new CommandError('io', '', text)])
@@ -106,9 +109,12 @@ test('malformed commands from a node leave its message as it is', () => {
 })
 
 test('paths are quoted, and secrets are never printed', () => {
-  const aim = aimOf({ flags: { token: 'secret', topic: 'secret', data: '/a $&' } }, {})
+  const addClusterFlags = clusterFlagAdder(
+    { flags: { token: 'secret', topic: 'secret', data: '/a $&' } },
+    {},
+  )
   assert.is(
-    aim(onCluster('points')),
+    addClusterFlags(onCluster('points')),
     "raft-p2p points --data '/a $&' --topic <topic> --token <token>",
   )
 })

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { advice, locally, plainFields, render, type Text } from '../../../base/pure/advice.ts'
 import { Latencies } from '../../../cli/cluster/latencies.ts'
 import { offersFor } from '../../../cli/help/completion.ts'
-import { JoinStory } from '../../../cli/node/join-story.ts'
+import { JoinProgress } from '../../../cli/node/join-progress.ts'
 import { TABLE } from '../../../cli/table.ts'
 import { demoPathPrefix } from '../../../client/locate/demo-folders.ts'
 import { localNodes } from '../../../client/locate/find-cluster.ts'
@@ -104,7 +104,7 @@ parts('percentiles are at most 1 % too high', () => {
 parts('the story repeats nothing, drops no warning, and shows no control character', () => {
   const lines: string[] = []
   const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
-  const { log } = new JoinStory({ write, color: false })
+  const { log } = new JoinProgress({ write, color: false })
   for (const have of [1, 1, 2, 1, 2]) log('info', 'cluster.waiting', { have, need: 3 })
   log('info', 's3.listening', { url: 'http://h:7780' })
   log('info', 'snapshot.saved', { index: 7 })
@@ -122,8 +122,8 @@ parts('the story repeats nothing, drops no warning, and shows no control charact
 parts('the story tells a failure once, and fits its command to the installation', () => {
   const lines: string[] = []
   const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
-  const aim = (text: Text) => render(text, ({ words }) => `npx raft-p2p ${words}`)
-  const { log } = new JoinStory({ write, color: false, aim })
+  const addClusterFlags = (text: Text) => render(text, ({ words }) => `npx raft-p2p ${words}`)
+  const { log } = new JoinProgress({ write, color: false, addClusterFlags })
   const reason = advice`Run ${locally('rejoin')}`
   log('error', 'node.failed', plainFields({ code: 'removed', reason }))
   log('error', 'node.stopped', { code: 1, reason: 'removed: Run raft-p2p rejoin' })
@@ -134,7 +134,7 @@ parts('the story tells a failure once, and fits its command to the installation'
 parts('the story begins with the address, and has no line in the format of the log', () => {
   const lines: string[] = []
   const write = (line: string) => void lines.push(line.replace(/^\S+ /, '').trim())
-  const { log } = new JoinStory({ write, color: false })
+  const { log } = new JoinProgress({ write, color: false })
   log('warn', 'gateway.clear-text', { detail: 'tokens travel in clear' })
   log('info', 'node.listening', { url: 'ws://h:7700', data: '/d' })
   log('info', 'functions', { text: 'functions are served' })

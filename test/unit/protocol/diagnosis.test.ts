@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CommandError, shownFailure } from '../../../base/command-error.ts'
 import { plain } from '../../../base/pure/advice.ts'
-import { aimOf } from '../../../cli/advice.ts'
+import { clusterFlagAdder } from '../../../cli/advice.ts'
 import { clusterChecks } from '../../../cli/cluster/doctor.ts'
 import { checkRuntime } from '../../../cli/cluster/machine-checks.ts'
 import { printLeader, showMembers, statusJson } from '../../../cli/cluster/status.ts'
@@ -352,11 +352,11 @@ diagnosis('each declared kind arises in some situation, with a declared severity
 })
 
 diagnosis('under --context, findings and default hints advise the recorded commands', () => {
-  const aim = aimOf({ flags: { context: 'prod' } }, {})
-  const look = { color: false, isTerminal: false, width: () => 100, aim }
+  const addClusterFlags = clusterFlagAdder({ flags: { context: 'prod' } }, {})
+  const look = { color: false, isTerminal: false, width: () => 100, addClusterFlags }
   const screens = ALL_SITUATIONS.map((one) => statusScreen(statusOf(one), look))
   const hints = [...ERROR_CODES, 'unreachable', 'locked', 'corrupt-log'].map(
-    (code) => shownFailure(new CommandError(code, ''), aim).hint,
+    (code) => shownFailure(new CommandError(code, ''), addClusterFlags).hint,
   )
   const lines = [...screens, ...hints].join('\n').match(/\S.*raft-p2p [a-z].*|raft-p2p [a-z].*/g)
   const text = `${[...new Set(lines)].sort().join('\n')}\n`
@@ -377,9 +377,9 @@ diagnosis('a command leaves open only what the user alone knows', () => {
 
 diagnosis('the commands in status --json have the flags too, and a name is never altered', () => {
   const name = 'raft-p2p status'
-  const aim = aimOf({ flags: { context: 'prod' } }, {})
+  const addClusterFlags = clusterFlagAdder({ flags: { context: 'prod' } }, {})
   const text = statusJson(statusOf({ n2: raises('alerts-failing'), n3: { ...DOWN, name } }), {
-    aim,
+    addClusterFlags,
   })
   assert.match(text, '"command":"raft-p2p alerts set <url> --context prod"')
   assert.not.match(text, `${name} --context`)

@@ -1,7 +1,7 @@
 /** Backups and streams against a model of a line of 20 Mbit/s whose round trip wanders. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LineRate, PROBE_MS } from '../../../../backup/targets/line-pace.ts'
+import { PROBE_MS, UplinkRate } from '../../../../backup/targets/uplink-pace.ts'
 import { Uplink } from '../../../../base/pure/base-delay.ts'
 import { Dice } from '../../../../node/testing/dice.ts'
 import { SendWindow } from '../../../../node/transport/links/send-window.ts'
@@ -44,7 +44,7 @@ class Router {
 }
 
 function backup(delay: Delay): Router {
-  const rate = new LineRate()
+  const rate = new UplinkRate()
   const router = new Router()
   const dice = new Dice(1)
   for (let nowMs = 0; nowMs < RUN_MS; nowMs++, router.passOneMs()) {

@@ -1,15 +1,19 @@
-/** Replaces a missing or damaged file of a target from its twin (rule 67). */
+/** Repairs a missing or damaged file on a target from its other copy (rule 67). */
 import { inParallel } from '../base/in-parallel.ts'
 import { PARALLEL_CHUNKS } from '../client/admin/cluster-calls.ts'
 import { nullIfDamaged } from './damage.ts'
-import { hasState, ownerOf, PATHS, type Repository, twinOf } from './repository.ts'
+import { hasState, otherCopyOf, ownerOf, PATHS, type Repository } from './repository.ts'
 import { nullIfRefused } from './target.ts'
 
 export type Write = (path: string, content: Uint8Array) => Promise<void>
 
-/** Returns false if neither the file nor its twin is whole. */
-export async function mend(repository: Repository, path: string, write: Write): Promise<boolean> {
-  const pair = [path, `${twinOf(path)}`]
+/** Makes both copies of a file equal. Returns false if neither is intact. */
+export async function repairCopies(
+  repository: Repository,
+  path: string,
+  write: Write,
+): Promise<boolean> {
+  const pair = [path, `${otherCopyOf(path)}`]
   const found = await Promise.all(pair.map((one) => repository.readOne(one).catch(nullIfDamaged)))
   const content = found[0] ?? found[1]
   if (!content) return false
@@ -20,8 +24,9 @@ export async function mend(repository: Repository, path: string, write: Write): 
 }
 
 /**
- * A prune of an earlier version removes the first manifest, and the second only with the state. If
- * it was interrupted, the rest of that backup must not get its manifest back.
+ * Whether `path` is the manifest of a half-pruned backup, which must not be restored. The prune of
+ * an earlier version removes the manifest first, and its second copy only later, with the state. An
+ * interruption can leave just that second copy.
  */
 async function isWithdrawn(repository: Repository, path: string): Promise<boolean> {
   const name = `${ownerOf(path)}`
@@ -33,28 +38,29 @@ async function isWithdrawn(repository: Repository, path: string): Promise<boolea
 }
 
 /**
- * Mends all that a listing shows, and so also gives the backups of earlier versions their second
- * files. Changed bytes are found only by reading: see read-back.ts.
+ * Repairs each pair of copies of which the listing shows one as missing or of another size. This
+ * also adds second copies to the backups of earlier versions. Corrupted bytes are found only by
+ * reading (read-back.ts).
  */
-export async function mendListed(
+export async function repairListed(
   repository: Repository,
   files: ReadonlyMap<string, number>,
   write: Write,
 ): Promise<void> {
   const odd = new Set<string>()
   for (const [path, size] of files) {
-    const twin = twinOf(path)
-    if (twin !== null && files.get(twin) !== size && !odd.has(twin)) odd.add(path)
+    const otherCopy = otherCopyOf(path)
+    if (otherCopy !== null && files.get(otherCopy) !== size && !odd.has(otherCopy)) odd.add(path)
   }
   let failure: Error | undefined
   const noted = (error: Error): void => {
     nullIfRefused(error)
     failure ??= error
   }
-  // A target may refuse to replace one file, and still take the others.
-  await repository.mendConfig().catch(noted)
+  // Note a refusal and go on, because a target may refuse to replace one file and accept others.
+  await repository.repairConfig().catch(noted)
   await inParallel([PATHS.settings, ...odd], PARALLEL_CHUNKS, (path) =>
-    mend(repository, path, write).catch(noted),
+    repairCopies(repository, path, write).catch(noted),
   )
   if (failure) throw failure
 }

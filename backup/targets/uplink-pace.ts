@@ -1,7 +1,7 @@
 /**
- * Paces the uploads of a backup, so that they leave only a short queue in the home's router. An S3
- * server acknowledges no part of a body, so the time to open a TCP connection to it measures that
- * queue. That needs no other member, and costs no request.
+ * Paces the uploads of a backup, so that they keep the queue in the uplink's router short. An S3
+ * server does not acknowledge parts of a body, so the queueing delay is measured by probes that
+ * time a TCP connect to the server. That needs no other member, and no S3 request.
  */
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -10,31 +10,32 @@ import { BaseDelay, drainingMs } from '../../base/pure/base-delay.ts'
 import { RateLimit } from '../../base/pure/rate-limit.ts'
 
 export const PROBE_MS = 250
-/** A lost SYN is repeated after a second, so a later answer measures nothing. */
+/** A slower probe is discarded, because it may only show a lost SYN, which is resent after 1 s. */
 const PROBE_MS_MAX = 900
-/** A target that is nearer than this is on the LAN. */
+/** A target with a shorter round trip than this is on the LAN, and uploads to it are not paced. */
 const LAN_MS = 3
 const BYTES_PER_SECOND = { first: 256 * 1024, min: 64 * 1024 }
 const PIECE_MS = 10
 /** After this many probes without a queue, the rate grows quickly. */
 const CALM_PROBES = 4
 /**
- * At the start the rate grows through this many delays that the line itself may cause. Otherwise a
- * wandering round trip would hold it wherever it happens to be. Some probes that meet a queue end
- * the start; a single one may show only that this machine was busy.
+ * The start phase. The rate grows by at least `factor` per probe, despite small delays, because
+ * those may be the uplink's own jitter, which would otherwise hold the rate down. The phase ends
+ * after `probes` delayed probes, or after `queued` probes that show a real queue. One such probe is
+ * not enough, because this machine may just have been busy.
  */
 const START = { probes: 40, factor: 1.12, queued: 3 }
 
-/** Derives the rate from the probes. It does no I/O. */
-export class LineRate {
+/** Derives the upload rate from the probes. It does no I/O. */
+export class UplinkRate {
   bytesPerSecond = BYTES_PER_SECOND.first
   readonly base = new BaseDelay()
   #lastMs: number | null = null
   #calm = CALM_PROBES
-  /** The probes of the start that were not calm, or null after it. */
+  /** The delayed probes of the start phase, or null once that has ended. */
   #start: { readonly rttMs: number; readonly bytesPerSecond: number }[] | null = []
 
-  /** `sentPerSecond` is what has really left since the last probe. */
+  /** Takes a probe's result. `sentPerSecond` is the actual rate since the last probe. */
   probed(rttMs: number, sentPerSecond: number, nowMs: number): void {
     const { base } = this
     base.add(rttMs, nowMs)
@@ -44,14 +45,14 @@ export class LineRate {
     const riseMs = rttMs - (this.#lastMs ?? rttMs)
     this.#lastMs = rttMs
     this.#calm = spareMs > 2 * (rttMs - base.ms - base.wanderMs) ? this.#calm + 1 : 0
-    // A queue that rises by a tenth of the time shows a rate that is a tenth too high.
+    // If the delay grows by a tenth of the elapsed time, the rate is a tenth too high.
     const steering = 1 + (0.3 * spareMs - 0.7 * riseMs) / PROBE_MS
     const isCalm = this.#calm >= CALM_PROBES
     const isUsed = sentPerSecond > this.bytesPerSecond / 2
     if (!isCalm && isUsed) this.#noteStart(rttMs)
     const least = this.#start === null || base.isQueued(rttMs) ? 0.7 : START.factor
     const factor = isCalm ? 1.2 : Math.min(1.3, Math.max(least, steering))
-    // An unused rate must not grow.
+    // Do not raise the limit far above what is actually being sent.
     const proven = Math.max(this.bytesPerSecond, 1.5 * sentPerSecond)
     this.bytesPerSecond = Math.max(
       BYTES_PER_SECOND.min,
@@ -59,7 +60,11 @@ export class LineRate {
     )
   }
 
-  /** The delays at half of the rate that ends the start were not caused by this sender. */
+  /**
+   * Records a delayed probe, and ends the start phase if it is over. The delays that were seen at
+   * half the final rate or less were not caused by this sender, so their median is taken as the
+   * uplink's own delay.
+   */
   #noteStart(rttMs: number): void {
     const start = this.#start
     const { bytesPerSecond, base } = this
@@ -74,10 +79,10 @@ export class LineRate {
   }
 }
 
-export class LinePace {
-  /** The far end of the last connection to the target. */
+export class UplinkPace {
+  /** The target's address, from the last connection. The probes go there. */
   peer: { readonly host: string; readonly port: number } | null = null
-  readonly #rate = new LineRate()
+  readonly #rate = new UplinkRate()
   readonly #limit = new RateLimit()
   #probedMs = Number.NEGATIVE_INFINITY
   #probing: Promise<void> | null = null

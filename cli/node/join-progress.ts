@@ -1,7 +1,7 @@
 /**
- * What `join` shows on a terminal when no log was asked for: a few sentences up to "ready", and
- * then the changes of leader and members. It never drops a warning or an error, and prints no line
- * in the format of the log.
+ * The progress messages that `join` shows on a terminal when no log format was asked for: a few
+ * sentences until the node is ready, and then the changes of leader and members. Warnings and
+ * errors are never dropped, but they too are printed as sentences.
  */
 
 import pc from 'picocolors'
@@ -17,7 +17,7 @@ import {
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { fieldText, type Log, type LogFields, logInto } from '../../options/log.ts'
-import type { Aim } from '../output/types.ts'
+import type { AddClusterFlags } from '../output/types.ts'
 
 /**
  * Low-level info events that are hidden, because the sentences summarise them. `--log pretty` shows
@@ -28,19 +28,19 @@ const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 const CLEAR_TEXT =
   'Links between nodes are encrypted. Clients on other machines send their tokens in clear text, unless the node has --tls-cert and --tls-key.'
 
-export interface StoryParts {
+export interface ProgressParts {
   /** Prints one line, which includes its newline. */
   readonly write: (line: string) => void
   readonly color: boolean
-  readonly aim?: Aim | undefined
+  readonly addClusterFlags?: AddClusterFlags | undefined
   /** The flags of this command that `start` needs too, quoted for a shell. */
   readonly startFlags?: readonly string[]
 }
 
-export class JoinStory {
+export class JoinProgress {
   /** The log to give the node. */
   readonly log: Log
-  readonly #parts: StoryParts
+  readonly #parts: ProgressParts
   readonly #colors: ReturnType<typeof pc.createColors>
   /** Returns the node's status. Null until the node is ready, and while it stops. */
   #status: (() => NodeStatus) | null = null
@@ -53,7 +53,7 @@ export class JoinStory {
   #isClearText = false
   #hasFailed = false
 
-  constructor(parts: StoryParts) {
+  constructor(parts: ProgressParts) {
     this.#parts = parts
     this.#colors = pc.createColors(parts.color)
     this.log = logInto((level, event, fields, context) => {
@@ -83,7 +83,8 @@ export class JoinStory {
 
   /** Returns false for an event that has no sentence of its own, and is not hidden. */
   #tell(event: string, isInfo: boolean, fields: LogFields, name: string): boolean {
-    // Every node with the default flags has this warning, and has it before it says anything else.
+    // Every node with the default flags logs this warning as its first event. It is held back, and
+    // printed as a plain note after the node's address.
     if (event === 'gateway.clear-text') {
       this.#isClearText = true
       return true
@@ -162,7 +163,7 @@ export class JoinStory {
   #say(sentence: Text, paint = (text: string) => text): void {
     const time = this.#colors.dim(new Date().toISOString().slice(11, 19))
     this.#parts.write(
-      `${time} ${paint(escapeControls(this.#parts.aim?.(sentence) ?? plain(sentence)))}\n`,
+      `${time} ${paint(escapeControls(this.#parts.addClusterFlags?.(sentence) ?? plain(sentence)))}\n`,
     )
   }
 }
@@ -185,8 +186,8 @@ function isText(value: unknown): value is Text {
 }
 
 function waitingText({ have, need, missing }: LogFields): string {
-  // A node that was started with an invitation to an existing cluster does not count itself,
-  // because it never founds.
+  // A node that was started with an invitation never creates a cluster. It does not count itself as
+  // a founder, so the count is 0.
   if (have === 0) return 'Looking for a member of the cluster.'
   const lacking = Number(need) - Number(have)
   if (lacking <= 0) return 'Enough nodes are here to found a cluster.'

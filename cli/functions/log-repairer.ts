@@ -1,16 +1,20 @@
 /**
- * Runs `functions mend` for a host whose instance has met a gap in a log. It gets a process of its
- * own, because SQLite would block the host for longer than its lease lasts.
+ * Runs `functions mend` when an app on this host finds a gap in the log of a database. The repair
+ * runs in a child process, because SQLite would block the host's event loop until its lease
+ * expires.
  */
 
 import { execFile } from 'node:child_process'
 import { onCluster, plain } from '../../base/pure/advice.ts'
 import { ownCommand } from '../own-command.ts'
 
-/** Each call of the object meets the gap again, so a failure is repeated only this often. */
+/**
+ * The minimum pause between two repairs of one object. Each call of the object reports the gap
+ * again, so a failing repair would otherwise be repeated constantly.
+ */
 const PAUSE_MS = 60_000
 
-export function menderOf(
+export function logRepairer(
   flags: readonly string[],
   log: (name: string, line: string) => void,
 ): (name: string, id: string) => void {

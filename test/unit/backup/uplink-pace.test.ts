@@ -1,12 +1,12 @@
 /** The rate of a backup against a model of a router's queue. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LineRate, PROBE_MS } from '../../../backup/targets/line-pace.ts'
+import { PROBE_MS, UplinkRate } from '../../../backup/targets/uplink-pace.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 
 /** Returns a function that runs for some seconds on a line of so many Mbit/s. */
 function line() {
-  const rate = new LineRate()
+  const rate = new UplinkRate()
   const dice = new Dice(1)
   let queueMs = 0
   let nowMs = 0
@@ -36,7 +36,7 @@ test('the rate fills the line with a short queue, also with noise and when the l
 })
 
 test('a rate that is not used does not grow', () => {
-  const rate = new LineRate()
+  const rate = new UplinkRate()
   const { bytesPerSecond } = rate
   for (let step = 0; step < 100; step++) rate.probed(30, 1000, step * PROBE_MS)
   assert.is(rate.bytesPerSecond, bytesPerSecond)

@@ -5,8 +5,11 @@ import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 
-/** The limit may have fallen since the point, as when a smaller stand-by has got a vote. */
-export async function requireRoom(client: Client, growthBytes: number): Promise<void> {
+/**
+ * Throws `quota` if the state cannot grow by `growthBytes`. Its limit may have fallen since the
+ * restore point, as when a stand-by with less memory has become a voter.
+ */
+export async function requireStateSpace(client: Client, growthBytes: number): Promise<void> {
   const { state, members } = await persistently(() => client.status())
   if (growthBytes <= 0 || state === null || state.bytes + growthBytes <= state.bytesMax) return
   const smallest = members.find(({ memberId }) => memberId === state.limitedBy)

@@ -1,18 +1,18 @@
 /**
- * Lets twins give way on a full target. A twin guards against damage that may never come, so it
- * must not cost a backup. Nor does one go where that gains no room. `mendListed` adds the missing
- * ones when there is room again.
+ * Frees space on a full target by skipping or removing second copies. A second copy guards against
+ * damage that may never happen, so it must not prevent a new backup. It is removed only if that
+ * really frees space. `repairListed` adds the missing copies when there is space again.
  */
 import { CommandError } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import { nullIfDamaged } from './damage.ts'
-import { mend, type Write } from './mending.ts'
 import { PROBE_FILE } from './own-bucket.ts'
-import { isSpareTwin, PATHS, type Repository, twinOf, withTwin } from './repository.ts'
+import { repairCopies, type Write } from './repair.ts'
+import { copiesOf, isOptionalCopy, otherCopyOf, PATHS, type Repository } from './repository.ts'
 import { nullIfRefused } from './target.ts'
 import { kindOf } from './targets/kinds.ts'
 
-/** A file may take this much more room than its size. */
+/** A file may take this much more space than its size. */
 const SLACK_BYTES = 64 * 1024
 
 export function isTargetFull(error: unknown): boolean {
@@ -20,10 +20,10 @@ export function isTargetFull(error: unknown): boolean {
 }
 
 /**
- * Writes a tiny file, and removes it again. Returns whether that has freed its room, or null if the
- * target refuses either, as a bucket above its quota does.
+ * Tests whether deleting frees space, by writing and removing a tiny file. Returns null if the
+ * target refuses either step, as a bucket above its quota does.
  */
-export async function deleteFreesRoom(
+export async function deleteFreesSpace(
   { location, target }: Repository,
   signal?: AbortSignal,
 ): Promise<boolean | null> {
@@ -42,9 +42,9 @@ interface Storing {
   readonly dueBytes?: () => number
 }
 
-/** The room of one attempt to make a backup. */
-export class Room {
-  /** The twins that it has skipped or removed. Once there is one, it writes no more. */
+/** Manages the target's space during one attempt to make a backup. */
+export class TargetSpace {
+  /** The second copies that were skipped or removed. Once there is one, no more are written. */
   readonly omitted = new Set<string>()
   readonly #repository: Repository
   readonly #own = new Set<string>()
@@ -54,9 +54,9 @@ export class Room {
   #isGainful: boolean | undefined
   #isFull = false
   #freedBytes = 0
-  /** The size of the files that were to be written since the target has been full. */
+  /** The total size of the writes that were attempted since the target became full. */
   #wantedBytes = 0
-  /** The listed twins that it has not yet examined, with their sizes. */
+  /** The second copies that are candidates for removal, with their sizes. */
   #spare: [path: string, size: number][] = []
 
   constructor(repository: Repository, mayRemove: boolean) {
@@ -69,24 +69,25 @@ export class Room {
     this.#own.add(path)
   }
 
-  /** Call it when the backup has its manifest, after which it never gives way. */
+  /** Call this once the backup has its manifest. Its files are then never removed by `giveBack`. */
   keepOwn(): void {
     this.#own.clear()
   }
 
   /**
-   * Call it with the error of a backup that does not fit after all. The twins that were removed for
-   * it get their room back. Returns the error to report, which says if that has failed.
+   * Call this with the error of a backup that does not fit after all. It removes that backup's
+   * files, and rewrites the second copies that were removed for it. Returns the error to report,
+   * which also says if those could not be rewritten.
    */
   async giveBack(error: Error, write: Write, signal: AbortSignal): Promise<Error> {
-    // Writes that ran beside the failed one must not remove further twins.
+    // Keep the writes that are still running from removing further copies, and wait for them.
     this.#mayRemove = false
     await this.#turns.run(async () => {})
     if (this.#removed.length === 0) return error
     const failures: unknown[] = []
     await this.#removeOwn(signal).catch(() => {})
     for (const path of this.#removed)
-      await mend(this.#repository, path, write).catch((one) => failures.push(one))
+      await repairCopies(this.#repository, path, write).catch((one) => failures.push(one))
     if (failures.length === 0) return error
     return new CommandError(
       'disk-full',
@@ -96,8 +97,8 @@ export class Room {
   }
 
   /**
-   * Calls `write`, which stores `bytes` at `path`, until that fits. `dueBytes` returns how much the
-   * backup is known to need still.
+   * Calls `write`, which stores `bytes` at `path`. While the target is full, it frees space and
+   * tries again. `dueBytes` returns how many more bytes the backup is known to need.
    */
   async store(
     path: string,
@@ -105,7 +106,7 @@ export class Room {
     { signal, bytes = 1, dueBytes }: Storing,
   ): Promise<void> {
     for (let isFirst = true; ; isFirst = false) {
-      if (this.#isFull && isSpareTwin(path)) return void this.omitted.add(path)
+      if (this.#isFull && isOptionalCopy(path)) return void this.omitted.add(path)
       const isCounted = this.#isFull || !isFirst
       if (isFirst && isCounted) this.#wantedBytes += bytes
       const freedBefore = this.#freedBytes
@@ -114,11 +115,12 @@ export class Room {
       } catch (error) {
         if (!isTargetFull(error)) throw error
         this.#isFull = true
-        if (isSpareTwin(path)) continue
+        if (isOptionalCopy(path)) continue
         if (!isCounted) this.#wantedBytes += bytes
-        // What a parallel write has freed meanwhile counts too.
+        // Free space for one write at a time. What a parallel write has freed meanwhile counts too.
         await this.#turns.run(() => {
-          // Less is free than this write needs. No twin must go for a run that fails anyway.
+          // An upper bound on the free space, because this write has failed. It is used so that no
+          // copy is removed for a backup that cannot fit anyway.
           const freeBytes = bytes + this.#freedBytes - freedBefore
           return this.#freeUpTo(freedBefore + bytes, (dueBytes?.() ?? 0) - freeBytes, signal)
         })
@@ -127,34 +129,42 @@ export class Room {
     }
   }
 
-  /** The manifest goes first. Its twin may have let another run share the segments. */
+  /**
+   * Removes the files of the failed backup, the manifest first. It keeps the segments that other
+   * backups name, because another run may have found the manifest's second copy and shared them.
+   */
   async #removeOwn(signal: AbortSignal): Promise<void> {
     const repository = this.#repository.forPrune()
     const others = (await repository.names()).filter((one) => !this.#own.has(PATHS.manifest(one)))
     for (const backup of await repository.backups(others))
       for (const { id } of await repository.segmentsOf(backup)) this.#own.delete(PATHS.segment(id))
-    for (const path of [...this.#own].reverse().flatMap(withTwin))
+    for (const path of [...this.#own].reverse().flatMap(copiesOf))
       await repository.target.remove(path, signal)
   }
 
-  /** It ends early if no twin can go, or if all of them would not free `neededBytes`. */
+  /**
+   * Removes second copies until `totalBytes` are freed in all. It stops early if none can be
+   * removed, or if all of them together would not free `neededBytes`.
+   */
   async #freeUpTo(totalBytes: number, neededBytes: number, signal: AbortSignal): Promise<void> {
     const repository = this.#repository
     let lackingBytes = neededBytes
-    // A twin is written before its first file, so one that must stay now may go the next time.
+    // This set lasts for one call only. A second copy is written before the first, so one that is
+    // the only copy now may be removable later.
     const examined = new Set<string>()
     while (this.#mayRemove && this.#freedBytes < totalBytes) {
-      // Some servers count a bucket's size only now and then, so a delete gives no room for hours.
+      // Stop if far more was freed than was needed. Some servers update a bucket's usage only now
+      // and then, so a delete may have no effect for hours.
       if (this.#freedBytes > 2 * this.#wantedBytes + SLACK_BYTES) return
       if (this.#spare.length === 0) this.#spare = await this.#listSpare(examined)
       if (this.#spare.reduce((sum, [, size]) => sum + size, 0) < lackingBytes) return
       const [path, size = 0] = this.#spare.pop() ?? []
       if (path === undefined) return
       examined.add(path)
-      this.#isGainful ??= (await deleteFreesRoom(repository, signal)) === true
+      this.#isGainful ??= (await deleteFreesSpace(repository, signal)) === true
       if (!this.#isGainful) return
-      // The twin of a damaged file is the only copy.
-      if ((await repository.readOne(`${twinOf(path)}`).catch(nullIfDamaged)) === null) continue
+      // Keep a second copy if the first is damaged.
+      if ((await repository.readOne(`${otherCopyOf(path)}`).catch(nullIfDamaged)) === null) continue
       const isFreed = await repository.target.remove(path, signal).catch(nullIfRefused)
       if (isFreed === null) return
       this.omitted.add(path)
@@ -164,11 +174,14 @@ export class Room {
     }
   }
 
-  /** The largest comes last, and goes first, so that few files lose their twin. */
+  /**
+   * Lists the removable second copies by size. The caller pops the largest first, so that few files
+   * lose their second copy.
+   */
   async #listSpare(examined: ReadonlySet<string>): Promise<[string, number][]> {
     const { target } = this.#repository
     return [...(await target.list('segments/')), ...(await target.list('states/'))]
-      .filter(([path]) => isSpareTwin(path) && !examined.has(path))
+      .filter(([path]) => isOptionalCopy(path) && !examined.has(path))
       .sort(([, one], [, other]) => one - other)
   }
 }

@@ -1,13 +1,14 @@
-/** Keeps two keys from sharing one local file. */
+/** Detects name collisions, so that two keys are never written to the same local file. */
 import { lstatSync } from 'node:fs'
 import { CommandError } from '../../base/command-error.ts'
 
 /**
- * Some file systems take names that differ only in case, in Unicode form or in final dots for one
- * name. Such files are written in turn, so that the inode shows whether this one does.
+ * Some file systems treat names as equal that differ only in case, in Unicode form or in trailing
+ * dots. Files with such names are written one after the other, and their inodes show whether they
+ * collide on this file system.
  */
-export class Twins {
-  /** The folded form of each name that has a twin. */
+export class NameCollisions {
+  /** The folded form of each name that may collide with another. */
   readonly #folded = new Map<string, string>()
   readonly #earlier = new Map<string, Promise<readonly string[]>>()
 
@@ -19,9 +20,9 @@ export class Twins {
         .toUpperCase()
         .normalize()
         .replace(/[. ]+(?=\/|$)/g, '')
-      const twin = first.get(folded)
-      if (twin === undefined) first.set(folded, name)
-      else this.#folded.set(twin, folded).set(name, folded)
+      const other = first.get(folded)
+      if (other === undefined) first.set(folded, name)
+      else this.#folded.set(other, folded).set(name, folded)
     }
   }
 
@@ -36,9 +37,12 @@ export class Twins {
     const inodeOf = (path: string): bigint | undefined =>
       lstatSync(path, { bigint: true, throwIfNoEntry: false })?.ino
     const written = earlier.then((files) => {
-      const twin = files.find((one) => inodeOf(one) === inodeOf(file))
-      if (twin === undefined) return write()
-      throw new CommandError('unwritable', `on this disk it would replace ${twin}, so get it alone`)
+      const other = files.find((one) => inodeOf(one) === inodeOf(file))
+      if (other === undefined) return write()
+      throw new CommandError(
+        'unwritable',
+        `on this disk it would replace ${other}, so get it alone`,
+      )
     })
     this.#earlier.set(
       folded,

@@ -5,7 +5,9 @@ import type { Client } from '../client/client.ts'
 import { queueNamed } from '../protocol/protocol.ts'
 import type { Repository } from './repository.ts'
 
-/** This outlasts the lease of a run whose machine has lost power. */
+/**
+ * How long to wait for the lock. It is longer than the lease of a run whose machine has lost power.
+ */
 const LOCK_WAIT_MS = 30_000
 const FAILED_CLAIMS_MAX = 5
 

@@ -1,4 +1,4 @@
-/** Gives a cluster the chunks of which it has no reachable copy, from a backup. */
+/** Restores from a backup the chunks of which a running cluster has no reachable copy. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callAdmin } from '../client/admin/call.ts'
 import { persistently, SLOW } from '../client/admin/cluster-calls.ts'

@@ -186,7 +186,8 @@ export class BackupRun {
     return exclusively(this.#client, repository, stop, async (turn) => {
       if (copied === undefined) {
         const newest = (await repository.names()).slice(-1)
-        // Another node may have made this tick's backup, and been lost before it could say so.
+        // Another node may have made this scheduled backup already, and failed before it could
+        // record that.
         const [last] = await repository.backups(newest).catch(() => [])
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
         this.previousMs = last?.atMs

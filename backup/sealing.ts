@@ -14,11 +14,11 @@ import {
   scrypt,
 } from 'node:crypto'
 
-/** What both forms add to the content. */
+/** The number of bytes that both forms add to the content. */
 export const SEAL_BYTES = 32
 const HALF = SEAL_BYTES / 2
 const CIPHER = 'aes-256-gcm'
-/** Each file has a key of its own, so the nonce is constant. */
+/** Each file is encrypted with a key of its own, so a constant nonce is safe. */
 const NONCE = Buffer.alloc(12)
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 

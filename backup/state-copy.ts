@@ -85,7 +85,8 @@ export async function snapshotFrom(
     try {
       yield* snapshot.chunks
     } catch (error) {
-      // A snapshot is tied to its connection, so the next node refuses to continue it.
+      // A snapshot is tied to its connection, so after a reconnect the node refuses to continue it.
+      // Report that as a transient error, so that the caller starts over.
       const { code, message } = error as CommandError
       throw code === 'not-found' || code === 'bad-request'
         ? new CommandError('unreachable', message)
@@ -124,7 +125,7 @@ export async function copyChanged(
   const { client, repository, name, signal, stage, send } = copying
   const base = newest?.isSegmented ? await repository.indexOf(newest).catch(nullIfDamaged) : null
   const known = sharedOf(copying, base ? [...base.state, ...base.blobs] : [])
-  // Each request in flight listens to the signal.
+  // Turn off the listener limit, because each request in flight listens to the signal.
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
   const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL, wantsLowest: true }

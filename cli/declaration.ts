@@ -22,7 +22,7 @@ interface Described {
    * <id>`, or `members` for a group.
    */
   readonly usage: string
-  /** Another word for the last word of the name. spelling.ts accepts `ls`, `rm` and plurals. */
+  /** An alias for the last word of the name. spelling.ts also accepts `ls`, `rm` and plurals. */
   readonly alias?: string
   readonly help: string
   /** Lines that `--help` prints at its end. */

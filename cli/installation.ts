@@ -88,12 +88,12 @@ function commandElsewhere(env: Io['env']): string {
   return here === '~/.local/bin/raft-p2p' || !/(^|[ ']|file:)[~/]/.test(here) ? here : 'raft-p2p'
 }
 
-/** Returns the words before the invitation in the line that adds a machine. */
+/** Returns the command that adds a machine, up to the invitation that follows it. */
 export function addingCommand(env: Io['env']): string {
   return ARCHIVE_ROOT === null ? `${commandElsewhere(env)} start` : 'sh install.sh --join'
 }
 
-/** Says where the line of `addingCommand` runs. */
+/** Completes "run this ..." in the sentence that introduces the command of `addingCommand`. */
 export const ADDING_PLACE =
   ARCHIVE_ROOT === null ? 'on it' : 'on it, beside the archive, install.sh and SHA256SUMS'
 

@@ -57,7 +57,7 @@ function fetchedAs(project: string, env: Io['env'], prefix = ''): string {
   if (!/[:/]/.test(source) || source.startsWith('npm:')) return NAME
   if (!/^(file:|[./])/.test(source)) return pastable(prefix + source)
   const path = resolve(project, source.replace(/^file:/, ''))
-  // In a checkout, npx links the checkout itself into its cache.
+  // In a clone of raft-p2p itself, npx links that clone into its cache, and the bare name works.
   return path === env.npm_config_local_prefix ? NAME : pastable(`${prefix}file:${path}`)
 }
 

@@ -23,7 +23,10 @@ import {
 import type { FindingKind } from './kinds.ts'
 import { counted } from './objects.ts'
 
-/** Writes a schedule in words. Without it, or if it returns null, the expression is shown. */
+/**
+ * Describes a schedule in words. If there is no such function, or it returns null, the expression
+ * is shown as it is.
+ */
 type InWords = (schedule: string) => string | null
 
 export function pointsText(

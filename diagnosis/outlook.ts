@@ -21,7 +21,7 @@ import { neededForUploads, objectsOf } from './objects.ts'
 
 export interface Outlook {
   /**
-   * What it costs if a machine is destroyed, in whole sentences. It is null while this node is no
+   * What it costs if a machine is destroyed, in full sentences. Null while this node is not a
    * member.
    */
   readonly loss: string | null

@@ -4,7 +4,10 @@ import type { MemberStatus, NodeStatus, ZoneStatus } from '../protocol/status.ts
 import { listed, namesOf, sizeText } from './finding.ts'
 import { counted, objectsOf } from './objects.ts'
 
-/** Example: "home (n1, n2): if it is lost, the quorum does not survive; the data survives". */
+/**
+ * Describes one zone. Example: "home (n1, n2): if it is lost, the quorum does not survive; the data
+ * survives".
+ */
 export function zoneText(status: NodeStatus, zone: ZoneStatus): string {
   return `${zone.name} (${namesOf(status, zone.memberIds).join(', ')}): if it is lost, ${quorumText(status, zone)}; ${dataText(status, zone)}`
 }

@@ -214,7 +214,7 @@ export class Backups {
   ): Promise<Result> {
     checkFields(`backups.${name}`, options, rules)
     const ended = linkedSignal(options.signal ?? undefined, this.#given?.closed)
-    // Each request in flight listens to the signal.
+    // Turn off the listener limit, because each request in flight listens to the signal.
     setMaxListeners(0, ended.signal)
     try {
       ended.signal.throwIfAborted()

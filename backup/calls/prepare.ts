@@ -25,7 +25,7 @@ export interface Preparing extends NamedTarget {
   readonly onOwned?: (location: string) => void
 }
 
-/** A target as it was found. Nothing is changed before `prepare`. */
+/** The result of inspecting a target. Nothing is changed until `prepare` is called. */
 export interface FoundTarget {
   readonly location: string
   readonly schedule: Schedule | null

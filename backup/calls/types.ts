@@ -106,7 +106,7 @@ export interface BackupInfo {
 export interface BackupList {
   /** The oldest comes first. */
   readonly backups: readonly BackupInfo[]
-  /** One for each backup that cannot be read. */
+  /** A message for each backup that cannot be read. */
   readonly warnings: readonly string[]
 }
 

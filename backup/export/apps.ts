@@ -31,7 +31,7 @@ const SEALED = /^[\da-f]{64}\n\{/
 /** The apps by name. A record is null if no known admin token can verify and decrypt it. */
 export type Apps = ReadonlyMap<string, FunctionRecord | null>
 
-/** An app that has settings, but was never deployed, counts too. */
+/** Finds the apps in the snapshot, including those that have settings but were never deployed. */
 export function appsIn(spool: Spool, tokens: readonly string[]): Apps {
   const apps = new Map<string, FunctionRecord | null>()
   for (const item of spool.items('keys', FUNCTIONS_PREFIX)) {

@@ -49,7 +49,7 @@ export async function exportAll(
   options: Exporting,
 ): Promise<Exported> {
   const { hasSecrets, signal, stage } = options
-  // Each request in flight listens to the signal.
+  // Turn off the listener limit, because each request in flight listens to the signal.
   setMaxListeners(0, signal)
   let folder: ExportFolder | undefined
   let isWhole = false

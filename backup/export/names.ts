@@ -23,7 +23,7 @@ export function flawOf(name: string): string | null {
   const segments = name.split('/')
   if (segments.some((one) => one === '' || one === '.' || one === '..'))
     return 'a part of it is empty, "." or ".."'
-  // The implementations of sha256sum disagree on how to list these.
+  // The implementations of sha256sum disagree on how to escape these characters.
   if (/[\p{Cc}\p{Surrogate}\\]/u.test(name)) return 'it has a control character or a backslash'
   if (segments.some((one) => Buffer.byteLength(one) > SEGMENT_BYTES_MAX))
     return `a part of it has more than ${SEGMENT_BYTES_MAX} bytes`

@@ -24,7 +24,7 @@ export interface Part {
 }
 
 export interface Output {
-  /** Writes the part's own file, or with a `name` a further one. */
+  /** Writes the part's own file, or an additional file if `name` is given. */
   put(content: Content, name?: string): Promise<void>
   advance(bytes: number): void
   /** Returns an unused path on the disk of the export. The part removes what it makes there. */

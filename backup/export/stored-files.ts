@@ -1,4 +1,4 @@
-/** Lists and reads the objects of an export's instant. */
+/** Lists and reads the objects in the snapshot that is being exported. */
 
 import { CommandError } from '../../base/command-error.ts'
 import { decodeObject, headOf, type StoredObject } from '../../node/state/catalog/catalog.ts'

@@ -38,7 +38,10 @@ export class PartWriter {
   readonly counts = { files: 0, bytes: 0, renamed: 0 }
   readonly problems: ExportProblem[] = []
   readonly #folder: ExportFolder
-  /** The manifest's entries wait in this file, because there may be millions. */
+  /**
+   * The manifest's entries are collected in this file, and not in memory, because there may be
+   * millions.
+   */
   readonly #entriesFile: string
   readonly #earlier = new Map<string, { isWhole: boolean; entries: readonly Entry[] }>()
 

@@ -1,4 +1,4 @@
-/** One tick of the schedule of backups. A node loads this only if there is a schedule. */
+/** Runs one scheduled backup. A node loads this file only if there is a schedule. */
 
 import { Cron } from 'croner'
 import type { CommandError } from '../../base/command-error.ts'

@@ -55,7 +55,7 @@ export class HttpRequests {
   constructor({ origin }: URL, stop?: AbortSignal) {
     this.#origin = origin
     this.#stop = stop
-    // Each request in flight listens to the signal.
+    // Turn off the listener limit, because each request in flight listens to the signal.
     if (stop) setMaxListeners(0, stop)
   }
 

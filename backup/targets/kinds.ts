@@ -16,7 +16,10 @@ interface TargetKind<Credentials> {
   readonly help: string
   /** Must match both what an operator types and the location that `locationOf` makes of that. */
   readonly pattern: RegExp
-  /** The feature level that a schedule needs. An older member would take the kind for a folder. */
+  /**
+   * The feature level that a schedule needs. An older member would mistake such a target for a
+   * folder.
+   */
   readonly level: number
   /**
    * Whether every member can reach such a target. If so, the leader runs the schedule. Otherwise
@@ -47,7 +50,7 @@ const S3_FORM =
 export const TARGET_KINDS = {
   folder: kind({
     help: 'a folder',
-    // A name such as `nas:/backups` must not become a local folder.
+    // Exclude names such as `nas:/backups`, which the user hardly means as a local folder.
     pattern: /^(?![\w@.+-]+:)/,
     level: 4,
     isShared: false,
@@ -118,7 +121,7 @@ type NamedKind = TargetKind<unknown> & { readonly name: KindName }
 
 const KINDS = Object.entries(TARGET_KINDS).map(([name, row]) => ({ ...row, name }) as NamedKind)
 
-/** The guards for the fields of an address, as a part of a stored record. */
+/** The validators for the fields of an address, for use in stored records. */
 export const ADDRESS_FIELDS = {
   location: text(2048),
   ...(Object.fromEntries(KINDS.map((one) => [one.name, optional(one.isCredentials)])) as {
@@ -171,7 +174,10 @@ export async function targetAt(address: TargetAddress, stop?: AbortSignal): Prom
   return open(address.location, address[name], stop)
 }
 
-/** Infers the type of a row's credentials from their guard. */
+/**
+ * Returns the row unchanged. It lets TypeScript infer the type of the credentials from
+ * `isCredentials`.
+ */
 function kind<Credentials>(row: TargetKind<Credentials>): TargetKind<Credentials> {
   return row
 }

@@ -37,8 +37,8 @@ export interface AppFiles {
 }
 
 /**
- * Makes the objects at `to` what those at `from` were. A bucket that is gone returns with its
- * settings.
+ * Makes the objects at `to` equal to the source's objects at `from`. A bucket that was removed is
+ * recreated with its settings.
  */
 export async function restoreFiles(
   pass: Pass,
@@ -124,7 +124,8 @@ class Batch {
       if (kind === 'same') this.#note(kind, one)
       else if (differing.includes(one)) this.#note(outcomes.kept.has(one) ? 'kept' : kind, one)
     }
-    // A later pass must not bring back what a user has deleted since this one.
+    // Take the written files out of the plan, so that a later pass does not bring back what a user
+    // has deleted since.
     for (const { key } of outcomes.written) this.#pass.planned?.set(`${this.#bucket}/${key}`, null)
   }
 

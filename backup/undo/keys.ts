@@ -67,7 +67,8 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
       // lost its answer.
       const found = outcome?.succeeded === false ? outcome.results[0] : old
       if (found && old ? !isEqual(old, found) : found !== old) return planned.keep(key)
-      // A later pass must not bring back what a user has deleted since this one.
+      // Take the key out of the plan, so that a later pass does not bring it back if a user deletes
+      // it.
       if (outcome) planned.set(key, null)
       tally.note(kind, `${key}`)
     }

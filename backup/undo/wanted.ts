@@ -24,7 +24,7 @@ export interface Wanted {
   readonly isExact: boolean
   readonly isWithoutPoint: boolean
   readonly isDryRun: boolean
-  /** The flags that name the backup's target and key in an advised command. */
+  /** The flags that name the backup's target and key in a suggested command. */
   readonly targetFlags: Flags
 }
 
@@ -42,7 +42,10 @@ export function checkWanted({ kind, from, to, isExact }: Wanted): void {
       )
 }
 
-/** Returns the command for the same undo from the point or backup of this number, or the newest. */
+/**
+ * Returns the command that runs the same undo from the restore point or backup `id`, or from the
+ * newest if that is null.
+ */
 export function commandAt(
   wanted: Pick<Wanted, 'kind' | 'from' | 'to'> & Partial<Wanted>,
   id: number | null,

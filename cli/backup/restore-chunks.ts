@@ -70,7 +70,7 @@ class ChunkFolder {
 
   async write(path: string, pieces: Pieces): Promise<void> {
     await this.files.writeWithin(path, pieces, () => this.files.roomBytes())
-    // Under sudo, the node's user must own what is made in its folder.
+    // Under sudo, give the new file and its folders to the node's user.
     const names = path.split('/')
     for (const at of names.keys()) inheritOwner(join(this.#root, ...names.slice(0, at + 1)))
   }

@@ -1,4 +1,4 @@
-/** The actions of `backup` that fill a cluster from a target. */
+/** The actions of `backup` that restore from a target, or prepare that for an older version. */
 import { RESTORE_FLAGS } from '../data/commands.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'

@@ -1,4 +1,7 @@
-/** The `access` checks of `doctor`: who gets more than an operator may expect. */
+/**
+ * The `access` checks of `doctor`. They warn of callers that get more access than an operator may
+ * expect.
+ */
 
 import { onCluster } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'

@@ -129,7 +129,7 @@ export const transferLeader: Action<TransferArguments> = async (client, given, v
   const { signal } = view
   const before = await client.status({ signal })
   const begun = await withHint(transferLeadership(client, to, { signal }), 'leader')
-  // No change means that the requested member is the leader already.
+  // An empty list of changes means that the requested member is already the leader.
   if (begun.changes?.length === 0) return printLeader(before, view)
   const endMs = performance.now() + timeoutMs
   for (;;) {

@@ -96,7 +96,7 @@ export async function checkMulticast(runtime: string): Promise<Check> {
     : ownIPv4()
   const failures = await Promise.all(
     addresses.map((address) =>
-      // A firewall may pass only the port of mDNS.
+      // Use the port of mDNS, because a firewall may allow multicast only there.
       echo(group, PORT, (socket) => {
         socket.addMembership(group, interfaceOf(address))
         socket.setMulticastInterface(interfaceOf(address))

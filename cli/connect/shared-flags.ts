@@ -20,7 +20,7 @@ export async function contextCommandOf(client: Client): Promise<(token: string |
   const flag = (name: string): string | undefined =>
     shared.find((one) => one.startsWith(`--${name}=`))
   const bootstrap = shared.includes('--dht=off') ? undefined : flag('bootstrap')
-  // A cluster outside any DHT is found only by an address.
+  // A cluster that uses no DHT can be found only by an address, so pass on its `--peer`.
   const isPublic = (flag('dht') ?? '--dht=public') === '--dht=public'
   const way = bootstrap ?? (isPublic ? undefined : flag('peer')?.replace('peer', 'connect'))
   // The name includes the cluster id. With a fixed name, the command would overwrite the context of

@@ -1,4 +1,4 @@
-/** Finds the database that a command means, and sends it requests. */
+/** Finds the database that a `d1` command refers to, and sends requests to it. */
 
 import { advice, joined, onCluster } from '../../base/pure/advice.ts'
 import { pointBefore } from '../../client/admin/safety-point.ts'

@@ -23,7 +23,7 @@ export function projectDatabase(wanted: string): ProjectDatabase | null {
       databases.find(({ binding }) => binding === wanted)
     return found ? { project: name, database: found.database } : null
   } catch {
-    // These commands need no project, so one that cannot be read must not stop them.
+    // A wrangler file that cannot be read is ignored, because these commands also work without one.
     return null
   }
 }

@@ -20,7 +20,7 @@ import { type Found, withDatabase } from './database.ts'
 import { importExport } from './import.ts'
 import { type LargeExport, withSql } from './sql-input.ts'
 
-/** A blob is a list of its bytes. */
+/** A cell of a result. A blob is a list of its bytes. */
 type Cell = string | number | number[] | null
 
 interface Result {

@@ -186,7 +186,8 @@ async function importedStateOf(
       error instanceof StorageError &&
       ['corrupt-log', 'corrupt-snapshot', 'storage-lost'].includes(error.code)
     if (!isDamaged) throw error
-    // The default hint for these codes suggests --salvage, which cannot read the preview's data.
+    // The default hint for these codes suggests --salvage, which cannot read the data of the
+    // preview (the version before 0.1.0).
     const hint = advice`Run recover on another node of the old cluster, or restore a snapshot with: ${locally('snapshot restore <file> --data <new directory>')}`
     throw new CommandError(error.code, messageIn(error), hint)
   }

@@ -1,4 +1,4 @@
-/** The addresses of an app that work on the machine of the command. */
+/** Finds the URLs of an app that work from the machine where the command runs. */
 import { advice, type Text } from '../../base/pure/advice.ts'
 import { staysOnMachine } from '../../base/pure/loopback.ts'
 import type { Client } from '../../client/client.ts'

@@ -10,7 +10,7 @@ export interface Handover {
   readonly wasEmpty: boolean
 }
 
-/** The variable holds a Handover as JSON. */
+/** The environment variable that holds a Handover as JSON. */
 export const HANDOVER_ENV = 'RAFT_P2P_HANDOVER'
 /** The first descriptor of an inherited socket. Descriptor 3 is the IPC channel. */
 const FIRST_FD = 4

@@ -1,4 +1,6 @@
-/** The arguments of `functions allow` and `functions memory`. They throw UsageError. */
+/**
+ * Parses the arguments of `functions allow` and `functions memory`. Invalid ones throw UsageError.
+ */
 import { isIP } from 'node:net'
 import { parseBytes } from '../../base/text/numbers.ts'
 import { parseHostPort } from '../../options/addresses.ts'

@@ -232,7 +232,7 @@ export async function afterPoint<T>(
 ): Promise<T> {
   const page = await client
     .listBytes(deletion.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
-    // A user may have the right to write keys, but not to read them.
+    // Go on without the list if the user may write these keys, but not read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
   if (page?.items.length === 0) return remove()
   return (await guardOf(deletion, page?.items ?? [])).run(client, view, remove)

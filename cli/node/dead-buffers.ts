@@ -5,13 +5,13 @@
  * collection, which takes a third of the CPU time of an upload.
  */
 
-/** A young collection is due when buffers have grown by this much. */
+/** A young-generation garbage collection is run when buffer memory has grown by this much. */
 const GROWTH_BYTES_MAX = 12 * 1024 * 1024
 const SIGN_BYTES = 2 * 1024 * 1024
 const POLL_MS = 10
 /**
- * Polling ends after this many polls without a collection, so that it costs nothing on an idle node
- * or under small writes.
+ * Polling stops after this many polls without a garbage collection, so that it costs nothing on an
+ * idle node or under small writes.
  */
 const QUIET_POLLS_MAX = 100
 
@@ -49,7 +49,7 @@ export class DeadBuffers {
       this.wake()
   }
 
-  /** Call it after each full collection, which is a sign of bulk data. */
+  /** Starts polling. Call it after each full garbage collection, which is a sign of bulk data. */
   wake(): void {
     this.#quietPolls = 0
     this.#lowestBytes = this.#heap.bufferBytes()

@@ -21,7 +21,7 @@ const SEMI_SPACE_BYTES_MAX = 16 * 1024 * 1024
  * main thread at every further allocation, which stalls the event loop.
  */
 const HEAP_HEADROOM_BYTES = 36 * 1024 * 1024
-/** The growth of a larger heap is left to V8. */
+/** For a heap above this size, V8's own growth policy is kept. */
 const SMALL_HEAP_BYTES_MAX = 64 * 1024 * 1024
 /** If full collections are further apart than this, heap growth is left to V8. */
 const GAP_MS_MIN = 30_000
@@ -50,7 +50,7 @@ export function tuneV8ForServer(): V8Flags | null {
   return flags
 }
 
-/** Also adapts the garbage collector to a node's load. */
+/** Like `tuneV8ForServer`, but also adapts the garbage collector to a node's load. */
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return

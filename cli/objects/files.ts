@@ -99,7 +99,7 @@ export const rm: Run = async (invocation) => {
 
 const removeFolder: Run = async (invocation) => {
   const path = pathOf(invocation.args[0])
-  // As a prefix, `photos` would also match `photos-2019/`.
+  // Require the slash, because the prefix `photos` would also match `photos-2019/`.
   if (!isFolder(path)) {
     throw new UsageError(
       `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
@@ -185,7 +185,7 @@ async function deletionAt(client: Client, path: ObjectPath, isOfApp: boolean): P
   if (!isOfApp) return files
   const { bucketOf } = await import('../../functions/workerd/account.ts')
   const { functionNames } = await import('../../functions/store/versions.ts')
-  // A user with a grant on the bucket may not read the list of apps.
+  // Ignore a failure. A user with a grant on the bucket may lack the right to list apps.
   const names = await functionNames({ client }).catch(() => [])
   const name = names.find((one) => bucketOf(one) === path.bucket)
   return name === undefined ? files : { kind: 'app', name }

@@ -1,4 +1,4 @@
-/** Connects for the commands of this folder, and sends their requests. */
+/** Connects to the cluster for the file and bucket commands, and sends their requests. */
 
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'

@@ -29,7 +29,8 @@ export async function openSource(io: Io, file: string): Promise<Source> {
   const opened = fstatSync(handle.fd, { bigint: true })
   const read: Source['read'] = async () => {
     const now = fstatSync(handle.fd)
-    // The files of /proc and /sys report a wrong size, so that of a small file is found by reading.
+    // The files in /proc and /sys report a wrong size, so a small file's size is left unknown until
+    // it has been read.
     return {
       size: now.size < FILE_PIECE_BYTES ? null : now.size,
       chunks: contentOf(file, handle, now),

@@ -17,7 +17,7 @@ interface Address {
   /** The key of the node that last answered at this address. */
   nodeKey?: string
   failures: number
-  /** The ticks since its last link has ended. */
+  /** The number of ticks since the last link to this address ended. */
   idleTicks: number
 }
 
@@ -47,7 +47,7 @@ const WAIT_MS_MAX = 20_000
 const POLL_MS = 50
 
 export class NodePool {
-  /** Why the last link has ended. A refusal stays until a node admits the proxy. */
+  /** Why the last link ended. A refusal is kept until a node admits the proxy. */
   failure: LinkEnd | null = null
   readonly #target: Target
   readonly #access: TopicAccess

@@ -35,7 +35,7 @@ export async function recordProxy(io: Io, target: Target, ports: Ports): Promise
     writeFileSync(path, JSON.stringify({ pid: process.pid, ...ports }), { mode: 0o600 })
     process.once('exit', () => rmSync(path, { force: true }))
   } catch {
-    // The proxy also works without a writable home folder.
+    // Ignore the failure, so that the proxy also works without a writable home folder.
   }
 }
 

@@ -147,7 +147,10 @@ export class Service {
     )
   }
 
-  /** Also ends a node that was started by hand. Resolves when the service's node listens. */
+  /**
+   * Restarts the service, and stops a node that was started by hand in the same directory. Resolves
+   * when the service's node listens.
+   */
   async restart(): Promise<void> {
     const systemd = this.#systemd
     systemd.control('stop', UNIT)

@@ -16,7 +16,10 @@ export interface Unit extends Installed {
   readonly hasLowPort: boolean
 }
 
-/** systemd ignores a key that begins with `X-`. */
+/**
+ * The key under which the unit records its data directory and user. systemd ignores keys that begin
+ * with `X-`.
+ */
 const OWN_KEY = 'X-RaftP2P='
 
 export function unitText({

@@ -63,7 +63,7 @@ function commandNames(partial: string, dotCommands: ReadonlyMap<string, DotComma
   return { hits: hits.map((name) => `${partial}${name.slice(partial.length)} `), partial }
 }
 
-/** Completes an action, or a flag of a command that the command line runs. */
+/** Completes an action, or a flag of a command that runs as a child process (passed.ts). */
 function laterWords(words: readonly string[]): Completion {
   const partial = words.at(-1) ?? ''
   const [first = '', ...more] = words.map((one) => one.toLowerCase())

@@ -65,8 +65,8 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
   const { revision, pages } = switchFlag(invocation, 'inconsistent')
     ? { revision: null, pages: livePages(client, prefix) }
     : await client.consistentList(prefix)
-  // The log time turns deadlines into remaining TTLs. A node that does not report it has no keys
-  // with a time to live.
+  // The log time is needed to turn expiry times into remaining TTLs. A node that does not report it
+  // has no keys with a TTL.
   const { keys = null, logTimeMs = 0 } = await client.status()
   const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
   // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with

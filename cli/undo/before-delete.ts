@@ -15,7 +15,7 @@ import type { ShellClient, View } from '../output/types.ts'
 const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
 const APP_KEY = new RegExp(`^${FUNCTIONS_PREFIX}([a-z\\d-]+)(/|$)`)
 
-/** What is deleted, as `undo` names it. */
+/** Describes what is deleted, in the terms that `undo` needs to restore it. */
 export interface Deletion {
   readonly kind: UndoKind
   readonly name: string

@@ -1,4 +1,4 @@
-/** Connects for `undo` and `points`. */
+/** Connects to the cluster for the commands `undo` and `points`. */
 
 import { callAdmin } from '../../client/admin/call.ts'
 import { FIRST_CONTACT_MS, persistently } from '../../client/admin/cluster-calls.ts'

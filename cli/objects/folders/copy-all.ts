@@ -73,7 +73,10 @@ export function folderCopyOf(given: Omit<FolderCopy, 'hashes' | 'isDryRun'>): Fo
   return { ...given, hashes: new KnownHashes(file), isDryRun }
 }
 
-/** A file that fails does not stop the others. Returns the exit code. */
+/**
+ * Runs all jobs, reports the result, and returns the exit code. If one file fails, the others are
+ * still copied.
+ */
 export async function copyAll(
   copy: FolderCopy,
   role: 'read' | 'write',

@@ -3,8 +3,8 @@
  *
  * When V8 resizes a Map, the old table keeps its entries and points to the new one. Once one table
  * of that chain is in the old generation, every later entry survives there too, with all that it
- * refers to, until a full collection. So this class copies its entries into a fresh Map whenever
- * the deletions since the last copy reach twice its size plus DELETIONS_MIN.
+ * refers to, until a full garbage collection. So this class copies its entries into a fresh Map
+ * whenever the deletions since the last copy reach twice its size plus DELETIONS_MIN.
  */
 const DELETIONS_MIN = 8
 

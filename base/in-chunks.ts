@@ -11,7 +11,8 @@ export async function* inChunks(
       `the size of a chunk must be an integer of at least 1, but is ${chunkBytes}`,
     )
   // The pieces are copied at once, because keeping many tiny ones would waste memory. The first
-  // buffer grows in steps, because V8 collects by the size of new buffers, used or not.
+  // buffer grows in steps, because V8 schedules garbage collection by the allocated size of
+  // buffers, used or not.
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, 64 * 1024))
   let length = 0
   for await (const piece of source) {

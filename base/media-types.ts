@@ -2,7 +2,10 @@
 import { extname } from 'node:path'
 import { lookup } from 'mime-types'
 
-/** For these, browsers and workerd expect another type than that of mime-types. */
+/**
+ * For these extensions, browsers and workerd expect another type than the package mime-types
+ * returns.
+ */
 const PREFERRED = new Map([
   ['.cjs', 'text/javascript'],
   ['.flac', 'audio/flac'],

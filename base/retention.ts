@@ -54,9 +54,9 @@ export function parseRetention(given: string): Tier[] | null {
 /**
  * Keeps the newest item of each of the last `count` periods that have one, as restic does. It
  * counts periods and not age, so neither a quiet month nor a wrong clock empties the list. `items`
- * are in the order of their making, and one never stands in for one of another `origin`. A clock
- * that jumps back and forth visits a period several times: each visit keeps an item, but the period
- * counts once, so that the jumps do not push out the older ones.
+ * are in order of creation, and items of different origins (`originOf`) never share a period. A
+ * clock that jumps back and forth visits a period several times: each visit keeps an item, but the
+ * period counts once, so that the jumps do not push out the older ones.
  */
 export function retained<Item>(
   items: readonly Item[],

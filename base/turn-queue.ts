@@ -18,8 +18,8 @@ export class TurnQueue {
   #waitingBytes = 0
 
   /**
-   * Calls `work`, which handles this many bytes: at once if the turn has room, and otherwise later.
-   * It must not throw.
+   * Calls `work`, which handles this many bytes: at once if this turn's budget is not spent, and
+   * otherwise later. It must not throw.
    */
   run(sizeBytes: number, work: () => void): void {
     const bytes = Math.max(WORK_BYTES_MIN, sizeBytes)

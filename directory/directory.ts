@@ -45,7 +45,7 @@ const FOLDERS_FILE = 'folders'
 const ARCHIVE_PREFIX = 'archive-'
 export const APPLICATION_FOLDER = 'raft-p2p'
 export const DISCOVERY_DIGITS = 16
-/** This is far more nodes of one topic than a host can run. */
+/** The most slots of one topic. That is far more nodes than a host can run. */
 const SLOTS_MAX = 1_000
 const SMALL_FILE_BYTES_MAX = 64 * 1024
 const NOTHING = new Uint8Array(0)
@@ -181,7 +181,8 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
   try {
-    // After a reboot a link leads nowhere, and anybody could create its target.
+    // The endpoint file may be a symlink into a temporary folder (spare-link.ts). After a reboot
+    // its target is gone, and any user could create it.
     if (readEndpoint(disk, path) !== null || spareOf(`${path}/${ENDPOINT_FILE}`) !== null)
       removeEndpoint(disk, path)
     return lock
@@ -392,7 +393,8 @@ export function writeEndpoint(disk: HostDisk, directory: string, endpoint: Endpo
   const path = `${directory}/${ENDPOINT_FILE}`
   const spare = spareOf(path)
   try {
-    // `replace` would write through a link.
+    // `replace` would follow a symlink and write to its target, so a symlink is replaced by a
+    // rename.
     disk.replace(spare === null ? path : `${path}.tmp`, bytes)
     if (spare !== null) disk.rename(`${path}.tmp`, path)
   } catch (error) {

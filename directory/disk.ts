@@ -43,7 +43,10 @@ export interface DiskReader {
     done: (error: StorageError | null, bytes: Uint8Array | null) => void,
     into?: Uint8Array,
   ): void
-  /** Hashes the whole file on another thread, if one can be afforded. `close` may fail it. */
+  /**
+   * Hashes the whole file on another thread, if the runtime and the free memory allow one. A
+   * `close` in the meantime may make it fail.
+   */
   sha256?(): Promise<string | StorageError> | undefined
   /** Idempotent. A read in flight still completes. */
   close(): void
@@ -89,10 +92,10 @@ export interface Disk {
   remove(path: string): void
   /**
    * Makes a file of `head` followed by zeros up to `sizeBytes`, mode 0600, and opens it. All or
-   * nothing: after a crash or an error the file is there whole and durable, or not at all (save for
-   * a `<path>.tmp`). Runs concurrently with the writes of other files. Never calls `done` before it
-   * returns. `mayFill` is asked after each piece of zeros. Once it returns false, the rest of the
-   * file is left sparse: a write there may be slower, and may find the disk full.
+   * nothing: after a crash or an error the file is there complete and durable, or not at all (save
+   * for a `<path>.tmp`). Runs concurrently with the writes of other files. Never calls `done`
+   * before it returns. `mayFill` is asked after each piece of zeros. Once it returns false, the
+   * rest of the file is left sparse: a write there may be slower, and may find the disk full.
    */
   allocate(
     path: string,

@@ -23,7 +23,10 @@ export const OBJECTS_NOTES_FILE = 'objects.json'
  * functions' logs, which outlast it.
  */
 export const FUNCTIONS_FOLDER = 'functions.d'
-/** What other machines join with. A restore writes it, and `rejoin` puts one into its archive. */
+/**
+ * The file with the invitation that other machines join with. A restore writes it, and `rejoin`
+ * puts one into its archive.
+ */
 export const INVITATION_FILE = 'cluster.invitation'
 /** Marks the directory that `backup restore --drill` has made. */
 export const DRILL_FILE = 'drill.txt'

@@ -17,7 +17,10 @@ export interface StoredLaunch {
 }
 
 const isStored = objectOf({
-  /** A copy of the directory must not get the original's flags, such as its `--objects-dir`. */
+  /**
+   * The directory that the file was written for. A copy of the directory must not get the
+   * original's flags, such as its `--objects-dir`.
+   */
   directory: text(4096),
   launch: isLaunch,
   flags: optional(listOf(text(16_384), 256)),
@@ -26,7 +29,7 @@ const isStored = objectOf({
 export function writeLaunch(disk: Disk, directory: string, stored: StoredLaunch): void {
   const path = `${directory}/${LAUNCH_FILE}`
   const bytes = encodeJson({ directory, ...stored })
-  // An unchanged file needs no room on a full disk.
+  // The write is skipped if nothing has changed, so that it cannot fail on a full disk.
   if (!Buffer.from(bytes).equals(disk.read(path) ?? new Uint8Array(0))) disk.replace(path, bytes)
 }
 
@@ -53,7 +56,7 @@ export function revival(
       text: 'It was removed from its cluster, and cannot start. To archive its data, so that it can enter as a new member',
       command: locally(`rejoin ${dataFlag(directory)}`),
     }
-  // Where a node has found no cluster yet, `start` would begin one of its own.
+  // If the node has not found a cluster yet, advising `start` would make it create one of its own.
   const isBlank = standing === 'blank' && ['join', 'start'].includes(launch?.by ?? '')
   if (launch === null || isBlank)
     return { text: 'Start it with the same start, join or service as before', command: null }

@@ -21,7 +21,7 @@ const RECORDS_FOLDER = 'directories'
 const RECORD_CHARS_MAX = 16 * 1024
 
 const isRecord = objectOf({
-  /** Absolute. */
+  /** The absolute path of the data directory. */
   path: (value): value is string => text(RECORD_CHARS_MAX)(value) && value.startsWith('/'),
   discovery: hex(DISCOVERY_DIGITS),
 })

@@ -98,7 +98,8 @@ export function holderWrote(
   if (endpoint.lock !== undefined) return endpoint.lock === parse(path).name
   const pid = pidInName(path)
   if (pid !== null) return pid === endpoint.pid
-  // A lock of 0.1.0 names no process. Neither sign suffices alone: the pid may be another
+  // A lock of 0.1.0 names no process. So the endpoint counts if its process exists, or if its file
+  // is at least as new as the lock. Neither test suffices alone: the pid may be another
   // container's, and the clock may have been set back.
   const modifiedMs = (file: string): number => disk.inode(file)?.modifiedMs ?? Number.NaN
   return processExists(endpoint.pid) || modifiedMs(endpointBeside(path)) >= modifiedMs(path)

@@ -259,7 +259,10 @@ async function withShortPath<T>(
   }
 }
 
-/** A long link takes a block, so a full folder for temporary files is passed over. */
+/**
+ * Creates a short symlink to the folder of `path`. A symlink with a long target needs a disk block,
+ * so if one temporary folder is full, the next is tried.
+ */
 function linkToFolderOf(disk: HostDisk, path: string): string {
   const failures: unknown[] = []
   for (const folder of spareFolders()) {

@@ -17,14 +17,15 @@ export function readTopic(disk: HostDisk, directory: string): string | null {
   const text = topicFileText(disk, directory)
   if (text === null) return null
   const topic = text.replace(/\n$/, '')
-  // Only a generated topic has a checksum. A phrase without its line break was cut off.
+  // Only a generated topic has a checksum. A phrase counts as truncated if it lacks its final line
+  // break.
   if (isGenerated(topic)) return topic
   const isSpoilt =
     topic.startsWith(TOPIC_PREFIX) || isGenerated(TOPIC_PREFIX + topic.slice(TOPIC_PREFIX.length))
   return isSpoilt || topic === text || topic === '' ? null : topic
 }
 
-/** Returns what the topic file has, also if that is no topic. */
+/** Returns the raw text of the topic file, even if it is not a valid topic. */
 export function topicFileText(disk: HostDisk, directory: string): string | null {
   const bytes = readSmall(disk, topicPath(directory))
   return bytes === null ? null : new TextDecoder().decode(bytes)

@@ -124,7 +124,10 @@ const OPTIONS = {
     help: 'approve: an operator admits each new node with `members add`',
     default: 'auto',
   },
-  /** The mark stays when the flag is left out. `members away` overrules it. */
+  /**
+   * Marks the member as often away. The mark stays when a later start omits the flag. `members
+   * away` overrules it.
+   */
   away: {
     flag: 'away',
     ...SWITCH,
@@ -178,7 +181,7 @@ const OPTIONS = {
     ...SWITCH,
     help: "programs of the node's own user need a token too",
   },
-  /** If null, it is `open`, as in the releases before 0.6.0. */
+  /** If the option is null, access is `open`, as in the releases before 0.6.0. */
   access: {
     flag: 'access',
     ...choice<AccessSetting>(...ACCESS_SETTINGS),
@@ -187,8 +190,8 @@ const OPTIONS = {
     help: 'strict: every caller needs a token or a user, and apps and roaming users get only their grants; without it open',
   },
   /**
-   * It is for clients that cannot send a password without TLS. The first network that has the
-   * caller's address counts.
+   * This option is for clients that cannot send a password without TLS. The first network that has
+   * the caller's address counts.
    */
   networkUsers: {
     flag: 'network-user',
@@ -416,7 +419,7 @@ const OPTIONS = {
     ...CAPACITY,
     help: "most data of files on this member, or 0 for none; without it the disk's size",
   },
-  /** If null, it is 24 hours, or `replaceAfterMs` if that was changed. */
+  /** If the option is null, the time is 24 hours, or `replaceAfterMs` if that was changed. */
   repairAfterMs: {
     flag: 'repair-after',
     ...duration(1000, 365 * 24 * HOUR_MS),
@@ -602,8 +605,8 @@ export function gatherOptions(sources: OptionSources): GivenOptions {
     if (sources.env[name]) put(given, flag, sources.env[name], name)
     put(given, flag, sources.flags[flag], `--${flag}`)
   }
-  // The Compose file sets this variable for every node. One with its own state machine cannot run
-  // functions, and must start as it did before the file had the variable.
+  // The Compose file sets this variable for every node. A node with its own state machine cannot
+  // run functions, and must start as it did before the file had the variable.
   const hasMachine = given.has('machine') || given.has('machine-exec')
   const { origin, text } = given.get('functions') ?? {}
   if (hasMachine && origin === envNameOf('functions') && text === 'true') given.delete('functions')
@@ -810,7 +813,10 @@ export const REPLICATED_SETTINGS = [
 export type SettingName = (typeof REPLICATED_SETTINGS)[number]
 type SeedSettings = Pick<NodeOptions, Exclude<SettingName, 'repairAfterMs' | 'access'>>
 
-/** An operator's choice of just this value is marked by the setting `isMaxStateChosen`. */
+/**
+ * The default of `--max-state`. If an operator explicitly chooses this same value, the setting
+ * `isMaxStateChosen` records that.
+ */
 export const DEFAULT_MAX_STATE = GIB
 
 export function flagOf(name: SettingName): string {
@@ -861,7 +867,8 @@ const UNLIKE_THEIR_DEFAULTS: readonly string[] = ['listen', 'max-state', 'log', 
  */
 export function configFileOf(options: NodeOptions, maskedTopic: string): Record<string, unknown> {
   const shown = printableConfig(options, maskedTopic)
-  // `--listen PORT` also listens on IPv6, which a host in front of the port would end.
+  // `--listen PORT` also listens on IPv6, but `HOST:PORT` does not. So no host is printed unless
+  // the user gave one.
   if (options.explicit.has('listen') && !options.hasListenHost)
     shown.listen = `${options.listen.port}`
   const omitted = UNLIKE_THEIR_DEFAULTS.filter((flag) => !options.explicit.has(flag))

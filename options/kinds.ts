@@ -90,7 +90,10 @@ export const ZONE: Kind<string | null> = {
   absent: null,
 }
 
-/** A small bare number is refused, because `--capacity 500` was hardly meant as bytes. */
+/**
+ * The kind of `--capacity`. A small number without a unit is refused, because `--capacity 500` was
+ * hardly meant as bytes.
+ */
 export const CAPACITY: Kind<number | 'disk' | null> = {
   takes: 'BYTES',
   wanted: 'a size of at least 2MiB such as 500GB, or 0, or disk',

@@ -6,11 +6,20 @@ import type { MachineMemory } from '../base/machine-memory.ts'
 import { LIMITS } from './limits.ts'
 
 const MIB = 1024 * 1024
-/** A busy node needs this much with an empty state: code, heap, buffers and the default history. */
+/**
+ * A busy node needs this much memory with an empty state: code, heap, buffers and the default
+ * history.
+ */
 const BUSY_BYTES = 224 * MIB
-/** A member that installs the leader's snapshot holds its old state and the new one. */
+/**
+ * The memory needed for each byte of state. A member that installs the leader's snapshot holds both
+ * its old state and the new one.
+ */
 const BYTES_PER_STATE_BYTE = 2.4
-/** Even a machine below BUSY_BYTES may fill this share, since a quiet node needs far less. */
+/**
+ * The state may take at least this share of the memory, even on a machine with less than
+ * BUSY_BYTES, because a quiet node needs far less than that.
+ */
 const STATE_SHARE_MIN = 1 / 16
 const QUIET_BYTES = 80 * MIB
 const DEFAULT_HISTORY_BYTES = 16 * MIB
@@ -26,14 +35,14 @@ export function stateRoomOf(memoryBytes: number, historyBytes = DEFAULT_HISTORY_
   return Math.floor(Math.max(room, memoryBytes * STATE_SHARE_MIN))
 }
 
-/** Returns the memory that gives room for a state of this size. */
+/** Returns the memory that a node needs for a state of this size. */
 export function memoryFor(stateBytes: number): number {
   return Math.ceil(BUSY_BYTES + BYTES_PER_STATE_BYTE * stateBytes)
 }
 
 /**
- * Whether this much data may fit at all. The estimate is low on purpose: a node that is over its
- * room must still start if it can, or nothing could be deleted.
+ * Whether this much data may fit at all. The estimate is low on purpose: a node whose state exceeds
+ * the limit for its memory must still start if it can, or nothing could be deleted.
  */
 export function mayHold({ bytes, swapBytes }: MachineMemory, dataBytes: number): boolean {
   return memoryToHold(dataBytes) <= bytes + swapBytes
@@ -44,12 +53,18 @@ export function memoryToHold(dataBytes: number): number {
   return QUIET_BYTES + dataBytes
 }
 
-/** Returns the factor for buffers. At a quarter, each still holds the largest request twice. */
+/**
+ * Returns the factor by which buffer sizes are scaled down for this much memory. At the minimum, a
+ * quarter, each buffer still holds the largest request twice.
+ */
 export function bufferShareOf(memoryBytes: number): number {
   return Math.min(1, Math.max(1 / 4, memoryBytes / AMPLE_BYTES))
 }
 
-/** Returns how many transfers may each hold a chunk on a small machine. */
+/**
+ * Returns how many transfers may hold a chunk in memory at once, or undefined if the machine has
+ * enough memory to need no such limit.
+ */
 export function transfersMaxOf(memoryBytes: number): number | undefined {
   if (memoryBytes > AMPLE_BYTES) return undefined
   return Math.max(16, Math.floor((memoryBytes - 384 * MIB) / (8 * MIB)))
@@ -57,7 +72,8 @@ export function transfersMaxOf(memoryBytes: number): number | undefined {
 
 export function limitsFor(memoryBytes: number): Partial<Record<keyof typeof LIMITS, number>> {
   const scaled = (bytes: number): number => Math.floor(bytes * bufferShareOf(memoryBytes))
-  // A start reads the whole log into memory.
+  // A node reads its whole log into memory at the start, so the log's size is limited by the
+  // memory.
   const logBytes = Math.floor(memoryBytes / 8)
   return {
     unsavedBytesMax: scaled(LIMITS.unsavedBytesMax),

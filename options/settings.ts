@@ -28,7 +28,8 @@ export function readSettings(given: unknown, present: Settings): Settings {
   }
   const wanted = new Map<SettingName, unknown>()
   for (const [word, value] of Object.entries(given)) {
-    // A program may pass back all that `getConfig` has returned.
+    // A program may pass back all that `getConfig` has returned, which includes this read-only
+    // field.
     if (word === 'isMaxStateChosen' && typeof value === 'boolean') continue
     const { name } = settingOf(word)
     if (wanted.has(name)) throw new UsageError(`${word} is given twice`)
@@ -61,7 +62,10 @@ export function readSettings(given: unknown, present: Settings): Settings {
     : settings
 }
 
-/** A size is no choice if a program only passes it back, with all other settings. */
+/**
+ * Whether the operator has really chosen the default value of `max-state`. A program that merely
+ * passes all settings back, with that value unchanged, has not.
+ */
 function isChoice(given: Settings, present: Settings): boolean {
   if (typeof given.isMaxStateChosen === 'boolean') return given.isMaxStateChosen
   const isWhole = Object.keys(present).every((name) => name in given)

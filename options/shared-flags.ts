@@ -1,8 +1,11 @@
-/** The flags of `start` with which an added machine finds a node, and serves what that serves. */
+/**
+ * The flags that a new machine passes to `start`, so that it finds this node and offers the same
+ * services.
+ */
 import { isWildcard, LOOPBACK } from '../discovery/addresses.ts'
 import { type NodeOptions, printableConfig } from './config.ts'
 
-/** All other flags describe one machine, or are replicated. */
+/** The flags that the new machine must copy. All others describe one machine, or are replicated. */
 const SHARED = [
   'dht',
   'bootstrap',
@@ -14,10 +17,11 @@ const SHARED = [
   'machine-exec',
 ]
 
-/** `url` is the node's own address. The words are not quoted. */
+/** Returns the flags as words, not quoted for a shell. `url` is this node's own address. */
 export function sharedFlags(options: NodeOptions, url: string): string[] {
   const values = printableConfig(options, '')
-  // Without the public DHT, a network that drops multicast leaves no other way to find this node.
+  // Without the public DHT, this node's own address is added as a peer: on a network that drops
+  // multicast, there is no other way to find it.
   const peers = new Set([...options.peers, ...(options.dht === 'public' ? [] : [url])])
   return [
     ...SHARED.filter((flag) => options.explicit.has(flag) && values[flag]).map((flag) =>
@@ -29,8 +33,9 @@ export function sharedFlags(options: NodeOptions, url: string): string[] {
 }
 
 /**
- * The added machine must not open a port that the operator has restricted here. It has neither this
- * machine's address nor its certificate, so it then serves on loopback, or not at all.
+ * Returns the flag of `--s3` or `--functions` for the new machine, which must not open a port that
+ * the operator has restricted here. The new machine has neither this one's address nor its
+ * certificate, so in that case it serves on loopback, or not at all.
  */
 function portFlag(flag: 's3' | 'functions', options: NodeOptions): string[] {
   const given = options[flag]

@@ -1,6 +1,6 @@
 /**
- * Writes a file whole or not at all: a temporary file with a unique name, fsync, rename, and an
- * fsync of the directory. Of concurrent writers the last one wins. It must never rename over
+ * Writes a file atomically, in four steps: a temporary file with a unique name, fsync, rename, and
+ * an fsync of the directory. Of concurrent writers the last one wins. It must never rename over
  * anything but a regular file. The log and the snapshots of a node have crash protocols of their
  * own (docs/internals/wal.md).
  */
@@ -23,7 +23,8 @@ export interface AtomicFileOptions {
   /** Never replaces an existing file: `commit` throws EEXIST instead. */
   readonly isExclusive?: boolean
   /**
-   * Skips the search for abandoned drafts, which takes quadratic time for many files in one folder.
+   * Skips the search for temporary files that earlier writers have abandoned. That search takes
+   * quadratic time for many files in one folder.
    */
   readonly isSwept?: boolean
 }
@@ -93,7 +94,7 @@ export class AtomicFile {
   /**
    * Like `commit`, but for one of many output files. It waits for the disk off the main thread, and
    * leaves the directory to one `syncOutputFolder` after the last file. The content is durable
-   * before it gets its name, so a power cut until then leaves the old file or the whole new one.
+   * before it gets its name, so a power cut until then leaves the old file or the complete new one.
    */
   async commitContent(): Promise<void> {
     await new Promise<void>((resolve, reject) =>
@@ -226,7 +227,8 @@ function removeAbandoned(directory: string): void {
     const path = join(directory, name)
     attempt(() => {
       const isDead = host === hostTag() && !processExists(Number(pid))
-      // A download gets its old date just before its name, and then only its atime is recent.
+      // A download gets its original, old mtime just before it is renamed. So a draft with an old
+      // mtime may still be in use, and only its atime shows that.
       const { mtimeMs, atimeMs } = fs.lstatSync(path)
       if (isDead || Date.now() - Math.max(mtimeMs, atimeMs) > IDLE_MS_MAX) fs.unlinkSync(path)
     })

@@ -9,9 +9,12 @@ import { Worker } from 'node:worker_threads'
 import { availableMemory } from '../machine-memory.ts'
 
 const SLICE_BYTES = 128 * 1024
-/** The thread raises the peak of a restart by about 40 MB. */
+/**
+ * The free memory that is needed for using the thread, which raises the peak of a restart by about
+ * 40 MB.
+ */
 const FREE_BYTES_MIN = 1024 ** 3
-/** As a text, the thread needs no file beside a bundle. */
+/** The thread's source is a string, so that a bundle needs no separate file for it. */
 const PROGRAM = `
 const { parentPort, workerData: fd } = require('node:worker_threads')
 const { readSync } = require('node:fs')
@@ -21,7 +24,10 @@ for (let at = 0, count; (count = readSync(fd, bytes, 0, bytes.length, at)) > 0; 
 parentPort.postMessage(hash.digest('hex'))
 `
 
-/** Only Node promises that its threads share their descriptors. */
+/**
+ * Whether a thread may hash the file. That needs enough memory, and Node: only Node promises that
+ * its threads share their descriptors.
+ */
 export function mayHashOnThread(): boolean {
   return !('Bun' in globalThis || 'Deno' in globalThis) && availableMemory() >= FREE_BYTES_MIN
 }
@@ -34,7 +40,8 @@ export function sha256Of(fd: number, signal: AbortSignal): Promise<string> {
 
 function onThread(fd: number, signal: AbortSignal): Promise<string> {
   return new Promise((resolve, reject) => {
-    // Without flags and variables the thread preloads none of the operator's modules.
+    // The thread gets no flags and no environment, so that it preloads none of the operator's
+    // modules.
     const thread = new Worker(PROGRAM, { eval: true, workerData: fd, execArgv: [], env: {} })
     signal.addEventListener('abort', () => void thread.terminate())
     thread.on('message', resolve).on('error', reject).on('exit', reject)

@@ -2,12 +2,16 @@
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 
-/** By convention this folder never exists. Debian gives it to system accounts. */
+/**
+ * The home folder of a user who has none. By convention it never exists, and Debian gives it to
+ * system accounts.
+ */
 const NO_HOME = '/nonexistent'
 
 /**
- * A uid without HOME or a passwd entry, as in `docker run --user`, has no home. It finds no files
- * there, and all else works. An empty HOME stays empty, which means the working directory.
+ * A uid without HOME or a passwd entry, as in `docker run --user`, has no home folder, and gets
+ * NO_HOME. No files are found there, and everything else works. An empty HOME stays empty, which
+ * means the working directory.
  */
 export function homeFolder(
   env: Readonly<Record<string, string | undefined>> = process.env,

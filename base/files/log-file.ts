@@ -1,6 +1,7 @@
 /**
- * A bounded log on this machine's disk: a file of JSON lines, and the full one before it.
- * Nothing is synced. While the disk refuses them, the newest lines stay in memory.
+ * A log of bounded size on this machine's disk. It consists of two files of JSON lines: the current
+ * one, and the previous one, which is full. Nothing is synced. While writes fail, the newest lines
+ * stay in memory.
  */
 import { appendFile, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
@@ -40,7 +41,10 @@ export class LogFile {
     this.#timer ??= setTimeout(() => this.flush(), WRITE_MS).unref()
   }
 
-  /** It never rejects. */
+  /**
+   * Writes the buffered lines, and keeps the newest for the next attempt if that fails. It never
+   * rejects.
+   */
   flush(): Promise<void> {
     return this.#inTurn(async () => {
       const lines = this.#waiting.splice(0)
@@ -52,7 +56,7 @@ export class LogFile {
     })
   }
 
-  /** Calls `take` with all lines so far, before any other can be added. */
+  /** Calls `take` with all lines so far. No line can be added until it has returned. */
   read<T>(take: (lines: LogLine[]) => T): Promise<T> {
     return this.#inTurn(async () => {
       const texts = await Promise.all(
@@ -71,7 +75,10 @@ export class LogFile {
     return this.#inTurn(() => Promise.allSettled(this.#paths.map((path) => rm(path))))
   }
 
-  /** A line begins with its line end, so that a torn one does not spoil the next. */
+  /**
+   * Each line is written with its line break in front, so that a partly written line does not
+   * corrupt the next one.
+   */
   async #write(lines: readonly LogLine[]): Promise<void> {
     const [older, newer] = this.#paths
     const bytes = Buffer.from(lines.map((line) => `\n${JSON.stringify(line)}`).join(''))

@@ -1,7 +1,7 @@
 /**
- * Keeps a small file in another folder while its own disk has no free block. A short symlink takes
- * no block, so readers still find it in its place. Other users can write to that folder, so the
- * file there is new and has a random name.
+ * Keeps a small file in a temporary folder while its own disk has no free block, and leaves a
+ * symlink at its usual path. A short symlink takes no block, and readers follow it. Other users can
+ * write to the temporary folder, so the file there is created exclusively and has a random name.
  */
 import { randomBytes } from 'node:crypto'
 import { readlinkSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { spareFolders } from './spare-folders.ts'
 
 const SPARE = /\/rp2p-[\da-f]{24}$/
 
-/** Returns where the link at `path` leads, or null if it is none of ours. */
+/** Returns the target of the symlink at `path`, or null unless `linkToSpare` has made that link. */
 export function spareOf(path: string): string | null {
   try {
     const spare = readlinkSync(path)
@@ -19,10 +19,14 @@ export function spareOf(path: string): string | null {
   }
 }
 
-/** It does nothing if no folder takes the file. */
+/**
+ * Writes `bytes` to a temporary folder, and makes `path` a symlink to that file. It does nothing if
+ * no such folder can be written.
+ */
 export function linkToSpare(path: string, bytes: Uint8Array): void {
   const earlier = spareOf(path)
-  // The folder in memory comes first, because a service may have temporary files of its own.
+  // The folder in memory (/dev/shm) comes first, because a service may have a private /tmp, which
+  // other processes cannot see.
   for (const folder of spareFolders().reverse()) {
     const spare = `${folder}/rp2p-${randomBytes(12).toString('hex')}`
     const draft = `${path}.tmp`

@@ -2,7 +2,10 @@
 import { tmpdir } from 'node:os'
 import { CommandError } from '../command-error.ts'
 
-/** Runs `make`, which creates a folder in `tmpdir()`. Its failure names the remedy. */
+/**
+ * Runs `make`, which creates a folder in `tmpdir()`. A system error is rethrown with a hint for the
+ * user.
+ */
 export function inTemporaryFolder<T>(make: (parent: string) => T): T {
   try {
     return make(tmpdir())

@@ -16,17 +16,21 @@ export const PLACES = ['cluster', 'member', 'node', 'machine', 'local', 'sudo'] 
 export interface Command {
   /** What follows the program's name, quoted for a shell. */
   readonly words: string
-  /** Where it runs. The functions from `onCluster` to `afterSudo` explain the places. */
+  /**
+   * Where the command must be run. The functions from `onCluster` to `afterSudo` explain the
+   * values.
+   */
   readonly on: (typeof PLACES)[number]
-  /** For `machine`: its name, or a description such as "a member". */
+  /** If `on` is `machine`: that machine's name, or a description such as "a member". */
   readonly machine?: string
 }
 
 export type Part = string | Command
 
 /**
- * It is an object. The type also claims to be a symbol, because the compiler then refuses it in an
- * untagged template and beside `+`, where its commands would silently become prose.
+ * Text with commands in it. At run time it is an object. The type also claims to be a symbol,
+ * because the compiler then refuses it in an untagged template and beside `+`, where its commands
+ * would silently become prose.
  */
 export type Advice = symbol & { readonly parts: readonly Part[] }
 
@@ -69,14 +73,17 @@ export function advice(prose: TemplateStringsArray, ...values: readonly unknown[
   return adviceOf([prose[0] ?? '', ...rest])
 }
 
-/** A command for the cluster in question. It gets the flags that have chosen that cluster. */
+/**
+ * A command for the cluster that the user is working with. It is shown with the flags that selected
+ * that cluster, such as `--context`.
+ */
 export function onCluster(words: string): Advice {
   return adviceOf([{ words, on: 'cluster' }])
 }
 
 /**
- * A command for that cluster which needs its topic, so a laptop may be unable to run it. It gets
- * the caller's flags unless those have a context or a token.
+ * Like `onCluster`, for a command that needs the cluster's topic, which a client machine may not
+ * have. It is shown with the caller's flags, unless those include a context or a token.
  */
 export function onMember(words: string): Advice {
   return adviceOf([{ words, on: 'member' }])
@@ -97,7 +104,9 @@ export function locally(words: string): Advice {
   return adviceOf([{ words, on: 'local' }])
 }
 
-/** Like `locally`, after `sudo`, which looks for the program on another PATH. */
+/**
+ * Like `locally`, for a command that follows `sudo`, which looks for the program on another PATH.
+ */
 export function afterSudo(words: string): Advice {
   return adviceOf([{ words, on: 'sudo' }])
 }
@@ -119,7 +128,7 @@ export function plain(text: Text): string {
   return render(text, plainCommand)
 }
 
-/** Like `Array.join`, which would turn the commands into prose. */
+/** Joins texts and keeps their commands. `Array.join` would turn the commands into prose. */
 export function joined(texts: readonly Text[], separator = ''): Text {
   if (!texts.some(isAdvice)) return texts.join(separator)
   return adviceOf(texts.flatMap((text, index) => [index === 0 ? '' : separator, ...partsOf(text)]))
@@ -143,7 +152,10 @@ export function withoutStop(text: Text): Text {
   return adviceOf([...text.parts.slice(0, -1), last.replace(/\.$/, '')])
 }
 
-/** The key under which an object with plain fields keeps their advice. JSON leaves it out. */
+/**
+ * The property under which an object keeps the original advice of the fields that were turned into
+ * strings. It is a symbol, so JSON leaves it out.
+ */
 const KEPT = Symbol('advice')
 
 type Fields = Readonly<Record<string, unknown>>
@@ -151,8 +163,8 @@ type PlainValue<Value> = Value extends Advice ? string : Value
 type Plain<Given> = { [Name in keyof Given]: PlainValue<Given[Name]> }
 
 /**
- * Returns `fields` with strings in the place of advice, as programs expect of a finding. `textIn`
- * gets the advice back, also from a copy that was made by spreading.
+ * Returns `fields` with strings in the place of advice, because programs expect strings in a
+ * finding or an error. `textIn` gets the advice back, also from a copy that was made by spreading.
  */
 export function plainFields<const Given extends Fields>(fields: Given): Plain<Given> {
   const advised = Object.entries(fields).filter(([, value]) => isAdvice(value))

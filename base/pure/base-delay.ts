@@ -1,61 +1,83 @@
 /**
- * The round trip of a path without any queue, and the target above it, as in LEDBAT (RFC 6817).
+ * Tracks the base delay of a network path (its round trip without any queue), and the target delay
+ * above it at which background senders slow down, as in LEDBAT (RFC 6817).
  *
- * On a radio or cable line the round trip wanders without any queue, and a sender that yields to
- * that delay would leave the line idle. So a delay that stays after the sender has yielded
- * counts as the line's own, and raises the target for some minutes.
+ * On a radio or cable uplink the round trip varies even without a queue. The code calls that jitter
+ * *wander*. A sender that slowed down for it would leave the uplink idle. So a delay that remains
+ * after the sender has slowed down counts as jitter, and raises the target for some minutes.
  *
- * A delay just above the target may also be the queue of such senders on a thin line. Then the
- * higher target is only tried, and stays if all senders together get much more through.
+ * On a slow uplink, a delay just above the target may instead be the queue that other background
+ * senders cause. In that case the target is raised only for a *trial*, and stays raised if the
+ * total throughput of the node's senders grows by TRIAL_GAIN.
  */
 
-/** The queue that background traffic may cause. A quarter of the base delay is added for jitter. */
+/**
+ * The queueing delay that background traffic may cause. A quarter of the base delay is added for
+ * jitter.
+ */
 const QUEUE_MS = 25
-/** The base delay is the least of this many periods, so it follows a changed route. */
+/**
+ * The base delay is the lowest round trip within this many periods, so it follows a changed route.
+ */
 const PERIODS = 6
 const PERIOD_MS = 30_000
 const DRAIN_MS = 300
-/** A longer delay above the base is taken for the queue of other traffic, which goes first. */
+/**
+ * The most jitter that is tolerated. A longer delay above the base counts as the queue of other
+ * traffic, which has priority.
+ */
 const WANDER_MS_MAX = 120
-/** Other senders of this kind hold the delay at the target, or this little above it. */
+/** Other background senders keep the delay at the target, or at most this far above it. */
 const TOLERANCE_MS = 15
-/** A sender has yielded when it is down to this share of its highest rate. */
+/** A sender counts as having slowed down when its rate is at most this share of its peak rate. */
 const YIELDED_SHARE = 0.6
-/** After yielding, the sender's own queue gets time to drain. Then the delay is watched. */
+/**
+ * After a sender has slowed down, its own queue gets SETTLE_MS to drain. The round trips are then
+ * sampled for WATCH_MS.
+ */
 const SETTLE_MS = 500
 const WATCH_MS = 1000
-/** A trial must raise the uplink's throughput by this factor, and has this long for it. */
+/** A trial must raise the uplink's throughput by this factor, within TRIAL_MS. */
 const TRIAL_GAIN = 1.4
 const TRIAL_MS = 1500
-/** Senders that yield to a line's own delay settle below this throughput, which is 14 Mbit/s. */
+/**
+ * No trial is made above this throughput, 14 Mbit/s. Senders that slow down because of jitter stay
+ * below it.
+ */
 const TRIAL_BYTES_PER_MS_MAX = 1750
 
 /**
- * Returns for how long senders should still hold back. They do so at the start of each period, all
- * of one process at once. That empties the queue, which they would otherwise take for the base.
+ * Returns how much longer background senders should pause. All senders of a process pause together
+ * at the start of each period. That empties the queue, whose delay they would otherwise mistake for
+ * a part of the base delay.
  */
 export function drainingMs(nowMs: number): number {
   return Math.max(0, DRAIN_MS - (nowMs % PERIOD_MS))
 }
 
 interface Pace {
-  /** It is in bytes per millisecond, or without an Uplink in any unit. */
+  /**
+   * The sender's current rate, in bytes per millisecond. Without a shared Uplink any unit will do.
+   */
   readonly rate: number
-  /** The sender yields no further. */
+  /** Whether the sender is at its minimum rate, and cannot slow down further. */
   readonly isLeast: boolean
-  /** How far such senders may miss the target, because they send in pieces. */
+  /** How far background senders may overshoot the target, because they send in bursts. */
   readonly slackMs?: number
 }
 
-/** What the senders of one node share. */
+/** The state that all background senders of one node share. */
 export class Uplink {
-  /** The bytes that they have got through. */
+  /** The total bytes that these senders have delivered. */
   bytes = 0
-  /** Until then a delay may come from the trial of one of them, so the others do not judge it. */
+  /**
+   * The end of the last trial of any sender. Until then the trial may cause the delay, so no sender
+   * takes it for jitter.
+   */
   trialEndMs = 0
 }
 
-/** The longest round trip that was the line's own, and the period in which it is forgotten. */
+/** The longest round trip that was put down to jitter, and the period in which it is forgotten. */
 interface Wander {
   rttMs: number
   readonly untilPeriod: number
@@ -68,19 +90,25 @@ interface Since {
 }
 
 export class BaseDelay {
-  /** It is infinite before the first sample. */
+  /** The base delay. It is infinite before the first sample. */
   ms = Number.POSITIVE_INFINITY
-  /** A round trip that the sender knows to be the line's own. */
+  /** A round trip that the sender knows to occur on this path without any queue. */
   ownMs = 0
   readonly #minima: number[] = []
   #period = -1
   readonly #uplink: Uplink
   #wander: Wander = { rttMs: 0, untilPeriod: 0 }
   #trial: (Since & { readonly before: Wander; readonly bytesPerMs: number }) | null = null
-  /** The pause after a failed trial doubles, because on a thin line each one fails. */
+  /**
+   * When the next trial may begin. The pause after a failed trial doubles, because on a slow uplink
+   * every trial fails.
+   */
   #retry = { atMs: 0, pauseMs: TRIAL_MS }
   #peakRate = 0
-  /** Since when the sender has held back, and the round trips after SETTLE_MS of that. */
+  /**
+   * Since when the sender has slowed down, and the round trips that were sampled once SETTLE_MS had
+   * passed.
+   */
   #yielding: (Since & { readonly seenMs: number[] }) | null = null
 
   /** A sender that counts no bytes on `uplink` makes no trials. */
@@ -97,7 +125,7 @@ export class BaseDelay {
     return this.ms + Math.max(this.ms / 4 + QUEUE_MS, 1.25 * this.wanderMs)
   }
 
-  /** Whether only a queue explains this round trip. */
+  /** Whether this round trip is too long for jitter, so that only a queue explains it. */
   isQueued(rttMs: number): boolean {
     return rttMs > Math.max(this.targetMs, this.ms + WANDER_MS_MAX)
   }
@@ -111,7 +139,10 @@ export class BaseDelay {
     if (period >= this.#wander.untilPeriod) this.#wander.rttMs = 0
   }
 
-  /** Notes how the sender runs at this round trip. */
+  /**
+   * Records the sender's rate at this round trip, and raises the target if the delay stays high
+   * although the sender has slowed down.
+   */
   paced({ rate, isLeast, slackMs = 0 }: Pace, rttMs: number, nowMs: number): void {
     this.#judgeTrial(rttMs, nowMs)
     const { bytes, trialEndMs } = this.#uplink
@@ -132,7 +163,7 @@ export class BaseDelay {
     if (excessMs <= TOLERANCE_MS + slackMs) {
       if (excessMs <= 0 || nowMs < this.#retry.atMs) return
       const bytesPerMs = this.#throughput(yielding, nowMs)
-      // An uplink that was partly idle would gain without any trial.
+      // If the uplink was partly idle, its throughput could rise for other reasons than the trial.
       if (bytesPerMs < rate / 2 || bytesPerMs > TRIAL_BYTES_PER_MS_MAX) return
       this.#trial = { sinceMs: nowMs, bytes, before: this.#wander, bytesPerMs }
       this.#uplink.trialEndMs = nowMs + TRIAL_MS
@@ -141,7 +172,10 @@ export class BaseDelay {
     this.#peakRate = rate
   }
 
-  /** A trial ends early once it has built a queue, because no more can get through then. */
+  /**
+   * Keeps or reverts the raised target when a trial is over. A trial ends early once it has built a
+   * queue, because the throughput cannot rise any further then.
+   */
   #judgeTrial(rttMs: number, nowMs: number): void {
     const trial = this.#trial
     if (trial === null) return

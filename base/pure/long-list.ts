@@ -1,6 +1,6 @@
 /**
- * A list that is too long to have as objects all at once. It makes its elements in small chunks,
- * anew for each reading. Pure.
+ * A list that is too long to hold in memory as objects all at once. It creates its elements in
+ * small chunks, again for each iteration. Pure.
  */
 
 /** A chunk ends with the element that brings it to this size. */
@@ -27,8 +27,8 @@ export class LongList<Element> {
 }
 
 /**
- * Makes a list of `count` elements. Each reading calls `begin`, and then the function that `begin`
- * returned with 0, 1, 2 and so on.
+ * Makes a list of `count` elements. Each iteration calls `begin`, and then the function that
+ * `begin` returned with 0, 1, 2 and so on.
  */
 export function longList<Element>(
   count: number,

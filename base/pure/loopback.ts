@@ -1,4 +1,4 @@
-/** Tells the host names that lead to the caller's own machine. */
+/** Recognises the host names that refer to this machine. */
 
 /** True for a name or literal that can only mean this machine. */
 export function isLoopbackHost(hostname: string): boolean {

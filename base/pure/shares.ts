@@ -1,9 +1,9 @@
 /**
- * Counts connections by their origin, to share a limit fairly. While there is room, one origin may
- * take all of it.
+ * Counts connections by their origin (IP address), to share a connection limit fairly. Until the
+ * limit is reached, one origin may have any number of them.
  *
- * Example: there is room for 256, and A holds all. One more from B closes A's newest, and so on
- * until both hold 128. One more from A is refused.
+ * Example: the limit is 256, and A holds all. One more from B closes A's newest, and so on until
+ * both hold 128. One more from A is refused.
  */
 
 export class Shares<T> {
@@ -42,7 +42,10 @@ export class Shares<T> {
     if (held.length === 0) this.#held.delete(origin)
   }
 
-  /** Removes and returns the connection that must go because of `added`. That may be `added`. */
+  /**
+   * Removes and returns the connection to close now that `added` exceeds the limit: the newest of
+   * the largest origin, or `added` itself if no origin holds more than its own.
+   */
   evictFor(added: T): T {
     const own = this.#held.get(this.#origins.get(added) ?? '') ?? []
     const most = this.#held.get(this.largest) ?? []

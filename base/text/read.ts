@@ -20,9 +20,11 @@ export const INPUT_BYTES_MAX = {
   token: 64 * KIB,
   secret: 64 * KIB,
   config: KIB * KIB,
-  /** One line of a script. It has room for a key, a value and their quoting. */
+  /** One line of a script. It is large enough for a key, a value and their quoting. */
   line: 16 * KIB * KIB,
-  /** Has room for the largest transaction that a node accepts, even with escapes or in UTF-16. */
+  /**
+   * This is enough for the largest transaction that a node accepts, even with escapes or in UTF-16.
+   */
   transaction: 32 * KIB * KIB,
   /** A function's main module, and its bundle. */
   module: 16 * KIB * KIB,

@@ -253,7 +253,8 @@ export async function connect(
       await client.status()
       return client
     } catch (error) {
-      // The same client goes on, because a new one would cut the handshakes that are under way.
+      // Retry with the same client, because a new one would abort the handshakes that are under
+      // way.
       if (meansNotReached(error) && source?.needsMoreTime()) continue
       client.close()
       throw error
@@ -1027,7 +1028,10 @@ function sendFileRequest(
   return dispatcher.call(request, options, ({ body }) => body)
 }
 
-/** A transfer is tied to its node, so this connection stays there when the leader changes. */
+/**
+ * Opens a separate connection for file transfers. A transfer is tied to its node, so this
+ * connection does not follow the leader.
+ */
 function openForTransfers(main: Dispatcher): OwnConnection {
   const own = main.twin({ followLeader: false })
   return {

@@ -1,6 +1,6 @@
 /**
  * The two steps in which a client closes. At once its signals abort and the program's calls fail.
- * The connection then stays for a moment, and carries only the clean-up of locks, elections and
+ * The connection then stays for a moment, and is used only for the clean-up of locks, elections and
  * `once`: withdrawn claims, released leases, and results of functions that have just ended.
  */
 

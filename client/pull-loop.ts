@@ -26,7 +26,7 @@ type Resolve<T> = (result: IteratorResult<T, never>) => void
 /**
  * A pending call of `next`, `return` or `throw`. It is a class, because V8 would pretenure
  * long-lived object literals into the old generation, where each would retain its value until a
- * full collection.
+ * full garbage collection.
  */
 class Step<T> {
   /** True for `return` and `throw`. */

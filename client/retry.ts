@@ -24,7 +24,7 @@ export interface RetryOptions {
   readonly failingMsMax?: number
   /** Decides whether a failure is retried. The default is `isTransient`. */
   readonly mayPass?: (error: unknown, failingMs: number) => boolean
-  /** It is called for each failure that will be retried. An error that it throws ends the loop. */
+  /** Called for each failure that will be retried. An error that it throws ends the loop. */
   readonly onFailure?: (error: unknown, failingMs: number) => void
   /** Ends a pause and the loop. A running attempt must obey the signal by itself. */
   readonly signal?: AbortSignal | undefined
@@ -56,7 +56,10 @@ export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions)
   }
 }
 
-/** It goes by the code alone, because the targets of backups throw errors of another class. */
+/**
+ * Whether a retry may succeed. It checks only the code, because the targets of backups throw errors
+ * of another class.
+ */
 export function isTransient(error: unknown): boolean {
   return TRANSIENT.includes((error as RaftError)?.code)
 }

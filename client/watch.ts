@@ -58,8 +58,8 @@ export interface WatchOptions {
    */
   readonly onStart?: (() => void) | undefined
   /**
-   * Called when the loop waits for a change, and every few seconds meanwhile. Its `cursor` is past
-   * all events so far, and also advances with the writes to other keys.
+   * Called when the loop waits for a change, and every few seconds meanwhile. The `cursor` that it
+   * gets is past all events so far, and also advances with the writes to other keys.
    */
   readonly onIdle?: ((cursor: string) => void) | undefined
   /** Ends the watch: it fails with `aborted`. */
@@ -202,7 +202,7 @@ function eventOf(
   return {
     // The spread makes this a clone, which V8 never pretenures. The caller's loop keeps each event
     // until the next one, so V8 would allocate a plain literal in the old generation, where it
-    // would retain its key and value until a full collection.
+    // would retain its key and value until a full garbage collection.
     ...BLANK_EVENT,
     type,
     key,

@@ -11,7 +11,7 @@ if ('Deno' in globalThis) {
     process.env = { WS_NO_BUFFER_UTIL: '1', WS_NO_UTF_8_VALIDATE: '1' }
     createRequire(import.meta.url)('ws')
   } catch {
-    // A bundle has its own copy, and no package to find.
+    // The require fails in a bundle, which has its own copy of `ws` and no package to find.
   } finally {
     process.env = env
   }

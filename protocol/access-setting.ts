@@ -1,15 +1,16 @@
 /**
- * The setting `access` (docs/operating/security.md#strict-access), and what it leaves open. Pure.
+ * The setting `access` (docs/operating/security.md#strict-access), and the security gaps that each
+ * of its values leaves open. Pure.
  */
 
 /**
- * `certificates` closes only the gap of that name. A migration from an etcd with authentication
- * begins with it.
+ * The value `certificates` closes only the gap of that name in GAPS. It is the first step of a
+ * migration from an etcd with authentication.
  */
 export const ACCESS_SETTINGS = ['open', 'certificates', 'strict'] as const
 export type AccessSetting = (typeof ACCESS_SETTINGS)[number]
 
-/** Members of an earlier feature level would ignore the setting. */
+/** The feature level of the setting. Members of an earlier level would ignore it. */
 export const ACCESS_LEVEL = 6
 
 /** What the releases before 0.6.0 allow, and `strict` refuses. */
@@ -26,7 +27,7 @@ export type Gap = keyof typeof GAPS
 /** A user that may read this prefix may call the app through a proxy. No key is stored there. */
 export const CALLERS_PREFIX = 'functions/.callers/'
 
-/** `*` stands for all apps. */
+/** Returns the prefix whose readers may call this app. The app `*` stands for all apps. */
 export function callerPrefixOf(app: string): string {
   return app === '*' ? CALLERS_PREFIX : `${CALLERS_PREFIX}${app}/`
 }

@@ -72,8 +72,9 @@ export function storedCommand(text: string): Text {
 }
 
 /**
- * Nodes quote the user's data in double quotes, which the first alternative skips. They put a
- * command between backticks, or after a colon or "with".
+ * Matches a command in the message of an older node. Those nodes quote the user's data in double
+ * quotes, which the first alternative skips. They put a command between backticks, or after a colon
+ * or "with".
  */
 const OLDER_COMMAND =
   /"(?:[^"\\]|\\.)*"|(?<=`)raft-p2p [^`\n]+(?=`)|(?<=: |with )raft-p2p(?: (?:<[\w ]+>|[\w=-]+(?:\.[\w-]+)*))+(?=$|[.,;](?: |$))/g
@@ -81,8 +82,8 @@ const OLDER_OF_CLUSTER =
   /^raft-p2p (backup(?! restore)|bucket|config|files|functions|invite|layout|lease|lock|members|points|snapshot save|status|token|user)\b(?!.* --data )/
 
 /**
- * The only search for commands in prose. Nodes up to 0.5.0 send no `commands`, and the formats in
- * which they relay and store a reason have no room for them.
+ * Finds the commands in a message by their text. No other code does that. Nodes up to 0.5.0 send no
+ * `commands`, and the formats in which they relay and store a reason have no field for them.
  */
 function olderCommands(text: string): CommandSpan[] {
   if (!text.includes(PROGRAM)) return []

@@ -9,16 +9,23 @@
 import { APP_BUCKET_PREFIX, type AppPart, R2_PREFIX } from './objects.ts'
 
 export const FUNCTIONS_PREFIX = 'functions/'
-/** No app's own bucket has this name, because those begin with `fn-`. */
+/**
+ * The bucket for the large assets of all apps. No app's own bucket can have this name, because
+ * those begin with `fn-`.
+ */
 export const ASSETS_BUCKET = 'fn.assets'
 /** The names of both kinds of bucket begin with this. */
 export const APP_BUCKETS_START = 'fn'
-/** A user may have had a bucket of that name before, whose other files are ordinary ones. */
+/**
+ * The form of an asset's key. A user may have created a bucket with the name ASSETS_BUCKET earlier,
+ * so files with other keys in it are ordinary ones.
+ */
 const ASSET_KEY = /^[^/]+\/[\da-f]{64}$/
 
 /**
- * Judges by the name alone. An ordinary bucket may be called `fn-docs` too, so `state` holds only
- * if an app has that bucket, which `appPartOf` in node/state/catalog/public.ts finds out.
+ * Returns which part of an app a file belongs to, judging by its path alone. An ordinary bucket may
+ * be called `fn-docs` too, so `state` holds only if an app has that bucket, which `appPartOf` in
+ * node/state/catalog/public.ts finds out.
  */
 export function appPartAt(bucket: string, key: string): AppPart | null {
   if (bucket === ASSETS_BUCKET) return ASSET_KEY.test(key) ? 'assets' : null

@@ -64,8 +64,8 @@ const spares: Uint8Array[] = []
  * its field.
  */
 export class ByteWriter {
-  // It uses no DataView, because creating one costs more than writing a typical small message, and
-  // every command is encoded here.
+  // The writer uses no DataView, because creating one costs more than writing a typical small
+  // message, and every command is encoded here.
   #bytes: Uint8Array
   #length = 0
 
@@ -133,8 +133,8 @@ export class ByteWriter {
   }
 
   /**
-   * Makes room for this many more bytes. Without it, a small field after a large one would double
-   * the buffer.
+   * Reserves capacity for this many more bytes. Without it, a small field after a large one would
+   * double the buffer.
    */
   expect(bytes: number): this {
     if (this.#length + bytes > this.#bytes.length) this.#grow(this.#length + bytes)

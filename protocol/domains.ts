@@ -5,7 +5,10 @@ import { NOTE_CHARS_MAX } from './notes.ts'
 
 /** The name of a domain's note is this prefix and the host name. */
 export const DOMAIN_NOTE = 'domain '
-/** A leader below this level would use the HTTP challenge, and its members route no wildcard. */
+/**
+ * The feature level of the DNS challenge. Below it a leader would use the HTTP challenge, and
+ * members would not route wildcard domains.
+ */
 export const DNS_LEVEL = 5
 export const FAILURE_CHARS_MAX = 600
 
@@ -16,9 +19,11 @@ export const isDomain = objectOf({
   kind: oneOf(['app', 's3', 'bucket']),
   /** The name of the app or bucket. */
   to: text(255),
-  /** The URL of the authority's directory. It is absent with the operator's own certificate. */
+  /**
+   * The URL of the CA's ACME directory. It is absent if the operator has supplied the certificate.
+   */
   acme: optional(url),
-  /** It is absent for the HTTP challenge. */
+  /** The type of the ACME challenge. It is absent for the HTTP challenge. */
   challenge: optional(oneOf(['dns'])),
   email: optional(text(254)),
   /**
@@ -37,7 +42,7 @@ export const isDomain = objectOf({
   account: optional(objectOf({ key: pem, epoch: integer(0) })),
   /** The order under way, which the next leader continues. `answer` is that of its challenge. */
   order: optional(objectOf({ url, key: pem, answer: text(512) })),
-  /** `waitMs` is the pause that the authority has asked for. */
+  /** `waitMs` is the pause that the CA has asked for. */
   failure: optional(
     objectOf({
       text: text(FAILURE_CHARS_MAX),

@@ -21,7 +21,7 @@ import {
 const CODE_SHOWN_CHARS = 64
 /**
  * Maps the `bad-request` message with which a 0.1.0 node refuses a newer feature to that feature's
- * name. 0.1.0 has no code `unsupported`.
+ * name. Version 0.1.0 has no code `unsupported`.
  */
 const NEW_FEATURES = new Map<unknown, string>([
   ['unknown attributes', 'a key that expires'],

@@ -1,13 +1,16 @@
 /** What a node answers to the function host beside it. Types only. */
 
-/** All ports are on 127.0.0.1. */
+/** The node's ports and secrets for the host. All ports are on 127.0.0.1. */
 export interface HostPorts {
   readonly s3: number
   /** Serves the client protocol as a named user, to a WebSocket with the path `/SECRET/USER`. */
   readonly clients: number
   /** Connects to a loopback address of another member's machine, over the members' link. */
   readonly tunnels: number
-  /** It changes with the admin token, and with each start of the node. */
+  /**
+   * The secret with which the host opens connections to these ports. It changes with the admin
+   * token, and with each start of the node.
+   */
   readonly secret: string
   /** A key that all members derive from the topic. */
   readonly sharedKey: string
@@ -22,8 +25,14 @@ export interface HostPorts {
 
 /** The admin tokens with which the records of functions were signed before the present one. */
 export interface EarlierTokens {
-  /** Their signatures still count, because the nodes have not signed the records again yet. */
+  /**
+   * Signatures by these tokens are still valid, because the nodes have not re-signed the records
+   * yet.
+   */
   readonly trusted: readonly string[]
-  /** These open a record's secrets, but its code must not run. */
+  /**
+   * These tokens still decrypt a record's secrets, but the code of a record that they signed must
+   * not run.
+   */
   readonly retired: readonly string[]
 }

@@ -22,20 +22,26 @@ export const FUNCTION_USER_PREFIX = 'fn_'
 export const TUNNEL_HEAD_BYTES = 128
 
 /**
- * A connection to a host's entrance begins with `SECRET FUNCTION ADDRESS MARK...`, padded to this
- * size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK is that of a
- * user whose grants limit the apps. A host of 0.5.0 ignores the port, and refuses all requests with
- * a MARK.
+ * A connection to a host's `Entrance` port begins with `SECRET FUNCTION ADDRESS MARK...`, padded to
+ * this size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK identifies
+ * a user whose grants limit which apps it may call. A host of 0.5.0 ignores the port, and refuses
+ * all requests with a MARK.
  */
 export const VISITOR_HEAD_BYTES = 192
 
-/** A domain may be too long for that head, so 96 bits of its hash stand for it. */
+/**
+ * Returns the MARK of a domain in that head (VISITOR_HEAD_BYTES): 96 bits of its hash, because the
+ * name may be too long.
+ */
 export function domainMark(name: string): string {
   return createHash('sha256').update(name).digest('base64url').slice(0, 16)
 }
 
 const isEntrance = objectOf({ port: integer(1, 65_535), secret: text(36), proof: text(36) })
-/** The port on 127.0.0.1 at which a host takes visitors from `--https`. It answers with `proof`. */
+/**
+ * The port on 127.0.0.1 at which a host accepts the connections that the node forwards from
+ * `--https`. The host answers with `proof`.
+ */
 export type Entrance = Checked<typeof isEntrance>
 
 /** `counts` and `sumMs` are the histogram of the requests' durations. */
@@ -45,7 +51,10 @@ export const isWork = objectOf({
   errors: integer(0),
   /** A function's process tells its host how many of the errors had the status 500. */
   thrown: optional(integer(0)),
-  /** A function's process tells its host of its own port in this way. See `HostReport`. */
+  /**
+   * A function's process uses this field to tell its host that its own port has refused callers.
+   * See `crowdedBy` in `HostReport`.
+   */
   crowdedBy: optional(text(64)),
 })
 export type Work = Checked<typeof isWork>

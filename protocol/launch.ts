@@ -23,7 +23,7 @@ export interface Launch {
 
 /** The launch of a member that is out of reach, as it has last reported it. */
 export interface LastLaunch extends Launch {
-  /** The member. */
+  /** The member's id. */
   readonly memberId: number
   /** Its data directory. */
   readonly directory: string
@@ -38,7 +38,10 @@ export const isLaunch = objectOf<Launch>({
   user: optional(text(LAUNCH_CHARS_MAX)),
 })
 
-/** These fields may come from another machine, and end up in a shell. */
+/**
+ * A launch may come from another machine, and its fields end up in shell commands. So they must
+ * match these patterns.
+ */
 const isWord: Shape<string> = (value): value is string => /^\w[\w.@-]*$/.test(`${value ?? ''}`)
 const PROGRAM =
   /^((npx|bunx|bun|node|pnpm|yarn|deno run|docker compose exec)( [\w~./@:+#-]+)+|[\w~./@+-]*raft-p2p)$/
@@ -53,7 +56,7 @@ export function commandThere({ program = '' }: Launch, words: string): Text {
 }
 
 export interface StartAdvice {
-  /** It continues "start the node as before", and may be empty. */
+  /** The words that follow "start the node as before" in a hint. They may be empty. */
   readonly how: string
   readonly command: Text | null
 }
@@ -81,7 +84,7 @@ export function startAdvice(launch: Launch, dataFlag: string, isHere = false): S
     case 'docker':
     case 'podman':
     case 'container': {
-      // Unlike `start`, this also ends a container that idles or hangs.
+      // Unlike `docker start`, `restart` also works on a container that idles or hangs.
       if (isWord(name))
         return { how: '', command: `${by === 'podman' ? by : 'docker'} restart ${name}` }
       return {

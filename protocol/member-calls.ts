@@ -3,7 +3,10 @@ import type { Duplex } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { Semaphore } from '../base/semaphore.ts'
 
-/** A node accepts 32 streams from another. Half of them are left to the program that embeds it. */
+/**
+ * The most streams that these calls open to one member. A node accepts 32 from another, and half of
+ * them are left to the program that embeds it.
+ */
 const STREAMS_MAX = 16
 /**
  * A call fails after this time without progress, as when a member's link is up and its disk hangs.
@@ -66,8 +69,8 @@ export class MemberCalls {
 }
 
 /**
- * It listens for `data`, because the stream's iterator would copy the waiting pieces into one
- * buffer.
+ * Reads a stream to its end. It listens for `data`, because the stream's iterator would copy the
+ * waiting pieces into one buffer.
  */
 async function readAll(stream: Duplex, progressed = (): void => {}): Promise<Buffer> {
   const pieces: Buffer[] = []

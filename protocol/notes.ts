@@ -8,10 +8,13 @@ import type { Shape } from '../base/pure/shapes.ts'
 export const NOTES_LEVEL = 4
 
 export const NOTE_CHARS_MAX = 24_000
-/** Each configuration entry repeats all notes, and the header of a snapshot holds 1 MiB. */
+/**
+ * The size limit of all notes together. Each configuration entry repeats them, and the header of a
+ * snapshot holds only 1 MiB.
+ */
 export const NOTES_BYTES_MAX = 512 * 1024
 
-/** `service restart` holds this note, so that one member restarts at a time. */
+/** `service restart` holds this note as a lock, so that one member restarts at a time. */
 export const RESTART_NOTE = 'restart'
 
 /** `backup restore --drill` sets this note, and nothing removes it. */
@@ -27,7 +30,10 @@ export function revokedLinkOf(ticket: string): string {
   return ticket.split('.', 2).join('.')
 }
 
-/** An absent note has the text ''. With `ifText`, the change fails unless that is its text. */
+/**
+ * An absent note has the text ''. With `ifText`, the change fails unless the note currently has
+ * that text.
+ */
 export interface NoteChange {
   readonly name: string
   readonly text: string

@@ -72,7 +72,7 @@ export function parseZone(text: string): string | null {
 
 /** What an operator sets for a member. */
 export interface MemberSettings {
-  /** The place that it shares with other members, or '' for none. */
+  /** The member's zone: a location that it may share with other members, or '' for none. */
   readonly zone?: string
   /** The most bytes of chunks that it holds. With `disk`, the size of its disk counts. */
   readonly capacity?: number | 'disk'
@@ -134,7 +134,10 @@ export interface BucketInfo extends BucketLimits {
   readonly publicPrefixes?: readonly string[]
   /** What apps keep in it. It is absent for an ordinary bucket, and on nodes before 0.7.0. */
   readonly appPart?: AppPart
-  /** These two are null for a caller that may read only a part of the bucket. */
+  /**
+   * The number of objects and their total size. Both are null for a caller that may read only a
+   * part of the bucket.
+   */
   readonly objects: number | null
   readonly bytes: number | null
   /** With `listsGrants`: the prefixes of keys that the caller may use. Absent on older nodes. */
@@ -161,13 +164,16 @@ export interface FileInfo {
   /** The MD5 in hex, unless the object was uploaded in parts: then it contains a hyphen. */
   readonly etag: string
   readonly modifiedMs: number
-  /** In a listing, it marks an object that anybody may read. */
+  /** In a listing, this marks an object that anybody may read. */
   readonly isPublic?: true
-  /** It needs `listsVersions` or `isDetailed`, and a node of 0.6.0. It is new after each change. */
+  /**
+   * The object's version, which is new after each change. It is sent with `listsVersions` or
+   * `isDetailed`, by nodes from 0.6.0 on.
+   */
   readonly version?: number
-  /** It needs `isDetailed`, and a node of 0.6.0. */
+  /** The `Content-Type`. It is sent with `isDetailed`, by nodes from 0.6.0 on. */
   readonly mediaType?: string
-  /** It needs `withMetadata`, and a node of 0.6.0. */
+  /** The file's date and mode. They are sent with `withMetadata`, by nodes from 0.6.0 on. */
   readonly metadata?: FileMetadata
 }
 
@@ -175,7 +181,7 @@ export interface FileInfo {
 export interface EarlierVersion {
   /** The key of the file, or the folder of the database. */
   readonly unit: string
-  /** It identifies the damaged version. */
+  /** Identifies the damaged version. */
   readonly version: number
   readonly modifiedMs: number
 }
@@ -197,9 +203,9 @@ export interface FilePage extends MaybeStale {
 export interface FileCopies {
   /** An inline object has no chunks: it is in the state of every member. */
   readonly isInline: boolean
-  /** From 0.5.0 on, an object that was uploaded in parts has it. */
+  /** The sizes of the parts, if the object was uploaded in parts. Nodes send it from 0.5.0 on. */
   readonly partSizes?: readonly number[]
-  /** From 0.5.0 on, it is set if some chunk has no reachable copy. */
+  /** Set if some chunk has no reachable copy. Nodes send it from 0.5.0 on. */
   readonly isUnreadable?: true
   /** Counts the chunks by the members that hold them. */
   readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]

@@ -142,7 +142,7 @@ export interface ErrorBody {
    * can succeed only at another node.
    */
   readonly quorumLost?: boolean
-  /** No member that the answering node reaches has a whole copy of the chunk of a `readChunk`. */
+  /** No member that the answering node reaches has an intact copy of the chunk of a `readChunk`. */
   readonly chunkLost?: boolean
   /** The cause of `no-leader` is a full disk, which no election or restart will end. */
   readonly diskFull?: boolean
@@ -551,9 +551,9 @@ export function levelOfCommand({ kind }: Command): number {
  * a session that was opened, nothing for close). `expired`: there is no session with this id and
  * key, the command was not run now and may have run before. `forgotten`: a repeat whose reply the
  * cluster no longer keeps, because the client had received it or because replies took too much
- * room. A keyed command is refused with `conflict` if its idempotency key came with another request
- * before, with `full` if no more keys can be remembered, and with `expired` if it arrives so late
- * that it may have run and been forgotten.
+ * memory. A keyed command is refused with `conflict` if its idempotency key came with another
+ * request before, with `full` if no more keys can be remembered, and with `expired` if it arrives
+ * so late that it may have run and been forgotten.
  */
 export interface Outcome {
   readonly status: 'done' | 'expired' | 'forgotten' | 'conflict' | 'full'

@@ -7,11 +7,17 @@ export const PURGE_NOTE = 'purge'
 
 export const isPurge = objectOf({
   id: hex(16),
-  /** Applying the note empties a history that still has this revision, or an earlier one. */
+  /**
+   * When a member applies the note, it empties its watch history if that still has this revision,
+   * or an earlier one.
+   */
   revision: integer(0),
   /** The members that may still have older data in their logs and snapshots. */
   pending: listOf(integer(1), 1000),
-  /** A member raises this number if its log needs a further entry. */
+  /**
+   * A counter that a member raises when it needs one more log entry to finish its purge. Changing
+   * the note appends that entry.
+   */
   entries: integer(0),
 })
 export type Purge = Checked<typeof isPurge>

@@ -141,7 +141,10 @@ export interface NodeStatus {
   readonly points?: PointsStatus
   /** The backups. Absent until one is made or scheduled. */
   readonly backup?: BackupStatus
-  /** For a named user: how grave the worst fault is that its part of the status does not show. */
+  /**
+   * For a named user: the severity of the worst fault in the parts of the status that it may not
+   * see.
+   */
   readonly withheld?: 'warning' | 'critical' | 'down'
   /** Set in a copy that `backup restore --drill` has made. */
   readonly isDrill?: boolean
@@ -166,7 +169,10 @@ export interface ObjectsStatus {
   readonly objects: number
   /** The size of all objects. */
   readonly bytes: number
-  /** How much of these three is in the buckets of apps. It is absent if there are none. */
+  /**
+   * The share of `buckets`, `objects` and `bytes` that is in the buckets of apps. It is absent if
+   * there are none.
+   */
   readonly ofApps?: { readonly buckets: number; readonly objects: number; readonly bytes: number }
   /** The size of the small objects that are stored in the replicated state, and need no chunks. */
   readonly inlineBytes: number
@@ -194,8 +200,8 @@ export interface ObjectsStatus {
    */
   readonly bucketsWithoutZone?: readonly string[]
   /**
-   * The size of the chunks that have only one copy, also with the members that are down. Absent on
-   * older nodes.
+   * The size of the chunks that have only one copy, even counting the members that are down. Absent
+   * on older nodes.
    */
   readonly oneCopyBytes?: number
   /**
@@ -207,7 +213,10 @@ export interface ObjectsStatus {
   readonly unreadableChunks: number
   /** True from a restore or recovery until an operator lets garbage collection resume. */
   readonly isCollectionHeld: boolean
-  /** Set after a restore that did not hold it: an old disk keeps its unknown chunks for 7 days. */
+  /**
+   * Set after a restore that did not pause garbage collection. A disk from before the restore then
+   * keeps the chunks that the catalog does not know for 7 days.
+   */
   readonly keepsFoundChunks?: boolean
   /** Set while this node finds the chunks on its disk, after a restore or recovery. */
   readonly isListingChunks?: boolean
@@ -218,7 +227,7 @@ export interface ObjectsStatus {
    * older nodes.
    */
   readonly isWeighted?: boolean
-  /** The room for further files. Absent on older nodes. */
+  /** The free space for further files. Absent on older nodes. */
   readonly room?: RoomStatus
 }
 
@@ -226,18 +235,21 @@ export interface ObjectsStatus {
 export interface PointsStatus {
   /** The setting `restore-points`; null if it was never set, as in an upgraded cluster. */
   readonly schedule: string | null
-  /** The number of points. */
+  /** The number of restore points. */
   readonly count: number
-  /** The size of their snapshots, and of the deleted files that they keep, in one copy. */
+  /** The size of their snapshots, and of the deleted files that they keep, counting one copy. */
   readonly bytes: number
-  /** The age of the newest; null without points. */
+  /** The age of the newest restore point; null if there is none. */
   readonly newestAgeMs: number | null
-  /** How long ago a point was last removed early to make room, if that was within a day. */
+  /**
+   * How long ago a restore point was last removed early to free space, if that was within a day.
+   */
   readonly evictedMsAgo?: number
 }
 
 /**
- * Where the folder of a backup is, and why it would not outlast the members. S3 has none of this.
+ * Where the folder of a backup is, and why it would not outlast the members. A target on S3 has
+ * none of these fields.
  */
 export interface FolderRisks {
   /** The member that has the folder. Absent on older nodes. */
@@ -251,11 +263,14 @@ export interface FolderRisks {
 /** The last backup, and the schedule. */
 export interface BackupStatus extends FolderRisks {
   /**
-   * The age of the data in the last whole backup on the scheduled target, or without a schedule on
-   * any; null before the first.
+   * The age of the data in the last complete backup on the scheduled target, or without a schedule
+   * on any; null before the first.
    */
   readonly ageMs: number | null
-  /** That age for each target without a schedule. Absent if there is none, and on older nodes. */
+  /**
+   * The age of the last complete backup for each target without a schedule. Absent if there is
+   * none, and on older nodes.
+   */
   readonly others?: readonly (FolderRisks & { readonly target: string; readonly ageMs: number })[]
   /** The schedule's cron expression, in UTC. It and the following are absent without a schedule. */
   readonly cron?: string
@@ -277,9 +292,9 @@ export interface BackupStatus extends FolderRisks {
   readonly pruneFailure?: string
   /** Why files could not be read back after the last run, if so. */
   readonly readFailure?: string
-  /** Whether the last run had no room for all second copies of keys and metadata. */
+  /** Whether the last run lacked the space for all second copies of keys and metadata. */
   readonly lacksRoom?: boolean
-  /** Whether the schedule's prunes free no room, because the bucket keeps old versions. */
+  /** Whether the schedule's prunes free no space, because the bucket keeps old versions. */
   readonly isVersioned?: boolean
   /** How many files on the target were found damaged and cannot be replaced, counted up to 100. */
   readonly damagedFiles?: number
@@ -335,7 +350,7 @@ export interface DiskStatus {
   readonly bytes: number
   /** The size of those that no other member in reach has. Absent on older nodes. */
   readonly soleBytes?: number
-  /** Whether it has no room for more. */
+  /** Whether it has no space for more chunks. */
   readonly isFull: boolean
   /** Its capacity, by default the size of the disk. Absent until that is known. */
   readonly capacityBytes?: number
@@ -347,13 +362,14 @@ export interface DiskStatus {
   readonly fault?: string
 }
 
-/** The room for further files, with all their copies. */
+/** The free space for further files, counting all their copies. */
 export interface RoomStatus {
   /** About how much data still fits; null until the members have reported their disks. */
   readonly bytes: number | null
   /**
-   * What ends first. `chunks`: the disks or capacities of `memberIds`. `log`: the disks of their
-   * logs. `max-state`: its share for metadata, if further files are like the present ones.
+   * Which limit is reached first. `chunks`: the disks or capacities of `memberIds`. `log`: the
+   * disks of their logs. `max-state`: its share for metadata, if further files are like the present
+   * ones.
    */
   readonly limit: 'chunks' | 'log' | 'max-state'
   /** The members that set the limit. */
@@ -364,7 +380,7 @@ export interface RoomStatus {
 
 /**
  * What would remain if a zone were lost now. Only members that this node reaches remain, and none
- * without a zone, because it may stand in the lost one.
+ * without a zone, because such a member may be in the lost zone.
  */
 export interface ZoneStatus {
   /** The name of the zone. */
@@ -511,7 +527,10 @@ export interface MemberReport extends Load {
   readonly launch?: Launch | undefined
   /** Free space in that directory; null when the system does not tell. */
   readonly freeBytes: number | null
-  /** What chunks may still take of their disk. Absent without buckets, and on older nodes. */
+  /**
+   * The free space that chunks may still use on its disk. Absent without buckets, and on older
+   * nodes.
+   */
   readonly chunkRoomBytes?: number | undefined
   /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
   readonly routerAddress?: string | undefined
@@ -624,18 +643,18 @@ export interface MemberStatus {
   readonly isLeader: boolean
   /** Its version of raft-p2p; null without a link. Absent on nodes up to 0.5.0. */
   readonly version?: string | null
-  /** Its memory, and the largest state that this has room for. Absent if it is unknown. */
+  /** Its memory, and the largest state that fits into it. Absent if it is unknown. */
   readonly memory?: { readonly bytes: number; readonly stateBytesMax: number } | undefined
   /** The last log entry that the leader knows it to have; null without a leader's report. */
   readonly matchIndex: number | null
   /** How many entries it is behind the leader's log; null without a leader's report. */
   readonly lag: number | null
   /**
-   * The state of the link from this node to the member. `direct` means that there is a link, over
-   * any carrier.
+   * The state of the link from this node to the member. `direct` means that there is a link, of any
+   * type.
    */
   readonly link: 'direct' | 'down' | 'self'
-  /** What that link runs over; null without a link. Absent on older nodes. */
+  /** The type of that link; null without a link. Absent on older nodes. */
   readonly carrier?: Carrier | null
   /** The name of the node that relays that link, if one does. Absent on older nodes. */
   readonly relay?: string | null

@@ -1,6 +1,6 @@
 /** The result of an undo, as programs and the dashboard get it. */
 
-/** The reason of the point that an undo takes first begins with this. */
+/** The restore point that is taken before an undo has a reason that begins with this text. */
 export const BEFORE_UNDO = 'before undo'
 
 export interface UndoResult {
@@ -20,11 +20,11 @@ export interface UndoResult {
   readonly changedSincePlan?: number
   /** Whether this is only a preview. */
   readonly dryRun: boolean
-  /** The point with the state from just before, or null if none was taken. */
+  /** The restore point with the state from just before the undo, or null if none was taken. */
   readonly pointBefore: number | null
   /** The lines of the preview, as the command prints them. */
   readonly plan: readonly string[]
-  /** It identifies the planned changes, for `ifPlan`. */
+  /** Identifies the planned changes, for `ifPlan`. */
   readonly planId: string
   /** What went wrong after all was written, such as a host on which the app does not start. */
   readonly warnings: readonly string[]

@@ -92,7 +92,8 @@ export const USER_CHANGE = record({
   /** The method, salt and hash of the password, as the gateway has written them. */
   passwordHash: [3, optional(text(256))],
   /**
-   * An S3 secret in place of the derived one. Only `credentials` sets it, and without it ends it.
+   * An S3 secret in place of the derived one. Only the action `credentials` sets it, and that
+   * action removes it if the field is absent.
    */
   s3Secret: [4, optional(text(S3_SECRET_CHARS_MAX))],
 })
@@ -145,7 +146,7 @@ export interface UserInfo {
   readonly name: string
   readonly isRevoked: boolean
   readonly hasToken: boolean
-  /** It is set if the user's token, or the last one before a revocation, is a roaming one. */
+  /** Set if the user's token, or the last one before a revocation, is a roaming one. */
   readonly roaming?: true
   readonly hasPassword: boolean
   /** The roles that it was given through etcd's API. */

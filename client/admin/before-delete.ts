@@ -1,4 +1,7 @@
-/** The restore point before a bulk delete, and what the commands and the dashboard say of it. */
+/**
+ * Takes a restore point before a bulk delete, and words the message about it for the commands and
+ * the dashboard.
+ */
 import { failureOf } from '../../base/command-error.ts'
 import { durationText } from '../../base/pure/amounts.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -13,20 +16,23 @@ import type { FileConnection } from '../file-requests.ts'
 import { type Administered, callAdmin } from './call.ts'
 
 export interface WayBack {
-  /** The number of the point that was taken. */
+  /** The number of the restore point that was taken. */
   readonly point: number | null
-  /** Whether a point was taken, or in a dry run would be. */
+  /** Whether a restore point was taken, or in a dry run would be. */
   readonly hasPoint: boolean
-  /** Whether no point was expected, because they are off or unwanted. */
+  /**
+   * Whether no restore point was expected, because the cluster has them turned off or the caller
+   * asked for none.
+   */
   readonly isOff: boolean
   /** Whether the caller is a named user who may not undo. */
   readonly isOfUser?: boolean | undefined
-  /** It says what can bring the data back. */
+  /** Tells the user how the deleted data can be brought back. */
   readonly text: string
 }
 
 export interface BulkDelete {
-  /** What goes, for the list of points. */
+  /** Describes what is deleted, for the list of restore points. */
   readonly what: string
   readonly kind: DeleteKind
   readonly isDryRun: boolean
@@ -34,8 +40,8 @@ export interface BulkDelete {
 }
 
 /**
- * Returns the start of a name that a printed command can hold. A shorter prefix does too, since
- * that undo only brings back.
+ * Cuts a name before its first character that a printed command cannot contain. The shorter prefix
+ * is safe in the advised `undo`, which only brings data back.
  */
 export function undoPrefixOf(name: string): string {
   const chars = [...name]
@@ -50,7 +56,8 @@ const OBSTACLES: Readonly<Record<NonNullable<DeletePoint['obstacle']>, string>> 
 }
 
 /**
- * A point that cannot be taken is no error, because a delete must work on a damaged cluster too.
+ * A restore point that cannot be taken is no error, because a delete must work on a damaged cluster
+ * too.
  */
 export async function wayBackFrom(
   client: FileConnection & Administered,

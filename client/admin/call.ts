@@ -34,7 +34,7 @@ type DryRunOf<Name extends OperationName> = Name extends PlannedName
   ? Plan
   : ResultOf<Name> & { readonly losses: readonly Loss[] }
 
-/** Only a read is sent again after a lost connection. */
+/** Sends one admin operation. After a lost connection it is sent again only if it is read-only. */
 export function callAdmin<Name extends OperationName>(
   client: FileConnection,
   name: Name,
@@ -69,7 +69,8 @@ export async function dryRun<Name extends DryRunName>(
   const wireName = hasPlan ? DRY_RUN_PREFIX + name : name
   const answer = await asRead(() => client.admin(wireName, args, options), options).catch(
     async (error: RaftError) => {
-      // An earlier node asks for the admin role before it finds that it does not know the name.
+      // A node before 0.6.0 checks for the admin role before it looks up the operation's name, so
+      // an unknown operation can fail with either code.
       const mayBeUnknown = hasPlan && ['bad-request', 'unauthorised'].includes(error.code)
       if (mayBeUnknown && /^0\.[1-5]\./.test((await node.status()).version)) return {}
       throw error

@@ -11,17 +11,29 @@ import { askFiles } from '../file-requests.ts'
 import { isTransient, retry } from '../retry.ts'
 
 const PAUSE_MS = { first: 100, max: 5000 }
-/** This outlasts the reboot of a member, a router or a target. */
+/**
+ * How long a failing request is retried. That is enough for a member, a router or a backup's target
+ * to reboot.
+ */
 const RETRYING_MS = 300_000
-/** In this time a client moves to a node with room, if there is one. */
+/**
+ * How long a request is retried while the node's disks are full. That is enough for the client to
+ * move to a node with free space, if there is one.
+ */
 const FULL_MS_MAX = 3000
-/** A first contact is tried only this long, because a wrong address is the likelier cause. */
+/**
+ * How long the first request is retried. That is shorter, because a wrong address is then the
+ * likelier cause of a failure.
+ */
 export const FIRST_CONTACT_MS = 16_000
-/** A chunk may have to cross a slow line. */
+/** The options of a request for a chunk, which may have to cross a slow network link. */
 export const SLOW = { timeoutMs: 120_000 }
 export const PARALLEL_CHUNKS = 6
 
-/** These are told of each failure that has lasted for seconds, so that a command can show it. */
+/**
+ * These listeners are called for each failure that has lasted for seconds, so that a command can
+ * show why it waits.
+ */
 export const waitListeners = new Set<(error: Error) => void>()
 
 interface Retrying {
@@ -39,7 +51,8 @@ export function persistently<T>(
 ): Promise<T> {
   return retry(attempt, {
     signal,
-    // The reason says why the work must end, for example that its lock is lost.
+    // An abort throws the signal's own reason, which says why the work must end, for example that
+    // its lock is lost.
     abortError: ({ reason }) => reason,
     pauseMs: PAUSE_MS,
     failingMsMax: RETRYING_MS,
@@ -57,7 +70,10 @@ function isFullDisk({ kind }: { readonly kind: string }): boolean {
   return kind === 'disk-full'
 }
 
-/** `work` names what needs the cluster, for the errors. */
+/**
+ * Fetches the status, and retries until the node is a member and knows a leader. `work` names the
+ * task in errors.
+ */
 export function currentStatus(
   client: Client,
   retrying: Retrying = {},
@@ -91,7 +107,10 @@ export function currentStatus(
   return persistently(attempt, retrying)
 }
 
-/** A run that has begun outlasts a reboot. Before that, only an election is worth the wait. */
+/**
+ * Fetches the status at the start of a run. A run that has begun waits long enough for a member to
+ * reboot, but this first request waits only long enough for an election.
+ */
 export async function statusAtStart(
   client: Client,
   signal: AbortSignal,
@@ -105,7 +124,10 @@ export async function statusAtStart(
   return status
 }
 
-/** It waits for a chunk without a reachable copy, because its holder may be rebooting. */
+/**
+ * Reads a chunk. If no copy is reachable it keeps retrying, because the chunk's holder may be
+ * rebooting.
+ */
 export async function readChunk(
   client: Client,
   chunk: string,
@@ -122,7 +144,7 @@ export function reachableChunk(
   chunk: string,
   signal: AbortSignal,
 ): Promise<Uint8Array | null> {
-  // A node of 0.4.0 says that only in its message.
+  // A node of 0.4.0 reports a lost chunk only in the text of its error.
   const isLost = (error: Error): boolean =>
     error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
   return readChunk(client, chunk, { signal, givesUp: isLost }).catch((error) => {
@@ -131,7 +153,10 @@ export function reachableChunk(
   })
 }
 
-/** Returns those of the blobs that a later snapshot may name. A node before 0.6.0 names none. */
+/**
+ * Returns those of the blobs that are still in use, so that a later snapshot may name them. For a
+ * node before 0.6.0 it returns none.
+ */
 export async function usedBlobs(client: Client, blobs: readonly string[]): Promise<Set<string>> {
   const used = new Set<string>()
   for (let at = 0; at < blobs.length; at += BATCH_MAX) {
@@ -144,14 +169,17 @@ export async function usedBlobs(client: Client, blobs: readonly string[]): Promi
   return used
 }
 
-/** Whether a run has a hold, or had one until minutes ago. A node of 0.4.0 does not tell. */
+/**
+ * Whether a backup holds chunks back from garbage collection (`points.hold`), or did until minutes
+ * ago. It is false for a node of 0.4.0, which cannot tell.
+ */
 export async function isBackingUp(client: Client): Promise<boolean> {
   const answer = await persistently(() => askFiles(client, 'holds', {})).catch(nullIfUnknown)
   return Boolean(answer?.head.length)
 }
 
 function nullIfUnknown(error: CommandError): null {
-  // A node that is too old for a request, or has another state machine, says only this.
+  // This code is the only sign that a node is too old for a request, or runs another state machine.
   if (error.code === 'bad-request') return null
   throw error
 }
@@ -166,7 +194,8 @@ export async function holdPoint(
 }
 
 /**
- * Keeps a point from expiring while `work` runs. If it is removed anyway, reading its chunks fails.
+ * Keeps a restore point from expiring while `work` runs. If it is removed anyway, reading its
+ * chunks fails.
  */
 export async function whileRenewing<T>(
   client: Client,

@@ -11,7 +11,10 @@ const REFUSED_MS_MAX = 20_000
 
 export class NoPointError extends CommandError {}
 
-/** `hint` says how to go on without the point. */
+/**
+ * Takes a restore point with `note` as its reason. `hint` goes into the error, and says how to go
+ * on without a restore point.
+ */
 export async function takePoint(
   client: Client,
   note: string,
@@ -22,11 +25,12 @@ export async function takePoint(
   const attempt = async (): Promise<PointInfo> => {
     const all = await persistently(() => callAdmin(client, 'points.list', {}))
     lastId ??= Math.max(0, ...all.map(({ id }) => id))
-    // An earlier attempt may have lost only its answer.
+    // An earlier attempt may have taken the restore point, and only its answer was lost.
     const taken = all.find((one) => one.id > Number(lastId) && one.reason === reason)
     return taken ?? callAdmin(client, 'points.take', { reason })
   }
-  // A node that answers, but cannot write the copies, has failed disks or members.
+  // If a node answers but keeps failing to write the copies, disks or members have failed, and more
+  // waiting will not help.
   const givesUp = (error: Error, failingMs: number): boolean =>
     failureOf(error).code === 'overloaded' && failingMs > REFUSED_MS_MAX
   return persistently(attempt, { givesUp }).catch((error) => {
@@ -35,13 +39,13 @@ export async function takePoint(
   })
 }
 
-/** Takes the point before a command that has `--without-point`, and returns its number. */
+/** Takes the restore point before a command that has `--without-point`, and returns its number. */
 export async function safetyPoint(client: Client, reason: string): Promise<number> {
   const hint = 'Nothing was changed. To go on without one, add --without-point'
   return (await takePoint(client, reason, hint)).id
 }
 
-/** Takes a point if the cluster has them turned on, and returns what to tell the user. */
+/** Takes a restore point if the cluster has them turned on, and returns what to tell the user. */
 export async function pointBefore(client: Client, what: string, app: string): Promise<Text[]> {
   if (((await client.status()).points?.schedule ?? 'off') === 'off') return []
   const id = await safetyPoint(client, `before ${what}`)

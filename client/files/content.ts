@@ -17,7 +17,7 @@ export const UNREAD_MS = 60_000
 
 interface Wanted extends GetFileOptions {
   readonly path: FilePath
-  /** It aborts when the client is closed. */
+  /** Aborts when the client is closed. */
   readonly closed: AbortSignal
   /** Sends `open` for the bytes from this offset. */
   readonly open: (connection: FileConnection, start: number) => Promise<FileStat>
@@ -62,7 +62,7 @@ export async function openContent(pool: ConnectionPool, wanted: Wanted): Promise
           const piece = await download.read()
           onProgress?.({ bytes: download.receivedBytes, total: download.length })
           // The piece is a view of a frame, which may hold other answers too. A reader may transfer
-          // its chunk's buffer to a worker, so it gets one of its own.
+          // its chunk's buffer to a worker, so the piece is copied.
           controller.enqueue(new Uint8Array(piece))
           waitForReader(controller)
         } catch (error) {
@@ -75,7 +75,8 @@ export async function openContent(pool: ConnectionPool, wanted: Wanted): Promise
         release()
       },
     },
-    // A small file is fetched at once, so that its connection is free whenever it is read.
+    // A small file is fetched at once, so that its connection is released even if the program reads
+    // the stream late.
     { highWaterMark: download.length <= FILE_PIECE_BYTES ? Infinity : 0 },
   )
   const bytes = (): Promise<Uint8Array> => gather(body, download.length)

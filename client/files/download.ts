@@ -34,7 +34,7 @@ export class Download {
   readonly #connection: FileConnection
   readonly #plan: DownloadPlan
   readonly #hash = createMd5()
-  /** It is null while the node has no transfer for this download. */
+  /** The open requests, or null while the node has no transfer for this download. */
   #pipeline: Pipeline | null
 
   /** The connection must carry no other transfer meanwhile. */
@@ -50,7 +50,10 @@ export class Download {
     return this.receivedBytes === this.length
   }
 
-  /** Returns the next piece. The last one comes only if the whole has passed its check. */
+  /**
+   * Returns the next piece. The last one comes only after the complete download has passed its
+   * check.
+   */
   async read(): Promise<Uint8Array> {
     const { signal, attemptsMax = ATTEMPTS_MAX } = this.#plan
     const piece = await retry(() => this.#receive(), {
@@ -76,7 +79,7 @@ export class Download {
     }
   }
 
-  /** Drops what was asked for ahead. A further `read` opens the object again. */
+  /** Drops the pieces that were requested in advance. A further `read` opens the object again. */
   suspend(): void {
     this.#pipeline?.close()
     this.#pipeline = null
@@ -88,7 +91,7 @@ export class Download {
     const missingBytes = this.length - this.receivedBytes
     while (!pipeline.isFull && pipeline.length * FILE_PIECE_BYTES < missingBytes)
       pipeline.send('read')
-    // A node before 0.6.0 ignores the end of a range.
+    // The piece is cut to length here, because a node before 0.6.0 ignores the end of a range.
     return (await pipeline.receive()).subarray(0, missingBytes)
   }
 

@@ -36,7 +36,10 @@ import type {
 import { upload } from './upload.ts'
 
 const TRANSFERS_MAX = 8
-/** A node refuses a connection's 33rd open request for files, which would pause all its calls. */
+/**
+ * The most requests for files that are open at once on the main connection. A node refuses a
+ * connection's 33rd, which would pause all its calls.
+ */
 const REQUESTS_MAX = 16
 /** From this feature level every node obeys `keepsExisting`, although 0.5.0 does not confirm it. */
 const KEEPING_LEVEL = 5
@@ -65,7 +68,9 @@ export class Files {
   readonly #client: Owner
   readonly #timeoutMs: number
   readonly #transfers: ConnectionPool
-  /** It rations the client's own connection among the requests that carry no data. */
+  /**
+   * Limits how many requests without file data are open at once on the client's main connection.
+   */
   readonly #requests: ConnectionPool
 
   /** @internal */
@@ -78,9 +83,9 @@ export class Files {
   }
 
   /**
-   * Stores a file whole or not at all. If the node is lost, text, bytes and a Blob are sent again,
-   * while a stream fails with a `retriable` error. After an error without `maybeApplied` the old
-   * file is unchanged. Fails with `not-found` if the bucket does not exist.
+   * Stores a file atomically. If the node is lost, text, bytes and a Blob are sent again, while a
+   * stream fails with a `retriable` error. After an error without `maybeApplied` the old file is
+   * unchanged. Fails with `not-found` if the bucket does not exist.
    */
   async put(
     bucket: string,
@@ -194,15 +199,20 @@ export class Files {
       etag === undefined
         ? askFiles(connection, 'remove', { bucket, keys: [key] }, call)
         : removeMatching(connection, { bucket, key, etag }, call)
-    // A delete that may have run is not repeated, because it could then hit a newer file.
+    // A delete that may have run is not repeated, because it could then delete a file that was
+    // written meanwhile.
     const mayPass = (error: unknown): boolean =>
       isTransient(error) && !(error as RaftError).maybeApplied && performance.now() < endMs
-    // The client's own connection follows the leader, which might ignore the condition.
+    // A conditional delete needs a connection that stays with one node. The main connection follows
+    // the leader, which might be an older node that ignores the condition.
     const pool = etag === undefined ? this.#requests : this.#transfers
     await retry(() => pool.use(call.signal, remove), { attemptsMax: ATTEMPTS_MAX, mayPass })
   }
 
-  /** An older node ignores a condition that it does not know, so the answer must confirm it. */
+  /**
+   * Begins an upload. An older node ignores a condition that it does not know, so the answer must
+   * confirm the condition.
+   */
   async #create(
     connection: FileConnection,
     request: FileRequests['create'][0],
@@ -230,7 +240,10 @@ export class Files {
   }
 }
 
-/** The node deletes by version. A file may get a new one and keep its ETag, hence the loop. */
+/**
+ * Deletes a file if it has this ETag. The node can only make a delete conditional on a version. A
+ * file may get a new version and keep its ETag, hence the loop.
+ */
 async function removeMatching(
   connection: FileConnection,
   { bucket, key, etag }: Readonly<Record<'bucket' | 'key' | 'etag', string>>,
@@ -265,7 +278,7 @@ function readingOf({ consistency }: FileReading): { readonly consistency?: 'stal
   return consistency === 'stale' ? { consistency } : {}
 }
 
-/** HTTP and the S3 SDKs put an ETag in quotes. */
+/** Returns `ifMatch` without quotes, in which HTTP and the S3 SDKs put an ETag. */
 function etagOf({ ifMatch }: FileCondition): string | undefined {
   return ifMatch?.replaceAll('"', '')
 }

@@ -6,7 +6,10 @@ export type DatedObject = Pick<FileInfo, 'metadata' | 'modifiedMs'>
 type Dated = Pick<BigIntStats, 'mtimeNs' | 'mode'>
 
 const SECOND_NS = 1_000_000_000n
-/** A runtime cannot set a date to the nanosecond, and some keep only milliseconds. */
+/**
+ * Two dates count as equal within this tolerance, because runtimes cannot set a date to the
+ * nanosecond, and some keep only milliseconds.
+ */
 const TOLERANCE_MS = 2
 const OWNER_EXECUTES = 0o100
 
@@ -16,7 +19,10 @@ export function metadataOf({ mtimeNs, mode }: Dated): FileMetadata {
   return { mtime: `${sign}${ns / SECOND_NS}${fraction}`, mode: mode.toString(8) }
 }
 
-/** As in rclone, an object without a stored date has that of its upload. */
+/**
+ * Returns the object's date in seconds. As in rclone, an object without a stored date has that of
+ * its upload.
+ */
 export function secondsOf({ metadata, modifiedMs }: DatedObject): number {
   return metadata?.mtime === undefined ? modifiedMs / 1000 : Number(metadata.mtime)
 }
@@ -29,7 +35,10 @@ function executes({ metadata }: DatedObject): boolean {
   return metadata?.mode !== undefined && hasBit(Number(`0o${metadata.mode}`))
 }
 
-/** A file never loses the bit, because its owner may have made it executable here. */
+/**
+ * Whether the object is executable and the local file is not. The opposite case is left alone,
+ * because the file's owner may have made it executable on this machine.
+ */
 function lacksBit(mode: number | bigint, object: DatedObject): boolean {
   return executes(object) && !hasBit(mode)
 }
@@ -38,7 +47,10 @@ function hasBit(mode: number | bigint): boolean {
   return (Number(mode) & OWNER_EXECUTES) !== 0
 }
 
-/** Whether `put` must update an object that has the file's content. An old node cannot. */
+/**
+ * Whether `put` must update an object that has the file's content. An old node reports no metadata,
+ * and cannot update it.
+ */
 export function objectNeedsUpdate(object: DatedObject, file: Dated): boolean {
   if (object.metadata === undefined) return false
   return !hasDateOf(file, object) || executes(object) !== hasBit(file.mode)
@@ -59,7 +71,7 @@ export function fileNeedsUpdate(file: Dated, object: DatedObject): boolean {
  */
 export function applyMetadata(fd: number, object: DatedObject, keepsDate = false): void {
   const seconds = secondsOf(object)
-  // Node takes a negative number for the present time.
+  // Node treats a negative number as the present time, so a date before 1970 is passed as a Date.
   if (!keepsDate) futimesSync(fd, new Date(), seconds < 0 ? new Date(seconds * 1000) : seconds)
   const mode = fstatSync(fd).mode & 0o777
   // Whoever may read the file may then also execute it.

@@ -8,8 +8,8 @@ import { withoutDoubt } from './requests.ts'
 /** This many pieces, 4 MiB, are in flight at most. A node queues up to 32 requests. */
 const WINDOW = 16
 /**
- * This is longer than other timeouts, because one answer may wait until a few chunks have crossed
- * the slowest link between members.
+ * The default of `stallMs`. It is longer than other timeouts, because one answer may wait until a
+ * few chunks have crossed the slowest link between members.
  */
 export const STALL_MS_DEFAULT = 60_000
 /** `setTimeout` fires at once with a longer delay. */
@@ -18,7 +18,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 export interface TransferLimits {
   /** An attempt fails after this long without an answer. */
   readonly stallMs?: number | undefined
-  /** The default is three. */
+  /** The most attempts at one transfer. The default is three. */
   readonly attemptsMax?: number
   readonly signal?: AbortSignal | undefined
 }
@@ -51,7 +51,8 @@ export class Pipeline {
   send(type: 'write' | 'read', body?: Uint8Array): void {
     const options = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#ended.signal }
     const answer = askFiles(this.#connection, type, {}, { ...options, ...(body && { body }) })
-    // `receive` reports a failure when its turn comes.
+    // This prevents an unhandled rejection. `receive` reports the failure when it reaches this
+    // request.
     answer.catch(() => {})
     this.#open.push(answer)
   }

@@ -24,7 +24,8 @@ export function askRepeatedly<Type extends keyof FileRequests>(
 
 /**
  * Sends a request again if its connection was lost. A request is bound to its node, so it also
- * fails early when the client moves. With `timeoutMs` it is repeated then too, while time is left.
+ * fails early when the client moves to another node. With `timeoutMs` it is repeated in that case
+ * too, while time is left.
  */
 export function repeatedly<T>(attempt: () => Promise<T>, options: CallOptions): Promise<T> {
   const endMs = performance.now() + (options.timeoutMs ?? 0)

@@ -28,8 +28,9 @@ export interface UploadSource {
 const taken = new WeakSet<object>()
 
 /**
- * Takes the data over at once, because an upload may wait long for a connection. `size` is what the
- * caller has announced. Throws TypeError for anything but a FileBody.
+ * Copies the bytes, or takes control of the stream, at once, because an upload may wait long for a
+ * connection. `size` is what the caller has announced. Throws TypeError for anything but a
+ * FileBody.
  */
 export function sourceOf(body: FileBody, size: number | null = null): UploadSource {
   const given = Object(body)
@@ -59,8 +60,9 @@ export function sourceOf(body: FileBody, size: number | null = null): UploadSour
     // A stream of Node may fail while the upload waits for a connection, as that of a missing file
     // does. Without a listener that would end the process. Reading it throws the same error.
     given.on?.('error', () => {})
-    // A `data` listener or a pipe makes a stream flow, and its data would be gone by then. With
-    // this listener it flows only as it is read. Other emitters keep their data for an iterator.
+    // A `data` listener or a pipe makes a stream flow, and its data would be lost before the upload
+    // reads it. With this listener it flows only as it is read. Other emitters keep their data for
+    // an iterator.
     given.on?.('readable', () => {})
     const iterator = given[Symbol.asyncIterator]()
     const chunks = { [Symbol.asyncIterator]: () => iterator }

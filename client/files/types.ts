@@ -25,7 +25,7 @@ export interface FileContent extends FileStat {
 }
 
 export interface FileEntry extends FileStat {
-  /** Whether it stands for all keys up to a `delimiter`. Its size and time are 0 then. */
+  /** Whether this entry stands for all keys up to a `delimiter`. Its size and time are 0 then. */
   readonly isFolder: boolean
 }
 
@@ -37,7 +37,9 @@ export interface TransferOptions {
    * timeout for the first answer, and 60 s for the others.
    */
   readonly timeoutMs?: number | undefined
-  /** Gets the bytes that are done. `total` is null for a stream of unknown size. */
+  /**
+   * Receives the number of bytes transferred so far. `total` is null for a stream of unknown size.
+   */
   readonly onProgress?:
     | ((progress: { readonly bytes: number; readonly total: number | null }) => void)
     | undefined

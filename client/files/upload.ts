@@ -15,9 +15,9 @@ export interface Upload extends TransferLimits {
   readonly source: UploadSource
   /** Sends the request that begins an attempt, `create` or `importFile`, on the same connection. */
   readonly begin: (size: number | null) => Promise<unknown>
-  /** It is called just before the commit, and prevents that by throwing. */
+  /** Called just before the commit. It can prevent the commit by throwing. */
   readonly confirm?: (() => Promise<void>) | undefined
-  /** It gets the bytes that the node has taken. Each attempt starts at 0. */
+  /** Receives the number of bytes that the node has accepted. Each attempt starts at 0. */
   readonly onProgress?: (bytes: number, size: number | null) => void
 }
 

@@ -35,7 +35,7 @@ function demoFolders(root: string): string[] {
     const paths = readdirSync(tmpdir()).map((name) => join(tmpdir(), name))
     return paths.filter((path) => path.startsWith(prefix) && isPrivate(path))
   } catch {
-    // A service may have no temporary folder.
+    // The temporary folder cannot be listed. A service, for example, may have none.
     return []
   }
 }

@@ -32,7 +32,7 @@ export async function discoverCluster(
   caches: string | null,
 ): Promise<Discovered | null> {
   const own = new Map([...given].filter(([flag]) => DISCOVERY_FLAGS.includes(flag)))
-  // A user without a home gets none.
+  // A user without a home folder gets no cache.
   const hasPlace = caches !== null && existsSync(dirname(caches))
   const cacheFolder = hasPlace ? join(caches, 'raft-p2p', 'dht') : undefined
   const start = ({ isPhrase, discoveryKey }: Locator): NodeSearch => {

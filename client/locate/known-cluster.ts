@@ -127,7 +127,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
     return discover(topics, options, textFlag(wanted, 'timeout') === null)
   }
-  // A topic in a flag counts before a token in the environment.
+  // A topic in a flag takes precedence over a token in the environment.
   const isOverruled = data !== null || (topicOfFlags(wanted) && textFlag(wanted, 'token') === null)
   const roaming = isOverruled ? null : roamingTokenOf(token)
   if (roaming !== null) {

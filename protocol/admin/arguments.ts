@@ -11,8 +11,8 @@ type Arguments = Record<string, unknown>
 const SHOWN_CHARS_MAX = 100
 
 /**
- * For HTTP and for programs. An unknown field is refused, because it may be a mistyped `dryRun`.
- * Null counts as absent, unless the field gives it a meaning.
+ * Checks the arguments of a call by HTTP or from a program. An unknown field is refused, because it
+ * may be a mistyped `dryRun`. Null counts as absent, unless the field gives it a meaning.
  */
 export function parseArguments(row: Row, given: unknown): Arguments {
   const fields = fieldsOf(row)
@@ -28,7 +28,10 @@ export function parseArguments(row: Row, given: unknown): Arguments {
   return args
 }
 
-/** For the native protocol, on which a later client may send fields that this node lacks. */
+/**
+ * Checks the arguments of a call by the native protocol. Unknown fields are allowed unless the row
+ * is strict, because a newer client may send fields that this node lacks.
+ */
 export function checkNativeArguments(row: Row, given: unknown): Arguments {
   const args = row.isStrict ? knownOnly(row, given ?? {}) : isObject(given) ? given : {}
   for (const [name, one] of Object.entries(fieldsOf(row)))

@@ -51,7 +51,7 @@ const BUCKET_INFO: Field<BucketInfo> = object<BucketInfo>({
 })
 const ORIGIN = textThat('an origin', (one) => one.length <= 300 && CORS_PATTERN.test(one))
 
-/** objects/native/file-session.ts runs them. */
+/** objects/native/file-session.ts runs these operations. */
 export const BUCKET_OPERATIONS = {
   'buckets.list': {
     role: 'read',
@@ -76,7 +76,8 @@ export const BUCKET_OPERATIONS = {
     filesType: 'setPublic',
     args: { bucket: BUCKET, isPublic: FLAG },
   },
-  // This is no field of `setPublic`, because 0.3.0 would ignore it and publish the whole bucket.
+  // This is an operation of its own and not a field of `setPublic`, because 0.3.0 would ignore it
+  // and publish the whole bucket.
   'buckets.public-prefix': {
     ...CHANGING,
     summary: 'make the objects that begin with `key` public or private',
@@ -119,7 +120,7 @@ export const BUCKET_OPERATIONS = {
     hasPlan: true,
     args: { bucket: BUCKET },
   },
-  // A named user may ask for its own keys without the admin role.
+  // Returns S3 keys. A named user may ask for its own without the admin role.
   'buckets.credentials': {
     ...ADMIN_READ,
     summary: "a user's S3 keys, and the S3 addresses of the reachable members",
@@ -165,9 +166,9 @@ const DISK: Field<DiskStatus> = object<DiskStatus>({
   fault: optional(TEXT),
 })
 
-/** objects/native/file-session.ts runs them. */
+/** objects/native/file-session.ts runs these operations. */
 export const LAYOUT_OPERATIONS = {
-  // Unlike the status, this also answers before the first bucket.
+  // Unlike the status, this operation also answers before the first bucket exists.
   'layout.disks': {
     ...ADMIN_READ,
     summary: "the members' disks for files",

@@ -1,13 +1,14 @@
 /**
- * The *errands*: work that a command or a program does itself, but that a browser cannot, because
- * it needs the format of snapshots or the keys of functions. The dashboard asks a node to run the
- * same code as its own client (server/errands.ts).
+ * Operations that a node runs for the dashboard; the code calls them *errands*. A command or a
+ * program does this work in its own process. A browser cannot, because the work needs the format of
+ * snapshots or the keys of functions. So the dashboard asks a node to run the same code, as a
+ * client of itself (server/errands.ts).
  */
 import type { UndoResult } from '../undo.ts'
 import { FLAG, list, object, optional, TEXT, unchecked, WHOLE } from './fields.ts'
 import { ADMIN_READ, ADMIN_WRITE, DRY_RUN, type Rows } from './row.ts'
 
-/** server/errands.ts runs them. */
+/** server/errands.ts runs these operations. */
 export const ERRAND_OPERATIONS = {
   'undo.files': {
     ...ADMIN_WRITE,

@@ -20,7 +20,7 @@ import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
 const EMPTY = object({})
 
-/** server/node-admin.ts runs them. */
+/** server/node-admin.ts runs these operations. */
 export const NODE_OPERATIONS = {
   token: {
     ...ADMIN_READ,
@@ -53,7 +53,7 @@ const NOTE = {
   isSecret: true,
 } as const
 
-/** node/local/note-admin.ts runs them. */
+/** node/local/note-admin.ts runs these operations. */
 export const NOTE_OPERATIONS = {
   'notes.get': {
     ...ADMIN_READ,
@@ -73,7 +73,7 @@ export const NOTE_OPERATIONS = {
   },
 } as const satisfies Rows
 
-/** node/local/node-purge.ts runs them. */
+/** node/local/node-purge.ts runs these operations. */
 export const PURGE_OPERATIONS = {
   'snapshot.purge': {
     ...ADMIN_WRITE,
@@ -94,8 +94,8 @@ export const PURGE_OPERATIONS = {
 } as const satisfies Rows
 
 /**
- * backup/in-node/node-backups.ts runs them. The shape of a schedule depends on the kinds of target,
- * so backup/schedule.ts has it.
+ * backup/in-node/node-backups.ts runs these operations. The shape of a schedule depends on the
+ * kinds of target, so backup/schedule.ts has it.
  */
 export const BACKUP_OPERATIONS = {
   'backup.stored': {
@@ -135,7 +135,9 @@ export const BACKUP_OPERATIONS = {
   },
 } as const satisfies Rows
 
-/** functions/in-node/node-functions.ts runs them, mostly for the host beside the node. */
+/**
+ * functions/in-node/node-functions.ts runs these operations, mostly for the host beside the node.
+ */
 export const FUNCTION_OPERATIONS = {
   'functions.ports': {
     ...ADMIN_READ,
@@ -151,7 +153,7 @@ export const FUNCTION_OPERATIONS = {
     args: {},
     result: unchecked<EarlierTokens>(),
   },
-  // A report that the node cannot read counts as none, because the host may be of a later version.
+  // The node ignores a report that it cannot read, because the host may be of a later version.
   'functions.report': {
     ...ADMIN_WRITE,
     summary: 'take the HostReport, which the host repeats every few seconds',

@@ -11,11 +11,11 @@ export interface Field<T> {
   readonly rule: string
   readonly fits: Shape<T>
   readonly schema: JsonSchema
-  /** An error never shows the value. */
+  /** If set, an error never shows the value. */
   readonly isSecret?: true
   /**
-   * A release ignored a value of another type on the native protocol. So there only the handler
-   * judges it.
+   * Set if an earlier release ignored a value of the wrong type on the native protocol. On that
+   * protocol the check is then left to the handler.
    */
   readonly isLenient?: true
   /** The value that is sent if the caller gives none. */
@@ -101,7 +101,7 @@ export function orNull<T>(inner: Field<T>): Field<T | null> {
   return field(`${inner.rule}, or null`, (value) => value === null || inner.fits(value), schema)
 }
 
-/** For a field that the wire requires, but that a caller need not think of. */
+/** Gives a default value to a field that the wire format requires, so that callers may omit it. */
 export function withDefault<T>(inner: Field<T>, fallback: T): Field<T> & { readonly fallback: T } {
   return { ...inner, schema: { ...inner.schema, default: fallback }, fallback }
 }
@@ -114,7 +114,10 @@ export function lenient<T>(inner: Field<T>): Field<T> {
   return { ...inner, isLenient: true }
 }
 
-/** For the result of an internal operation, or an argument whose handler has the only parser. */
+/**
+ * A field that accepts any value. It is for the result of an internal operation, or for an argument
+ * that its handler parses.
+ */
 export function unchecked<T>(): Field<T> {
   return field('anything', () => true, {})
 }

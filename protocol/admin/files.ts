@@ -1,7 +1,8 @@
 /**
  * The operations on files. A connection's requests run in their order, and it has one transfer at a
- * time: `create`, `write` and `commit`, or `open` and `read`. The next transfer, or the end of the
- * connection, ends the last. In a page, `next` is the `after` of the next one.
+ * time: `create`, `write` and `commit`, or `open` and `read`. A transfer ends when the next one
+ * begins or the connection closes. In a paged answer, `next` is the value to pass as `after` for
+ * the next page.
  */
 import { hex } from '../../base/pure/shapes.ts'
 import {
@@ -43,7 +44,7 @@ const METADATA = object<FileMetadata>(
   'an object with the strings "mtime" in seconds and "mode" in octal',
 )
 
-/** objects/native/file-session.ts runs them. */
+/** objects/native/file-session.ts runs these operations. */
 export const FILE_OPERATIONS = {
   'files.list': {
     ...READ,
@@ -117,7 +118,8 @@ export const FILE_OPERATIONS = {
     args: { md5: textThat('an MD5 in hex', hex(32)) },
     result: unchecked<FileInfo>(),
   },
-  // Nodes before 0.6.0 lack it. They list no `metadata`, which tells a client so.
+  // Nodes before 0.6.0 lack this operation. A client recognises them by listings without
+  // `metadata`.
   'files.set-metadata': {
     ...WRITE,
     summary: 'change the date and mode of an object that has this ETag',
@@ -148,8 +150,9 @@ export const FILE_OPERATIONS = {
     args: { bucket: BUCKET, after: KEY_PART, listsSingle: optional(FLAG) },
     result: unchecked<CheckedPage>(),
   },
-  // With the `version` of its first answer, it stores that version again, and answers null.
-  // Without `saysComplete`, and on 0.6.0, null also stands for a newest version that is complete.
+  // The first call finds the version. A second call with the `version` from that answer stores it
+  // again, and answers null. Without `saysComplete`, and on 0.6.0, the answer is also null if the
+  // newest version is complete.
   'files.salvage': {
     ...ADMIN_WRITE,
     summary: 'find the newest complete version of a damaged file, or of its database',
@@ -158,7 +161,8 @@ export const FILE_OPERATIONS = {
     args: { ...PATH, version: optional(WHOLE), saysComplete: optional(FLAG) },
     result: unchecked<EarlierVersion | 'complete' | null>(),
   },
-  // `owned` counts those that stay because their owner runs. Below feature level 6 it answers null.
+  // `owned` counts the empty Durable Objects that stay because their owner is running. Below
+  // feature level 6 the answer is null.
   'files.sweep': {
     ...ADMIN_WRITE,
     summary: "delete the empty Durable Objects in one page of a function's bucket",

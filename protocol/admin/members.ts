@@ -59,7 +59,7 @@ export const CHANGE = object<ChangeResult>({
 })
 const CHANGING = { ...ADMIN_WRITE, result: CHANGE }
 
-/** node/runtime/member-admin.ts runs them. */
+/** node/runtime/member-admin.ts runs these operations. */
 export const MEMBER_OPERATIONS = {
   'members.add': {
     ...CHANGING,

@@ -10,14 +10,14 @@ export const KEY = textThat(
   (key) => key !== '' && isObjectKey(key),
 )
 export const PATH = { bucket: BUCKET, key: KEY }
-/** A prefix, or the `next` of the page before. */
+/** A prefix of keys, or the `next` of the previous page. */
 export const KEY_PART = textThat(`text of at most ${OBJECT_KEY_BYTES_MAX} bytes`, isObjectKey)
 export const KEYS = list(
   KEY,
   `a list of at most ${BATCH_MAX} keys of 1 to ${OBJECT_KEY_BYTES_MAX} bytes`,
   BATCH_MAX,
 )
-/** It has one version for each key. */
+/** A list with one version for each key of the request. */
 export const VERSIONS = optional(list(WHOLE, 'a list of whole numbers', BATCH_MAX))
 export const BYTES = whole('a number of bytes')
 /** An operation without this field is always linearizable. */

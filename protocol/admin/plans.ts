@@ -1,6 +1,7 @@
 /**
- * Works out what an admin operation would destroy. The node does that for every front end. A plan
- * only calls other operations, so a client can make it too if its node is older than 0.6.0.
+ * Works out what an admin operation would destroy. The result is a *plan*, which the node makes for
+ * every front end. A plan only calls other operations, so a client can make it too if its node is
+ * older than 0.6.0.
  */
 
 import { counted, durationText, sizeText } from '../../base/pure/amounts.ts'
@@ -36,7 +37,10 @@ type Planner<Name extends OperationName> = (
   args: ArgumentsOf<Name>,
 ) => Promise<readonly Loss[]>
 
-/** A page that begins after this key is empty, so it costs nothing. */
+/**
+ * This sorts after the name of every chunk, so a page that begins after it is empty and costs
+ * nothing.
+ */
 const AFTER_ALL_CHUNKS = '~'
 
 const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
@@ -72,7 +76,7 @@ const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
         after: '',
       })
       .catch((error) => {
-        // The message of a listing advises to create the bucket.
+        // The listing's own error advises creating the bucket, which makes no sense for a removal.
         if (error?.code !== 'not-found') throw error
         throw new RaftError(errorBody('not-found', 'the bucket does not exist'))
       })
@@ -145,7 +149,8 @@ async function changeMembers(
   const { voters, learners, changes } = result
   const losses: Loss[] = []
   if (name === 'members.remove' || name === 'members.replace') {
-    // The chunks of a member that is down cannot be drained, and are missing already.
+    // Only running members are counted. The chunks of a member that is down cannot be drained, and
+    // their copies are missing already.
     const running = before.members.filter(({ link }) => link !== 'down').map((one) => one.memberId)
     losses.push(
       ...copyLosses(
@@ -171,7 +176,10 @@ async function changeMembers(
   return { ...result, losses }
 }
 
-/** Says what ends with the members that do not stay, because no other machine does it. */
+/**
+ * Lists the services that stop when all but the `staying` members leave, because no remaining
+ * machine provides them.
+ */
 export function dutyLosses(status: NodeStatus, staying: readonly number[]): Loss[] {
   const { members, backup, zones = [], reports = [], domains = [] } = status
   const leaves = (id: number | undefined): boolean =>
@@ -210,7 +218,7 @@ async function changeSettings(
   )
   const losses: Loss[] = []
   if (risky.length > 0) {
-    // The cluster judges the values first.
+    // A dry run lets the cluster validate the values first.
     await node.send('config.set', { ...args, dryRun: true })
     const given = Object.fromEntries(risky)
     const { access, ...ofPoints } = node.normalise?.(given) ?? given
@@ -297,7 +305,10 @@ function lost(kind: string, ...texts: string[]): Loss[] {
   return texts.map((text) => ({ kind, text }))
 }
 
-/** A node that is too old for a request says only that it is bad. */
+/**
+ * Returns null for `bad-request`, which is all that a node answers if it is too old to know a
+ * request.
+ */
 function nullIfUnknown(error: { readonly code?: string }): null {
   if (error.code === 'bad-request') return null
   throw error

@@ -30,7 +30,9 @@ import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
 const READ = { ...ADMIN_READ, level: POINTS_LEVEL, command: null } as const
 const WRITE = { ...ADMIN_WRITE, level: POINTS_LEVEL, command: null, result: NOTHING } as const
-/** A large state takes this long on slow disks and lines. */
+/**
+ * The timeout for taking a restore point. A large state takes this long on slow disks and networks.
+ */
 const TAKING_MS = 1_800_000
 const BLOB = textThat('24 hex digits', isId)
 const CHUNK = textThat('the name of a chunk', isChunkName)
@@ -46,7 +48,7 @@ const POINT: Field<PointInfo> = object<PointInfo>({
 })
 
 /**
- * objects/points/requests.ts runs them. A node of 0.4.0 lacks `holds`, `planPoints`,
+ * objects/points/requests.ts runs these operations. A node of 0.4.0 lacks `holds`, `planPoints`,
  * `acknowledgeEviction` and `importFile`, and one before 0.6.0 lacks `usedBlobs` and `readRows`.
  */
 export const POINT_OPERATIONS = {
@@ -104,9 +106,9 @@ export const POINT_OPERATIONS = {
     },
     result: object({ atOnce: list(WHOLE), later: list(WHOLE) }),
   },
-  // A backup sends `begin` with a random id, which makes a point that stores no snapshot, and
-  // `taken` once it has read a snapshot of its own. A backup or an undo sends `renew` while it uses
-  // a point, so that the point does not expire.
+  // A backup sends `begin` with a random id, which makes a restore point that stores no snapshot,
+  // and `taken` once it has read a snapshot of its own. A backup or an undo sends `renew` while it
+  // uses a restore point, so that it does not expire.
   'points.hold': {
     ...WRITE,
     summary: 'keep chunks from being collected',
@@ -119,9 +121,10 @@ export const POINT_OPERATIONS = {
     filesType: 'reviveBucket',
     args: { bucket: BUCKET },
   },
-  // For each key, the request's body has the length of the object's row in the point as u32, and
-  // then the row. `versions` has the version that each object must have, or 0 if it must be absent.
-  // An object with another one is `kept`. Nodes before 0.6.0 ignore that.
+  // For each key, the request's body has the length of the object's row in the restore point as
+  // u32, and then the row. `versions` has the version that each object must have, or 0 if it must
+  // be absent. An object with another version is reported as `kept`. Nodes before 0.6.0 ignore
+  // that.
   'points.revive-files': {
     ...WRITE,
     summary: 'restore objects from a point',
@@ -129,8 +132,8 @@ export const POINT_OPERATIONS = {
     args: { bucket: BUCKET, keys: KEYS, isDryRun: FLAG, isMissingOnly: FLAG, versions: VERSIONS },
     result: unchecked<readonly (Revival | 'kept')[]>(),
   },
-  // The request's body has a prefix with its length as u32, and then the least key. `table` is a
-  // type of the snapshot's records. The point must have segments.
+  // The request's body has a prefix with its length as u32, and then the lowest key to return.
+  // `table` is a type of the snapshot's records. The restore point must have segments.
   'points.read-rows': {
     ...READ,
     summary: 'one page of the keys or catalog rows of a point, which is the body of the answer',
@@ -175,7 +178,7 @@ export const POINT_OPERATIONS = {
   },
 } as const satisfies Rows
 
-/** A node before 0.7.0 lacks it. objects/points/before-delete.ts runs it. */
+/** A node before 0.7.0 lacks this operation. objects/points/before-delete.ts runs it. */
 export const DELETE_OPERATIONS = {
   'points.before-delete': {
     role: 'write',
@@ -199,13 +202,15 @@ export const DELETE_OPERATIONS = {
 const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } as const
 
 /**
- * With these a backup downloads what has changed of the state. They are tied to their connection,
- * and objects/in-node/state-download.ts checks and runs them. A node of 0.4.0 lacks them.
+ * With these operations a backup downloads the parts of the state that have changed. They are tied
+ * to their connection, and objects/in-node/state-download.ts checks and runs them. A node of 0.4.0
+ * lacks them.
  */
 export const STATE_OPERATIONS = {
-  // The node keeps `cutting` if that still fits. The answer null asks the client to use a snapshot
-  // file. `readsLevel` is the highest feature level that the client reads, which 0.5.0 omits.
-  // With `wantsLowest` the node sends an earlier level if that holds the whole state.
+  // `cutting` says how the state was last cut into segments, and the node keeps it if it still
+  // fits. The answer null asks the client to use a snapshot file. `readsLevel` is the highest
+  // feature level that the client reads, which a client of 0.5.0 omits. With `wantsLowest` the node
+  // sends an earlier level if that holds the whole state.
   'state.open': {
     ...ADMIN_READ,
     summary: 'clone the state',

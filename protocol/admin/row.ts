@@ -1,4 +1,6 @@
-/** What is declared of an admin operation, and the types that follow from that. */
+/**
+ * The type of a row in the table of admin operations, and the types that are derived from a row.
+ */
 import type { ClientRole } from '../secure/client-hello.ts'
 import type { Loss } from '../status.ts'
 import {
@@ -18,8 +20,8 @@ import {
 export interface Row {
   readonly summary: string
   /**
-   * The command that offers it to users, such as `bucket remove`. Null marks an internal operation,
-   * which gets no HTTP route, and which programs cannot name.
+   * The command that offers the operation to users, such as `bucket remove`. Null marks an internal
+   * operation, which gets no HTTP route, and which programs cannot name.
    */
   readonly command: string | null
   /** The weakest role that may run it. The grants of a named user apply too. */
@@ -32,26 +34,32 @@ export interface Row {
   readonly effect: 'read' | 'write' | 'step'
   readonly args: FieldTable
   readonly result: Field<unknown>
-  /** The node refuses it below this feature level. */
+  /** The node refuses the operation below this feature level. */
   readonly level?: number
-  /** It travels as a request of FILES_OPERATION with this `type`, and not under its own name. */
+  /**
+   * If set, the operation is sent as a request of FILES_OPERATION with this `type`, and not under
+   * its own name.
+   */
   readonly filesType?: string
-  /** By default `a.b` is at `POST /v1/a/b`. */
+  /** The HTTP route. By default the operation `a.b` is at `POST /v1/a/b`. */
   readonly route?: readonly [method: 'GET' | 'PUT', path: string]
-  /** It is set if the operation can take much longer than a write. */
+  /** The timeout of a call. It is set if the operation can take much longer than a write. */
   readonly timeoutMs?: number
-  /** The native protocol refuses unknown arguments too, as HTTP always does. */
+  /** If set, the native protocol refuses unknown arguments too, as HTTP always does. */
   readonly isStrict?: true
   /**
-   * It takes `dryRun`, which plans.ts answers in place of the handler. A handler that can try a
-   * change by itself declares the argument `dryRun` instead.
+   * If set, the operation takes `dryRun`, which plans.ts answers in place of the handler. A handler
+   * that can try a change by itself declares the argument `dryRun` instead.
    */
   readonly hasPlan?: true
 }
 
 export type Rows = Readonly<Record<string, Row>>
 
-/** The part of a node that runs a group of rows declares this type, so it cannot forget one. */
+/**
+ * The part of a node that runs a group of rows declares this type, so that the compiler reports a
+ * missing handler.
+ */
 export type Handlers<Group extends Rows> = {
   readonly [Name in keyof Group]: (
     args: ValuesOf<Group[Name]['args']>,

@@ -78,7 +78,7 @@ export const FILE_ROWS = Object.fromEntries<Row>(
 
 /**
  * A node before 0.6.0 would ignore `dryRun` in an operation with `hasPlan`, and run it. So such a
- * dry run has this prefix before its name, which that node refuses.
+ * dry run is sent with this prefix before its name, and an old node refuses that unknown name.
  */
 export const DRY_RUN_PREFIX = 'dry-run:'
 

@@ -46,7 +46,7 @@ const READING = { ...ADMIN_READ, isStrict: true } as const
 const CHANGING = { ...ADMIN_WRITE, isStrict: true, result: object({ name: TEXT }) } as const
 const WITH_TOKEN = object({ name: TEXT, token: TEXT })
 
-/** node/gateway/requests/users/user-operations.ts runs them. */
+/** node/gateway/requests/users/user-operations.ts runs these operations. */
 export const USER_OPERATIONS = {
   'users.list': {
     ...READING,

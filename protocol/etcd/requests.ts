@@ -97,7 +97,7 @@ export function decodeEtcdRequest(bytes: Uint8Array): EtcdRequest {
   return request
 }
 
-/** Room for the other fields of a put, and for the rest of a usual transaction. */
+/** The bytes to reserve for the other fields of a put, and for the rest of a usual transaction. */
 const AFTER_PUT_BYTES = 256
 
 function writeRequest(writer: ByteWriter, request: EtcdRequest): unknown {

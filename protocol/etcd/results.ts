@@ -49,8 +49,8 @@ export type EtcdResult =
 
 /**
  * `misrouted` means that a request sent as a query (answered by one node) needs the log, or that
- * one sent as an operation (through the log) only reads, and is more than plain gets with a small
- * answer. The request must be sent again as the other kind.
+ * one sent as an operation (through the log) only reads, and is too expensive for the log: it is
+ * more than plain gets with a small answer. The request must be sent again as the other kind.
  *
  * `long` means that a query is too large for one turn, and must run as a long read. This failure
  * never leaves the node.

@@ -31,8 +31,8 @@ export const UNCONDITIONAL = RESULTS.filter((status) => status !== 'failed')
 export const APPENDED_BYTES_MAX = 64 * 1024
 export const LONG_APPEND_LEVEL = 6
 /**
- * The longest value that an append may produce. It is the default of `--max-value`, and cannot
- * follow that flag, because all members must agree on it.
+ * The longest value that an append may produce. It is the default of `--max-value`, but does not
+ * change with that flag, because all members must agree on it.
  */
 export const LONG_APPENDED_BYTES_MAX = 1536 * 1024
 

@@ -1,6 +1,6 @@
 /**
- * The keys that `backup init` makes: 64 hex digits, of which the last eight are a checksum. By that
- * `deploy` tells a key from a hash.
+ * The keys that `backup init` makes: 64 hex digits, of which the last eight are a checksum.
+ * `deploy` uses the checksum to tell such a key from an ordinary hash.
  */
 
 import { hash, randomBytes } from 'node:crypto'

@@ -21,7 +21,7 @@ export interface ChannelEvents {
   message(bytes: Uint8Array): void
   /** Written bytes were handed to the kernel, so `pendingBytes` has decreased. */
   sent?(): void
-  /** There is room again after a write that returned false. */
+  /** The channel accepts writes again, after a write that returned false. */
   drain(): void
   /** The other end violated the framing or a size limit. */
   broken(detail: string): void

@@ -33,7 +33,10 @@ export interface ClientHello {
    * not know the field ignores it.
    */
   readonly operator?: boolean | undefined
-  /** The roaming token of a client that has proved its hash in place of the topic. */
+  /**
+   * A roaming token. A client that has one proves the token's hash in place of the topic, and then
+   * sends the token here.
+   */
   readonly token?: string | undefined
   /** Whether the link carries the streams of a proxy in place of the client protocol. */
   readonly isProxy?: boolean | undefined
@@ -86,12 +89,15 @@ function isProofs(value: unknown): value is readonly string[] {
   return value.every((proof) => typeof proof === 'string' && /^[0-9a-f]{64}$/.test(proof))
 }
 
-/** A client with a roaming token names its user before the proof. */
+/**
+ * Encodes the message by which a client with a roaming token names its user, before it proves the
+ * token.
+ */
 export function userPrefaceOf(name: string): Uint8Array {
   return Uint8Array.of(VERSION, TYPES.user, ...new TextEncoder().encode(name))
 }
 
-/** Returns null for any other message. */
+/** Returns the user that such a message names, or null for any other message. */
 export function userInPreface(bytes: Uint8Array): string | null {
   const isPreface = bytes[0] === VERSION && bytes[1] === TYPES.user
   return isPreface ? new TextDecoder().decode(bytes.subarray(2)) : null

@@ -36,8 +36,8 @@ interface NoiseStream extends Pick<EventEmitter, 'on'> {
   /** Returns a buffer that the next `write` encrypts in place. */
   alloc(sizeBytes: number): Uint8Array
   /**
-   * Queues the message, which a microtask hands to the raw stream if that has room. Returns false
-   * when the caller must wait for `drain`.
+   * Queues the message, which a microtask hands to the raw stream unless that is full. Returns
+   * false when the caller must wait for `drain`.
    */
   write(message: Uint8Array): boolean
   /** The total bytes of the encrypted messages that were handed to the raw stream. */

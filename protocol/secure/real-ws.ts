@@ -1,6 +1,6 @@
 /**
- * The package `ws` itself. Bun replaces that name with a module of its own, which runs over no
- * stream of ours.
+ * Loads the real package `ws`. Bun replaces that name with a module of its own, which cannot run
+ * over a custom stream such as a punched one.
  */
 import { createRequire } from 'node:module'
 import * as named from 'ws'

@@ -11,7 +11,7 @@ export interface TlsTrust {
   readonly ca?: string | undefined
   /**
    * The SHA-256 fingerprints, in hex, of pinned certificates. They are accepted in addition to
-   * those that the authorities have signed.
+   * those that the certificate authorities have signed.
    */
   readonly fingerprints?: readonly string[] | undefined
 }

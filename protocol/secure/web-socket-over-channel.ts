@@ -138,7 +138,8 @@ export class WebSocketOverChannel extends EventEmitter {
       case TYPES.end:
         return this.#onPart(body, bytes[0] === TYPES.end)
       case TYPES.ping:
-        // An end that does not read must not make pongs pile up.
+        // No pong is sent while the last one is still buffered, or a peer that does not read would
+        // make them pile up.
         if (this.#pongAt > this.#writtenBytes - this.#channel.pendingBytes) return
         this.#pongAt = this.#writtenBytes + 1
         return this.#write(TYPES.pong)

@@ -1,6 +1,7 @@
 /**
- * Runs the errands of protocol/admin/errands.ts with the code of the commands, as a client of this
- * node. Most nodes never get one, so that code is loaded lazily.
+ * Runs the dashboard's operations of protocol/admin/errands.ts, such as an undo, with the code of
+ * the commands and as a client of this node. Most nodes never get such a request, so that code is
+ * loaded lazily.
  */
 
 import { failureOf } from '../base/command-error.ts'
@@ -15,7 +16,8 @@ import { ERROR_CODES, errorBody } from '../protocol/protocol.ts'
 export function errandOperations(
   openClient: () => Promise<Client>,
 ): Handlers<typeof ERRAND_OPERATIONS> {
-  // Each comparison reads a whole restore point, and the page asks for one at each change of input.
+  // One undo runs at a time, because each preview reads a whole restore point, and the dashboard
+  // asks for a preview at each change of its input.
   const undos = new Semaphore(1)
   const asClient = async <T>(work: (client: Client) => Promise<T>): Promise<T> => {
     const client = await openClient()
@@ -60,7 +62,8 @@ async function rollBack(access: Access, name: string, ifVersion: number | undefi
   const { rollBackApp } = await import('../functions/deploy/changes.ts')
   const { rollout } = await import('../functions/deploy/rollout.ts')
   const record = await rollBackApp(access, name, { ifVersion })
-  // The version is stored by now. An error would invite a repetition, which goes further back.
+  // The rollback is stored by now, so problems become warnings. After an error the user would
+  // repeat it, and go back one more version.
   const warnings = await rollout(access, record).then(
     (hosts) =>
       hosts.flatMap(({ node, reason }) => (reason ? `It does not run on ${node}: ${reason}` : [])),
@@ -69,10 +72,13 @@ async function rollBack(access: Access, name: string, ifVersion: number | undefi
   return { version: record.version, codeOf: record.codeOf, warnings }
 }
 
-/** A command has more codes than the protocol, and a hint beside its message. */
+/**
+ * Converts a command's error to the protocol's form, which has fewer codes and no separate hint.
+ */
 function refusalOf(error: unknown): Error {
   const { code, message, hint, maybeApplied } = failureOf(error)
-  // The page has a list of points where these hints name `--at`.
+  // The hint of `not-found` is dropped: it is about `--at`, and the dashboard has a list of restore
+  // points instead.
   const text = hint === null || code === 'not-found' ? message : `${message}. ${hint}`
   // The work has been retried already. With a transient code the page's client would send it again
   // until its timeout, and the user would see no reason for an hour.

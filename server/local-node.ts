@@ -135,7 +135,10 @@ export async function startNode(
     readonly machine: StateMachine | null
     readonly folders?: readonly string[]
     readonly whyStarting?: () => string | null
-    /** It is called once, with the data directory that the node has taken. */
+    /**
+     * Returns how the node is being run. It is called once, with the data directory that the node
+     * has taken.
+     */
     readonly launchIn?: (directory: string) => StoredLaunch
   },
 ): Promise<LocalNode> {
@@ -486,7 +489,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     if (this.#stopping === null) this.#startDiscovery()
   }
 
-  /** @internal Lets founding go on without the first search, for a topic that nobody else has. */
+  /**
+   * @internal Lets founding go on without waiting for the first search for other nodes. It is for a
+   * topic that nobody else has.
+   */
   skipSearch(): void {
     this.#swept = true
   }

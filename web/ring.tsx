@@ -97,7 +97,9 @@ export function Ring(props: RingProps) {
   )
 }
 
-/** Such names do not fit into a circle, so all stand beside theirs. */
+/**
+ * Whether any name is too long for a node's circle. All names are then drawn beside their circles.
+ */
 function hasLongNames(nodes: readonly RingNode[]): boolean {
   return nodes.some(({ name }) => name.length > 5)
 }

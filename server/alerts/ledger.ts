@@ -1,7 +1,7 @@
 /**
  * Decides which alerts are due. It must work without a quorum, so it does not use the log: members
  * count the messages about each finding, and merge their counts by the maximum. An odd count means
- * that the finding's begin was reported, and its end was not.
+ * that the start of the finding was reported, and its end not yet.
  */
 import { type Checked, integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
@@ -21,13 +21,14 @@ export type Entry = Checked<typeof isEntry>
 
 export interface Due {
   readonly alert: Alert
-  /** Merge it once the alert is delivered. */
+  /** The ledger's new entry. The caller merges it once the alert is delivered. */
   readonly entry: Entry
 }
 
 /**
- * The leader sends. Without one, the member with the lowest id among those that have links does. A
- * member that is often away never sends: it would report its own absence as an outage.
+ * Whether this member is the one that sends alerts. Normally that is the leader. Without a leader,
+ * it is the member with the lowest id among those that have links. A member that is often away
+ * never sends: it would report its own absence as an outage.
  */
 export function isSender({ memberId, leaderId, members, reports = [] }: NodeStatus): boolean {
   if (memberId === null || leaderId !== null) return memberId !== null && leaderId === memberId
@@ -38,14 +39,16 @@ export function isSender({ memberId, leaderId, members, reports = [] }: NodeStat
 
 export class Ledger {
   readonly #entries = new Map<string, Entry>()
-  /** Since when each finding differs from what was reported. */
+  /** For each finding, since when its state has differed from what was last reported. */
   #differsSinceMs = new Map<string, number>()
 
   get entries(): Entry[] {
     return [...this.#entries.values()]
   }
 
-  /** Returns whether anything was new. A malformed list is ignored. */
+  /**
+   * Merges another member's entries, and returns whether any was new. A malformed list is ignored.
+   */
   merge(entries: unknown): boolean {
     if (!listOf(isEntry, ENTRIES_MAX)(entries)) return false
     const newer = entries.filter((one) => one.count > (this.#entries.get(keyOf(one))?.count ?? 0))
@@ -53,7 +56,10 @@ export class Ledger {
     return newer.length > 0
   }
 
-  /** Call it regularly on every member, so that a new sender need not wait again. */
+  /**
+   * Returns the alerts that are due. Call it regularly on every member, so that a member that
+   * becomes the sender need not wait for `afterMs` again.
+   */
   due(
     status: NodeStatus,
     { nowMs, afterMs }: Readonly<Record<'nowMs' | 'afterMs', number>>,
@@ -68,7 +74,7 @@ export class Ledger {
   }
 
   #changes(status: NodeStatus): Due[] {
-    // Such a status has no findings, which does not mean that they have ended.
+    // A node that replays its log reports no findings, which does not mean that they have ended.
     if (status.entriesToReplay !== undefined) return []
     const { findings, nextFailure } = diagnose(status)
     const hasLeader = status.leaderId !== null

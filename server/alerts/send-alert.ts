@@ -11,7 +11,10 @@ export interface Alert {
 }
 
 const ANSWER_MS_MAX = 10_000
-/** ntfy takes 4,096 bytes, and a character has up to three. */
+/**
+ * The length limit of a message. The push service ntfy takes 4,096 bytes, and a character has up to
+ * three.
+ */
 const MESSAGE_CHARS_MAX = 1300
 /** Discord refuses a longer `content`. */
 const CONTENT_CHARS_MAX = 2000
@@ -46,7 +49,7 @@ export async function sendAlert(address: string, alert: Alert): Promise<void> {
       ...(login !== ':' && { authorization: `Basic ${btoa(login)}` }),
     },
     body: JSON.stringify({ ...alert, message, text, content, allowed_mentions: { parse: [] } }),
-    // After a redirect, `fetch` would send a GET without the message.
+    // Redirects are not followed, because `fetch` would then send a GET without the message.
     redirect: 'manual',
     signal: AbortSignal.timeout(ANSWER_MS_MAX),
   }).catch((error) => {

@@ -1,6 +1,6 @@
 /**
  * Gets one certificate by ACME (RFC 8555), and asks when to renew it (RFC 9773). Each step follows
- * from the order's status at the authority, so another node can continue at any point.
+ * from the order's status at the CA, so another node can continue at any point.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -16,7 +16,7 @@ export interface Ordering extends Pick<Domain, 'email' | 'order' | 'challenge' |
   readonly name: string
   readonly directoryUrl: string
   readonly accountKey: string
-  /** Replicates a new order. It rejects if another node has come first. */
+  /** Stores a new order in the cluster. It rejects if another node has stored one first. */
   readonly save: (order: Order) => Promise<void>
   /** Resolves when the TXT record for this answer is in the DNS. */
   readonly publish: (answer: string) => Promise<void>
@@ -57,13 +57,16 @@ export function newKey(): string {
   return `${privateKey.export({ type: 'pkcs8', format: 'pem' })}`
 }
 
-/** Rejects with a message for the operator. */
+/**
+ * Orders a certificate, or continues the order that is under way. It rejects with a message for the
+ * operator.
+ */
 export async function orderCertificate(
   ordering: Ordering,
 ): Promise<Record<'cert' | 'key', string>> {
   const { name, directoryUrl, accountKey, email, signal } = ordering
   const authority = new Authority(directoryUrl, signal)
-  // A refusal here says nothing about the order, so it is not final.
+  // A refused login says nothing about the order, so the error is not marked as final.
   const thumbprint = await authority
     .logIn(accountKey, email)
     .catch(({ message, waitMs }: AcmeError) => {
@@ -77,7 +80,7 @@ export async function orderCertificate(
     if (order.status === 'ready') {
       const csr = signingRequest(name, key).toString('base64url')
       last = await authority.post(order.finalize, { csr }).catch((error: AcmeError) => {
-        // An earlier request has arrived, and only its answer was lost.
+        // An earlier request to finalise the order has arrived, and only its answer was lost.
         if (error.kind === 'orderNotReady') return last
         throw error
       })
@@ -103,11 +106,11 @@ export async function orderCertificate(
 export interface RenewalInfo {
   readonly window: Validity
   readonly explanation: string | null
-  /** The time until the next question. */
+  /** How long to wait before asking the CA again. */
   readonly waitMs: number | undefined
 }
 
-/** Returns null if the authority offers none. */
+/** Fetches the certificate's renewal window (RFC 9773). Returns null if the CA offers none. */
 export async function renewalInfo(
   directoryUrl: string,
   cert: string,
@@ -137,7 +140,8 @@ async function begin(authority: Authority, ordering: Ordering, thumbprint: strin
   const created = await authority
     .post(newOrder, { identifiers, ...(replaces && { replaces }) })
     .catch((error: AcmeError) => {
-      // Besides `alreadyReplaced`, the certificate may be unknown, or belong to a former account.
+      // The CA may refuse `replaces` as `alreadyReplaced`, or because the certificate is unknown or
+      // belongs to a former account. The order is then made without it.
       if (replaces && error.isFinal) return authority.post(newOrder, { identifiers })
       throw error
     })
@@ -154,7 +158,10 @@ async function begin(authority: Authority, ordering: Ordering, thumbprint: strin
   return order
 }
 
-/** An issued certificate counts against the rate limits, so it is tried until its order expires. */
+/**
+ * Downloads an issued certificate. It counts against the CA's rate limits, so a failed download is
+ * retried until the order expires, instead of ordering a new one.
+ */
 async function download(
   authority: Authority,
   { certificate, expires = '' }: OrderState,
@@ -162,7 +169,8 @@ async function download(
 ): Promise<string> {
   try {
     const cert = `${(await authority.post(`${certificate}`)).body}`
-    // These throw for a body that must not replace a working certificate.
+    // These two calls throw if the answer is not a usable certificate, which must not replace a
+    // working one.
     validityOf(cert)
     createSecureContext({ cert, key })
     return cert
@@ -185,7 +193,10 @@ async function challengeOf(
   return challenges?.find(({ type }) => type === `${challenge ?? 'http'}-01`)
 }
 
-/** The types are those of RFC 8555, 6.7. Pebble reports a missing record as `connection`. */
+/**
+ * Words an ACME problem for the operator. The types are those of RFC 8555, 6.7. Pebble, the test
+ * CA, reports a missing record as `connection`.
+ */
 function problemText(
   { name, challenge }: Ordering,
   { type = '', detail = 'no reason' }: Problem,

@@ -1,6 +1,7 @@
 /**
- * Leads a visitor's decrypted connection to a host of functions: this node's own, or that of the
- * nearest member which runs the app. The bytes are not parsed on the way.
+ * Forwards the decrypted connection of an app's caller (a *visitor*) to a host of functions: this
+ * node's own, or that of the nearest member which runs the app. The bytes are not parsed on the
+ * way.
  */
 
 import { connect } from 'node:net'
@@ -16,22 +17,25 @@ import type { MemberStatus } from '../../protocol/status.ts'
 
 export interface AppConnectionsParts {
   readonly node: StreamingNode & { readonly members: readonly MemberStatus[] }
-  /** Returns the entrance of the host beside this node, if one runs. */
+  /** Returns the port for visitors (`Entrance`) of the host beside this node, if one runs. */
   readonly entrance: () => Entrance | undefined
   /** Starts that host if it waits for its first work, and returns whether it did. */
   readonly wakeHost: () => boolean
-  /** Called when a visitor finds no room, with the origin that has the most connections. */
+  /**
+   * Called when a visitor arrives at the connection limit, with the origin that has the most
+   * connections.
+   */
   readonly crowded: (place: string, origin: string) => void
 }
 
-/** A stream to a member counts from the moment at which it is asked for. */
+/** One stream to another member. It counts towards the limit from the moment it is requested. */
 interface Slot {
   stream?: Promise<Duplex | null>
 }
 
 /** After this time without an answer, the next member is tried. */
 const ANSWER_MS_MAX = 3000
-/** The secret of the entrance and a space come before the words. */
+/** The space that is left in the head after the entrance's secret and a blank. */
 const WORDS_CHARS_MAX = VISITOR_HEAD_BYTES - 37
 const ACCEPTED = '+'
 const HOST_START_MS_MAX = 10_000
@@ -71,7 +75,8 @@ export class AppConnections {
       .sort((a, b) => (a.rttMs ?? 0) - (b.rttMs ?? 0))
       .map(({ memberId }) => memberId)
     while (others.length > 0) {
-      // Nobody loses a connection while another member may have room.
+      // Prefer a member that is below its limit of visitors, so that no other connection has to be
+      // closed.
       const at = others.findIndex((one) => (this.#slots.get(one)?.size ?? 0) < VISITORS_MAX)
       const stream = await this.#toMember(others.splice(Math.max(at, 0), 1)[0] as number, address)
       if (stream !== null && (await greeted(stream, head, ACCEPTED)) !== null) return stream
@@ -98,8 +103,8 @@ export class AppConnections {
   }
 
   async #toOwnHost(head: string): Promise<Duplex | null> {
-    // A host answers a proxy's visitors even while there is no app. Those of a domain it would
-    // refuse.
+    // A host answers a proxy's visitors even while there is no app, so it is started for them. It
+    // would refuse a domain's visitors anyway.
     if (head.startsWith(`${ANY_APP} `)) {
       if (this.#parts.wakeHost()) this.#hostStarting = this.#untilHostReports()
       await this.#hostStarting

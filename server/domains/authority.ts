@@ -15,9 +15,14 @@ const ANSWER_MS_MAX = 30_000
 const ANSWER_BYTES_MAX = 256 * 1024
 const RETRIES_MAX = 3
 const BAD_NONCES_MAX = 20
-/** A longer pause ends the attempt, so that other domains get their turn. */
+/**
+ * The longest pause before a retry. If a longer one is needed, the attempt ends, so that other
+ * domains get their turn.
+ */
 const PAUSE_MS_MAX = 30_000
-/** The longest rate limit of Let's Encrypt lasts a week. */
+/**
+ * The longest `Retry-After` that is obeyed. The longest rate limit of Let's Encrypt lasts a week.
+ */
 const RETRY_AFTER_MS_MAX = 7 * 86_400_000
 
 const url = text(2048)
@@ -36,7 +41,7 @@ export interface Answer {
   readonly waitMs: number | undefined
 }
 
-/** Its message is for the operator. */
+/** A failed ACME request. Its message is for the operator. */
 export class AcmeError extends Error {
   /** The last word of the problem's type, such as `badNonce`. */
   readonly kind: string
@@ -96,7 +101,8 @@ export class Authority {
     })
     const kid = `${headers.location}`
     this.#signer = { kid }
-    // The authority ignores the fields of that request if the account exists.
+    // The CA ignores the contact in a `newAccount` request if the account exists, so it is updated
+    // separately.
     if (email && !body.includes(`"mailto:${email}"`)) await this.post(kid, contact)
     return createHash('sha256').update(JSON.stringify(jwk)).digest('base64url')
   }
@@ -173,7 +179,10 @@ export class Authority {
   }
 }
 
-/** A date counts from the answer's own `Date`, because the two clocks may differ. */
+/**
+ * Parses `Retry-After`. A date in it is compared with the answer's own `Date`, because the clocks
+ * of the CA and this machine may differ.
+ */
 function retryAfterMs({
   'retry-after': given = '',
   date = '',
@@ -184,14 +193,18 @@ function retryAfterMs({
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX)
 }
 
-/** The library matches only the names and addresses in NO_PROXY. */
+/**
+ * Whether the URL's address is in a CIDR range of NO_PROXY. The proxy library matches only names
+ * and single addresses.
+ */
 function isInExemptRange(url: string): boolean {
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '')
   return (process.env.no_proxy || process.env.NO_PROXY || '').split(/[,\s]+/).some((entry) => {
     try {
       return /\/\d+$/.test(entry) && inNetworks([entry.replace(/[[\]]/g, '')])(host)
     } catch {
-      // Other programs read the variable too, and may know other forms.
+      // A malformed entry is ignored, because other programs read NO_PROXY too, and may accept
+      // other forms.
       return false
     }
   })
@@ -208,7 +221,7 @@ class ProxyAgent extends HttpsProxyAgent<string> {
       status = statusCode
     })
     const socket = await super.connect(...args)
-    // The library would pass the refusal on as the authority's answer, which discards an order.
+    // The library would pass the proxy's refusal on as the CA's answer, which discards an order.
     if (status !== 200)
       throw new Error(
         `the proxy at ${this.proxy.host} must open a tunnel, but has answered ${status}`,
@@ -219,7 +232,10 @@ class ProxyAgent extends HttpsProxyAgent<string> {
   }
 }
 
-/** On Node 20, neither `fetch` nor the built-in agent follows HTTPS_PROXY. */
+/**
+ * Sends one HTTP request, through a proxy if one is set. On Node 20, neither `fetch` nor the
+ * built-in agent follows HTTPS_PROXY.
+ */
 function exchange(
   method: string,
   url: string,

@@ -14,7 +14,10 @@ import { askAgainInMs, isDue, isExposed, isOld, renewalTime } from './renewal.ts
 
 type Changes = { readonly [Field in keyof Domain]?: Domain[Field] | undefined }
 
-/** The pause after an outcome that could not be stored, and so delays no retry by itself. */
+/**
+ * The pause after an outcome that could not be stored in the domain's note. Normally the stored
+ * failure delays the next attempt.
+ */
 const UNSAVED_MS = 60_000
 
 export class Certificates {
@@ -22,9 +25,12 @@ export class Certificates {
   readonly #table: DomainTable
   readonly #log: Log
   readonly #dns: DnsChallenges
-  /** When to ask for the renewal window again, by domain. A new leader asks at once. */
+  /** When to ask the CA for the renewal window again, by domain. A new leader asks at once. */
   readonly #asks = new Map<string, { readonly cert: string; readonly atMs: number }>()
-  /** The `orders` of `renewalTime`, by domain. */
+  /**
+   * For each domain, the certificates ordered since its renewal window was last in the future (see
+   * `renewalTime`).
+   */
   readonly #orders = new Map<string, number>()
   #running: AbortController | null = null
   #pausedUntilMs = 0
@@ -47,7 +53,8 @@ export class Certificates {
       return
     const now = { nowMs: Date.now(), revokedEpoch: this.#revokedEpoch }
     const all = [...this.#table.all.values()]
-    // Without a hook an order waits, so that it begins as soon as one is back.
+    // An order with the DNS challenge is not tried while no member has a DNS hook. So it begins as
+    // soon as such a member is back.
     const due = all.find(
       ({ domain, tls }) =>
         isDue(domain, tls, now) && (domain.challenge !== 'dns' || this.#dns.members.length > 0),
@@ -145,7 +152,8 @@ export class Certificates {
       })
       this.#orders.set(name, (this.#orders.get(name) ?? 0) + 1)
       const validity = validityOf(pair.cert)
-      // Without a failure, a clock that is far ahead would order one certificate after another.
+      // If a new certificate already looks old, this machine's clock is far ahead. That is recorded
+      // as a failure, or the node would order one certificate after another.
       const failure = isOld(validity, Date.now())
         ? failureOf(
             `a new certificate is already old by the clock of ${this.#runtime.status().name}: set that clock`,
@@ -163,7 +171,7 @@ export class Certificates {
     }
   }
 
-  /** Domains share an account, because authorities limit new ones. */
+  /** Domains share an account, because CAs limit the creation of accounts. */
   #accountFor(own: Domain): Domain['account'] {
     return [own, ...Array.from(this.#table.all.values(), ({ domain }) => domain)].find(
       ({ acme, account }) =>

@@ -22,12 +22,12 @@ export interface DnsChallengesParts {
 }
 
 const PROTOCOL = 'raft-p2p/dns-hook'
-/** Any other answer is the text of a failure. */
+/** A member's answers to a poll. Any other answer is the text of a failure. */
 const READY = 'ready'
 const WAITING = 'waiting'
 const UNKNOWN = 'the order has not reached this member'
 const POLL_MS = 500
-/** A member gets this many polls to apply the order. */
+/** How many polls a member may answer with UNKNOWN, which gives it time to apply the order. */
 const UNKNOWN_POLLS_MAX = 60
 
 export class DnsChallenges {
@@ -54,7 +54,7 @@ export class DnsChallenges {
     this.#calls.handle(PROTOCOL, (question) => this.#answer(`${question}`))
   }
 
-  /** Throws if this node's hook is missing. */
+  /** Throws if the program of this node's `--dns-hook` does not exist. */
   check(): void {
     if (this.#path !== null && !existsSync(this.#path))
       throw new UsageError(
@@ -70,7 +70,10 @@ export class DnsChallenges {
       .sort((a, b) => a.memberId - b.memberId)
   }
 
-  /** Tries one member after the other. Each cleans up by itself when the order has ended. */
+  /**
+   * Asks the members with a hook, one after the other, to set the TXT record. Each removes its
+   * record by itself when the order has ended.
+   */
   async publish({ domain, answer }: Challenge, signal: AbortSignal): Promise<void> {
     const question = `${domain} ${answer}`
     const self = this.#runtime.status().memberId

@@ -29,9 +29,12 @@ interface Task extends Challenge {
 
 const FILE = 'dns-record.json'
 const POLL_MS = 2000
-/** A record gets this long to spread if no name server can be asked. */
+/** How long to wait for a record to propagate if no name server can be asked. */
 const BLIND_MS = 15_000
-/** The authority's resolver may cache the value of another domain. lego pauses as long. */
+/**
+ * The pause before the same record name is used for another domain, because the CA's resolver may
+ * have cached the earlier value. The ACME client lego pauses as long.
+ */
 const SEQUENCE_MS = 60_000
 const isRecord = objectOf({ name: text(300), value: text(64) })
 
@@ -105,7 +108,10 @@ export class DnsHook {
     this.#used.set(name, { domain, atMs: performance.now() })
   }
 
-  /** An unseen record is no failure, because with split DNS the authority sees other servers. */
+  /**
+   * Waits until the name servers have the record. Not seeing it is no failure, because with split
+   * DNS the CA asks other servers.
+   */
   async #untilSpread({ name, value }: TxtRecord, signal: AbortSignal): Promise<void> {
     const { timeoutMs, log } = this.#parts
     const startMs = performance.now()
@@ -128,7 +134,8 @@ export class DnsHook {
       await runHook(this.#parts, 'cleanup', record, this.#closed.signal)
       if (!this.#closed.signal.aborted) nodeDisk.replace(this.#file, encodeJson({}))
     } catch {
-      // The file stays, so the cleanup is repeated before the next record and at the next start.
+      // A failed cleanup leaves the file in place, so it is repeated before the next record and at
+      // the next start.
     }
   }
 }

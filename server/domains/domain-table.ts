@@ -15,7 +15,7 @@ export interface KnownDomain {
   /** The text of its note. */
   readonly text: string
   readonly domain: Domain
-  /** It is null without a usable certificate. */
+  /** The parsed certificate, or null if the domain has no usable one. */
   readonly tls:
     | (Validity & { readonly context: SecureContext; readonly leaf: X509Certificate })
     | null
@@ -49,12 +49,17 @@ export class DomainTable {
     return this.#all
   }
 
-  /** A name's own domain comes before a wildcard. */
+  /**
+   * Returns the domain that serves this host name. An exact match takes precedence over a wildcard.
+   */
   find(host: string): KnownDomain | undefined {
     return host.includes('*') ? undefined : (this.all.get(host) ?? this.#covering(host))
   }
 
-  /** A wildcard's certificate serves a name until that has its own. */
+  /**
+   * Returns the TLS context for this host name. A wildcard's certificate serves a name until the
+   * name has its own.
+   */
   contextOf(host: string): SecureContext | undefined {
     return (this.find(host)?.tls ?? this.#covering(host)?.tls)?.context
   }

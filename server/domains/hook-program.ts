@@ -1,4 +1,7 @@
-/** Runs the program of `--dns-hook` once, with the arguments that lego's `exec` provider gives. */
+/**
+ * Runs the program of `--dns-hook` once, with the arguments that the `exec` provider of the ACME
+ * client lego passes.
+ */
 import { spawn } from 'node:child_process'
 import type { Log } from '../../options/log.ts'
 
@@ -7,16 +10,25 @@ export type TxtRecord = Readonly<Record<'name' | 'value', string>>
 export interface HookProgram {
   readonly path: string
   readonly timeoutMs: number
-  /** A variable of any name may hold it, as in `join "$TOPIC"`. */
+  /**
+   * The topic, which is kept out of the hook's environment. A variable of any name may hold it, as
+   * in `join "$TOPIC"`.
+   */
   readonly topic: string
   readonly log: Log
 }
 
 const OUTPUT_CHARS_MAX = 2000
-/** A background process of the hook may keep the pipes open, so they get only this long. */
+/**
+ * How long to wait for the pipes after the hook has exited. A background process of the hook may
+ * keep them open.
+ */
 const DRAIN_MS = 200
 
-/** The output goes only to this machine's log, because it may show the DNS provider's token. */
+/**
+ * Runs the hook. Its output goes only to this machine's log, because it may show the DNS provider's
+ * token.
+ */
 export async function runHook(
   { path, timeoutMs, topic, log }: HookProgram,
   action: 'present' | 'cleanup',

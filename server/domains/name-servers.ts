@@ -1,6 +1,7 @@
 /**
- * Looks a challenge's record up at the authoritative name servers. The machine's own resolver only
- * finds those, because it would cache the record's absence. All names end with a dot.
+ * Looks a challenge's record up at the authoritative name servers. The machine's own resolver is
+ * used only to find those servers, because it would cache the record's absence. All names end with
+ * a dot.
  */
 import { Resolver } from 'node:dns/promises'
 
@@ -24,10 +25,11 @@ function parentOf(name: string): string {
 /** Returns one resolver for each name server of the zone that holds this name. */
 export async function nameServersOf(name: string): Promise<Resolver[]> {
   const own = resolverOf()
-  // The servers of a top-level domain would only refer to others.
+  // The search stops below the top-level domain, whose servers would only refer to others.
   for (let zone = name; parentOf(zone) !== ''; zone = parentOf(zone)) {
     const hosts = await recordsOf(own.resolveNs(zone))
-    // For an alias, a resolver answers with the name servers of its target.
+    // An alias (CNAME) is skipped, because a resolver would answer with the name servers of its
+    // target.
     if (!hosts?.length || (await recordsOf(own.resolveCname(zone)))?.length) continue
     const addresses = await Promise.all(
       hosts.map(async (host) =>
@@ -49,7 +51,8 @@ export async function canonicalName(start: string): Promise<string> {
       targets ??= await recordsOf(server.resolveCname(name))
     if (!targets?.[0]) return name
     name = targets[0].toLowerCase().replace(/\.?$/, '.')
-    // The name becomes an argument of a shell script.
+    // The name is validated because it becomes an argument of the hook, which may be a shell
+    // script.
     if (!/^\w[\w.-]*$/.test(name))
       throw new Error(`the CNAME of ${start} must be a host name, but is ${JSON.stringify(name)}`)
   }

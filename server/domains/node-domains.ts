@@ -1,6 +1,7 @@
 /**
  * The domains inside a node. The port of `--https` routes each connection by the name in its TLS
- * handshake: it is an S3 port, from which the connections for apps are led away.
+ * handshake: it is an S3 port, and the connections for apps are taken from it and forwarded to a
+ * host.
  */
 
 import type { Socket } from 'node:net'
@@ -59,7 +60,7 @@ export class NodeDomains implements Feature {
     const { options, objects, log } = this.#parts
     this.#dns.check()
     if (!options.https) return
-    // Without a host, a port listens on IPv6 too, which an authority prefers.
+    // Without a host, a port listens on IPv6 too, which a CA prefers.
     const { host, port } = options.https === true ? { host: undefined, port: 443 } : options.https
     const slots = httpsSlots(descriptorLimit())
     const secure = await objects.newPublicPort({
@@ -124,7 +125,8 @@ export class NodeDomains implements Feature {
   #findOrphans(): void {
     const { runtime } = this.#parts
     const state = runtime.replica?.isMidEntry === false ? runtime.replica.keyHistory : null
-    // A node that catches up may know a domain before its app.
+    // Skip the check until this node has caught up, because it may know a domain before it knows
+    // its app.
     if (state === null || this.#table.all.size === 0 || !runtime.readiness().ready) return
     this.#orphans = [...this.#table.all.values()].filter(({ domain: { kind, to } }) =>
       kind === 'app'

@@ -1,6 +1,4 @@
-/**
- * Port 80 of a node with `--https`. It answers the authority's challenges, and redirects the rest.
- */
+/** Port 80 of a node with `--https`. It answers the CA's challenges, and redirects the rest. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Server, Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -10,7 +8,7 @@ import { hostNameOf } from '../../objects/s3/host-style.ts'
 import type { DomainTable } from './domain-table.ts'
 
 const SETTINGS = { headersTimeout: 10_000, requestTimeout: 10_000, keepAliveTimeout: 5000 }
-/** The authority may ask before this node has applied the order, so a request waits this long. */
+/** The CA may ask before this node has applied the order, so a request waits this long. */
 const APPLY_MS_MAX = 3000
 const POLL_MS = 100
 
@@ -63,7 +61,8 @@ export class RedirectPort {
       return answer === null ? send(404, 'there is no such challenge\n') : send(200, answer)
     }
     if (this.#table.find(name) === undefined) return send(404, 'this cluster has no such domain\n')
-    // A caller without a port has come through port 80, perhaps of a router that also forwards 443.
+    // If the Host header has no port, the caller came through port 80, perhaps that of a router
+    // which also forwards 443. The redirect then names no port either.
     const port =
       this.#httpsPort === 443 || !/:(?!80$)\d+$/.test(`${headers.host}`)
         ? ''

@@ -13,15 +13,18 @@ export function isOld({ fromMs, toMs }: Validity, nowMs: number, renewAtMs?: num
   return toMs - nowMs < (toMs - fromMs) / 3
 }
 
-/** The pauses keep below the five failed validations an hour that Let's Encrypt allows. */
+/**
+ * Returns the pause after `count` failures. The pauses stay below the five failed validations an
+ * hour that Let's Encrypt allows.
+ */
 function backoffMs(count: number): number {
   return count < 1 ? 0 : Math.min(RETRY_MS_MAX, MINUTE_MS * 4 ** (count - 1))
 }
 
 /**
  * Draws a time from a renewal window (RFC 9773, 4.2), unless `before` lies in it. `orders` counts
- * the certificates since a window was last in the future: an authority that calls each new one
- * overdue must not cause a loop.
+ * the certificates since a window was last in the future: a CA that calls each new one overdue must
+ * not cause a loop.
  */
 export function renewalTime(
   { fromMs, toMs }: Validity,
@@ -35,7 +38,10 @@ export function renewalTime(
     : Math.min(before ?? Number.POSITIVE_INFINITY, nowMs + backoffMs(orders - 1))
 }
 
-/** The pause between two questions for the window has the bounds of RFC 9773, 4.3. */
+/**
+ * Returns the pause before the CA is asked for the renewal window again, within the bounds of RFC
+ * 9773, 4.3.
+ */
 export function askAgainInMs(retryAfterMs = RETRY_MS_MAX): number {
   return Math.min(Math.max(retryAfterMs, MINUTE_MS), 24 * 60 * MINUTE_MS)
 }
@@ -43,11 +49,12 @@ export function askAgainInMs(retryAfterMs = RETRY_MS_MAX): number {
 export function retryInMs({ failure }: Domain, nowMs: number): number {
   if (failure === undefined) return 0
   const pauseMs = Math.max(backoffMs(failure.count), failure.waitMs ?? 0)
-  // A failure that seems to lie far in the future was noted by a wrong clock.
+  // The distance counts in both directions: a failure that seems to lie far in the future was
+  // recorded by a wrong clock.
   return Math.max(0, pauseMs - Math.abs(nowMs - failure.atMs))
 }
 
-/** Whether a member that was shut out in `revokedEpoch` has the private key on its disk. */
+/** Whether a member that was revoked in `revokedEpoch` may have this private key on its disk. */
 export function isExposed(
   key: { readonly epoch?: number } | undefined,
   revokedEpoch: number,

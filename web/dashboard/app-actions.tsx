@@ -18,7 +18,10 @@ interface Props {
   readonly onClose: () => void
 }
 
-/** The dialog stands apart from the buttons, because an app's row goes while the app restarts. */
+/**
+ * The dialog is rendered separately from the buttons, because an app's row disappears while the app
+ * restarts.
+ */
 export function useAppActions(cluster: LiveCluster) {
   const [open, setOpen] = useState<{ verb: Verb; name: string } | null>(null)
   const buttonsOf = (name: string) => (
@@ -51,7 +54,10 @@ function Refusal({ title, onClose }: Props) {
   )
 }
 
-/** Lines cross the cluster as writes, so they are read on request, and not polled. */
+/**
+ * Shows an app's log. Fetching its lines costs writes in the cluster, so they are read on request,
+ * and not polled.
+ */
 function Logs({ client, name, title, onClose }: Props) {
   const [logs, setLogs] = useState<Reading<ResultOf<'functions.logs'>> | null>(null)
   const read = (): void => {

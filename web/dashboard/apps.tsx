@@ -17,7 +17,8 @@ interface Listing {
 }
 
 /**
- * A node does not know the ports of a proxy, so `raft-p2p dashboard` names this one in its link.
+ * The proxy's port for apps. A node does not know it, so `raft-p2p dashboard` puts it into the URL
+ * that it opens.
  */
 const proxyPort = signal(
   Number(new URLSearchParams(location.search).get('apps')) || PROXY_PORTS.apps,

@@ -24,7 +24,7 @@ export function BucketFiles(props: { store: Store; cluster: LiveCluster; info: B
   const [undo, setUndo] = useState<string | null>(null)
   const [failure, setFailure] = useState<string | null>(null)
   const { prefix } = place
-  // A grant may end within a name, as `2026/jan` does.
+  // The prefix of a grant may end in the middle of a name, as `2026/jan` does.
   const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1)
   const { value, problem } = useReading(
     store,
@@ -160,7 +160,10 @@ function isGranted(grants: readonly string[], key: string): boolean {
   return grants.some((prefix) => key.startsWith(prefix))
 }
 
-/** Stands in for the listing of a folder of which only parts are granted. */
+/**
+ * Builds a substitute listing for a folder of which the user may read only parts: it shows the
+ * granted prefixes.
+ */
 function grantedBelow(grants: readonly string[], prefix: string): FileRequests['list'][1] {
   return { files: [], prefixes: grants.filter((one) => one.startsWith(prefix)), next: null }
 }

@@ -112,7 +112,9 @@ export function Confirmation(
   props: Titled & {
     verb: string
     other?: ComponentChildren
-    /** Closing the dialog does not cancel a change that runs, so the button must not say so. */
+    /**
+     * Closing the dialog does not cancel a change that runs, so the button must not say "Cancel".
+     */
     isRunning?: boolean | undefined
     onConfirm: (() => void) | null
     onClose: () => void

@@ -6,7 +6,7 @@
 import { Fragment, options } from 'preact'
 import { escapeControls } from '../../base/text/escape.ts'
 
-/** The style sheet prints `data-head` on a narrow screen. */
+/** The props that end up as visible text. The style sheet prints `data-head` on a narrow screen. */
 const SHOWN_PROPS = ['children', 'aria-label', 'data-head', 'title']
 
 export function escapeRenderedText(): void {

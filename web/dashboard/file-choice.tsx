@@ -58,7 +58,7 @@ function Picker({ isFolder, take }: { isFolder: boolean; take: (chosen: Chosen[]
         onChange={({ currentTarget }) => {
           const files = [...(currentTarget.files ?? [])]
           take(files.map((file) => ({ path: file.webkitRelativePath || file.name, file })))
-          // Otherwise the same choice would be no change the next time.
+          // Reset the input, or picking the same files again would fire no change event.
           currentTarget.value = ''
         }}
       />
@@ -67,7 +67,7 @@ function Picker({ isFolder, take }: { isFolder: boolean; take: (chosen: Chosen[]
 }
 
 async function droppedFiles({ items }: DataTransfer): Promise<Chosen[]> {
-  // The items are valid only until the first `await`.
+  // The dropped items are read at once, because they are valid only until the first `await`.
   const all = Array.from(items, (item) => {
     const entry = item.webkitGetAsEntry()
     const file = item.getAsFile()
@@ -83,7 +83,7 @@ async function filesIn(entry: FileSystemEntry): Promise<Chosen[]> {
   }
   const reader = (entry as FileSystemDirectoryEntry).createReader()
   const found: Chosen[][] = []
-  // Chromium returns at most 100 entries a call.
+  // Read in a loop, because Chromium returns at most 100 entries a call.
   for (;;) {
     const entries = await new Promise<FileSystemEntry[]>((...ends) => reader.readEntries(...ends))
     if (entries.length === 0) return found.flat()

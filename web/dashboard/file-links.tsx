@@ -14,7 +14,10 @@ const DURATIONS = {
   '1 day': 24 * HOUR_MS,
   '7 days': 168 * HOUR_MS,
 }
-/** The browser resumes an interrupted download with the same link. */
+/**
+ * How long a download link is valid. That is a long time, because the browser resumes an
+ * interrupted download with the same link.
+ */
 const DOWNLOAD_MS = 24 * HOUR_MS
 
 type Path = { readonly bucket: string; readonly key: string }
@@ -26,7 +29,8 @@ async function linkTo(cluster: LiveCluster, file: Path, validMs: number): Promis
 /** The browser streams the file to disk, so the page never holds its content. */
 export async function download(cluster: LiveCluster, file: Path): Promise<void> {
   const href = cluster.address + (await linkTo(cluster, file, DOWNLOAD_MS))
-  // At another node `download` does not count, and an error must not replace this page.
+  // The browser ignores `download` for a link to another node. With a new tab as the target, an
+  // error cannot replace this page.
   Object.assign(document.createElement('a'), { href, download: '', target: '_blank' }).click()
   // The browser does not say why a download has failed, so the page asks for the first byte too.
   const answer = await fetch(href, { headers: { range: 'bytes=0-0' } }).catch(() => null)

@@ -23,9 +23,12 @@ export function undoCommand({ name, appPart }: BucketInfo, prefix: string, point
 export function FileRemoval(props: {
   client: Client
   info: BucketInfo
-  /** A text is the prefix of a folder. */
+  /** A file, or the prefix of a folder as a string. */
   target: FileInfo | string
-  /** It gets the number of the point that has the deleted files, if one was taken. */
+  /**
+   * Called at the end, with the number of the restore point that has the deleted files, if one was
+   * taken.
+   */
   onEnd: (point: number | null) => void
 }) {
   const { client, info, target } = props
@@ -60,7 +63,8 @@ export function FileRemoval(props: {
     setDeleted(0)
     const taken = wayBack?.hasPoint ? await ask(false) : null
     if (taken) setWayBack(taken)
-    // The question has promised a point, so it is asked again without one.
+    // The dialog has promised a restore point, but none was taken. So the user must confirm again,
+    // knowing that.
     if (taken?.hasPoint === false) return setDeleted(null)
     let kept = 0
     for (let at = 0; at < all.length; at += KEYS_AT_ONCE) {

@@ -70,7 +70,8 @@ export class LiveCluster {
 
   /** The addresses of members that the page does not poll. */
   readonly unasked = computed(() => {
-    // In the laptop's network, a member's LAN address may belong to a stranger.
+    // Through a proxy the browser may be in another network, where a member's LAN address may
+    // belong to a stranger.
     if (this.isProxied.value) return []
     const answers = this.#answers.value
     return (this.status.value?.members ?? [])
@@ -107,7 +108,10 @@ export class LiveCluster {
     this.#followAllowed()
   }
 
-  /** The address of a node that answers, if possible of the one that served the page. */
+  /**
+   * The address of a node that answers and knows a leader, if possible of the one that served the
+   * page.
+   */
   get address(): string {
     const answers = [...this.#answers.peek()]
     return (answers.find(([, status]) => status?.leaderId) ?? answers[0])?.[0] ?? ''

@@ -11,7 +11,7 @@ interface State<Plan, Result> {
 }
 
 export interface PlannedChange<Plan, Result> extends State<Plan, Result> {
-  /** It is null unless a plan for the present inputs is shown. */
+  /** Makes the change. It is null unless a plan for the present inputs is shown. */
   readonly confirm: (() => void) | null
 }
 

@@ -14,10 +14,13 @@ const NICKNAMES = new Map([
 ])
 const UNITS_MS = { day: 86_400_000, hour: 3_600_000, minute: 60_000, second: 1000, millisecond: 1 }
 const LISTED_MAX = 4
-/** Not every month has a later day. */
+/** The last day that every month has. */
 const MONTH_DAY_MAX = 28
 
-/** Takes an expression in UTC and in croner's dialect, where weekday 0 is Sunday. */
+/**
+ * Describes a cron expression, which must be in UTC and in croner's dialect, where weekday 0 is
+ * Sunday.
+ */
 export function cronWords(expression: string): string | null {
   const fields = (NICKNAMES.get(expression) ?? expression).trim().split(/\s+/)
   if (fields.length === 5) fields.unshift('0')

@@ -1,7 +1,7 @@
 /** Says why an upload has failed, and whether the next file is worth a try. */
 import { RaftError } from '../../client/client.ts'
 
-/** These concern one file, so the next one may succeed. */
+/** These error codes concern only one file, so the next upload may succeed. */
 const REFUSALS = ['bad-request', 'unauthorised', 'quota', 'disk-full', 'compare-failed']
 const MAY_REPLACE =
   'Not stored: this node runs an earlier version, which might replace a file unasked. Upgrade it, or open the dashboard of an upgraded node'

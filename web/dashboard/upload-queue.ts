@@ -17,7 +17,7 @@ type Answer = 'replace' | 'skip' | 'cancel'
 export class UploadQueue {
   readonly progress = signal(NOTHING)
   readonly failures = signal<readonly (Upload & Failure)[]>([])
-  /** The number of drops that are unfinished. */
+  /** The number of batches, one for each drop or pick of files, that are unfinished. */
   readonly pending = signal(0)
   readonly question = signal<{ keys: string[]; answer: (answer: Answer) => void } | null>(null)
   readonly #connect: () => Client
@@ -114,7 +114,7 @@ async function existingOf(
   const lookUp = (upload: Upload): Promise<unknown> =>
     client.files.stat(upload.bucket, upload.key, { signal }).then(
       (found) => found && existing.add(upload),
-      // The upload itself reports a key that is refused.
+      // A key that the node refuses is no error here, because its upload will report that.
       (error) => ['bad-request', 'unauthorised'].includes(error.code) || Promise.reject(error),
     )
   for (let at = 0; at < uploads.length; at += LOOKUPS_AT_ONCE)

@@ -15,7 +15,7 @@ interface Change {
   readonly args: { readonly name: string }
 }
 
-/** A change that takes access away, and so asks first. */
+/** A change that takes access away, and so needs a confirmation. */
 interface Question extends Change {
   readonly verb: string
   readonly effect: string

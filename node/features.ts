@@ -8,19 +8,24 @@ import type { Gauged } from './runtime/monitors/member-reports.ts'
 import type { NodeStatus } from './service.ts'
 
 export interface Feature {
-  /** Opens its ports. If that fails, all features are closed and the node does not start. */
+  /**
+   * Opens the feature's ports. If that fails, all features are closed and the node does not start.
+   */
   listen?(tls: CertificatePair | null): Promise<void>
   /** Runs about once a second, until the node begins to stop. It must not throw or reject. */
   tick?(): void
-  /** Returns its fields of this node's status. `rest` has the fields of consensus. */
+  /** Returns the feature's fields of this node's status. `rest` has the fields of consensus. */
   status?(rest: NodeStatus): Partial<NodeStatus>
-  /** Returns its fields of the report that this node sends to all members. */
+  /** Returns the feature's fields of the report that this node sends to all members. */
   report?(): Partial<Gauged>
-  /** Raises or clears its alarms. This runs at each tick of consensus, so it must be cheap. */
+  /**
+   * Raises or clears the feature's alarms. This runs at each tick of consensus, so it must be
+   * cheap.
+   */
   showAlarms?(alarms: Pick<Alarms, 'show'>): void
   /**
-   * Its admin operations, declared as the `Handlers` of its rows in protocol/admin/. The role, the
-   * arguments and the feature level are checked before one runs.
+   * The feature's admin operations, declared as the `Handlers` of its rows in protocol/admin/. The
+   * role, the arguments and the feature level are checked before one runs.
    */
   readonly operations?: Readonly<Record<string, (args: never) => Promise<unknown>>>
   /** Wraps every admin operation, which it may refuse by not calling `run`. */
@@ -29,11 +34,13 @@ export interface Feature {
   renewCertificate?(tls: CertificatePair): void
   /** Runs when the cluster's valid tokens have changed. */
   renewTokens?(): void
-  /** Ends its background work, as the first step of stopping. Requests are still served. */
+  /**
+   * Ends the feature's background work, as the first step of stopping. Requests are still served.
+   */
   drain?(): void
   /**
-   * Closes its ports at once. The node awaits the result only after consensus has stopped, so the
-   * rest of the work may depend on that.
+   * Closes the feature's ports at once. The node awaits the result only after consensus has
+   * stopped, so the rest of the work may depend on that.
    */
   close?(): void | Promise<void>
 }

@@ -150,7 +150,8 @@ export const PEER_FRAMES = {
   /** Answers a `snapshotPull`. Empty `bytes` mean that the sender no longer has the file. */
   snapshotChunk: { code: 25, fields: { checksum, offset: u64, bytes: rest } },
   /**
-   * One event of a byte stream between members (member-streams.ts), or of a post (member-posts.ts).
+   * One event of a byte stream between members (member-streams.ts), or of a *post*, a one-way
+   * message that is confirmed by a receipt (member-posts.ts).
    */
   stream: {
     code: 27,
@@ -186,7 +187,7 @@ export const PEER_FRAMES = {
    * number 0, a new leader asks for those that the receiver has.
    */
   renewals: { code: 29, fields: { term: u64, serial: u64, renewals } },
-  /** Answers `renewals`. The sender has forgotten none that is younger than `completeMs`. */
+  /** Answers `renewals`. The sender has forgotten no renewal that is younger than `completeMs`. */
   renewalsReply: { code: 30, fields: { term: u64, serial: u64, completeMs: u64, renewals } },
 }
 

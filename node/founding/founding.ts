@@ -121,7 +121,7 @@ export class Founding {
   readonly #knowledge: Knowledge
   readonly #board = new NoticeBoard()
   readonly #hold = new Hold()
-  /** F11 has delayed the last decision of the rules. */
+  /** Whether F11 has delayed the last decision of the rules. */
   #isHeld = false
   /**
    * This node's newest durable record. Messages carry this one, never the one that is still being
@@ -348,7 +348,10 @@ export class Founding {
     return this.#saving
   }
 
-  /** F11. With `--founders` the operator has said which nodes make the one cluster. */
+  /**
+   * Whether F11 delays this offer or pledge. It never does with `--founders`, because the operator
+   * has then said which nodes form the one cluster.
+   */
   #mustHold({ rule }: Decision): boolean {
     const { outlook, founders } = this.#options
     if ((rule !== 'F2' && rule !== 'F3') || outlook === undefined || founders !== null) return false
@@ -426,7 +429,8 @@ export class Founding {
    * back-off (F10) are over.
    */
   #mayPropose(): boolean {
-    // The dials of a node that F11 waits for are repeated, and must not interrupt that wait.
+    // While F11 waits for a node, that node is dialled again and again. Those pending dials would
+    // restart the wait of F9, so it is not checked again.
     const isDue = this.#hasLooked() || this.#isHeld
     return this.#candidates !== null && this.#backOffMs === 0 && isDue
   }
@@ -436,7 +440,10 @@ export class Founding {
     return this.#stableMs >= STABLE_MS && (this.#swept || this.#sweepMs >= SWEEP_MS_MAX)
   }
 
-  /** A successor counts only after the search, because the invited cluster may still run. */
+  /**
+   * Returns the cluster that the invitation leads to. A successor (succession.ts) counts only after
+   * the search for nodes has ended, because the invited cluster itself may still run.
+   */
   #invited(): string | null {
     const { inviteClusterId } = this.#mode
     if (inviteClusterId === null || !this.#hasLooked()) return inviteClusterId

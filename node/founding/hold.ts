@@ -6,9 +6,9 @@
 
 /** The longest total wait for each kind of sign, strongest first. */
 const WAIT_MS_MAX = {
-  /** It answers now, and has shown that it knows the topic. */
+  /** The node answers now, and has shown that it knows the topic. */
   proved: Number.POSITIVE_INFINITY,
-  /** It answers now. */
+  /** The node answers now, but has proved nothing. */
   running: 10 * 60_000,
   /** A DHT record, which may be stale, or an address from `--peer`. */
   named: 20_000,
@@ -20,7 +20,7 @@ const QUIET_MS = 3000
 const SHOWN_MAX = 3
 
 export interface Sighting {
-  /** It is null for an address from `--peer`. */
+  /** The node's key. It is null for an address from `--peer`. */
   readonly nodeKey: string | null
   readonly url: string
   readonly source: 'lan' | 'dht' | 'seeds'
@@ -37,11 +37,17 @@ export interface Outlook {
 
 export class Hold {
   #outlook: Outlook = { sightings: [], isSearching: false }
-  /** One total for all nodes, so that a stranger gains nothing by changing keys. */
+  /**
+   * The time waited so far. It is one total for all nodes, so that a stranger cannot extend the
+   * wait by changing keys.
+   */
   #waitedMs = 0
   #searchedMs = 0
 
-  /** `knownKeys` are the nodes that links have told of. The other rules cover those. */
+  /**
+   * Records what discovery shows. `knownKeys` are the nodes that this node knows through its links.
+   * They are left out, because the other rules cover them.
+   */
   observe({ sightings, isSearching }: Outlook, knownKeys: readonly string[]): void {
     const unknown = sightings.filter(({ nodeKey }) => !knownKeys.includes(nodeKey ?? ''))
     this.#outlook = { sightings: unknown, isSearching }
@@ -54,8 +60,8 @@ export class Hold {
   }
 
   /**
-   * A pledge waits only for a node that answers. The proposer has already waited for the same DHT,
-   * but may be on another LAN.
+   * Whether the step must wait. A pledge waits only for a node that answers. The proposer has
+   * already waited for the same DHT, but may be on another LAN.
    */
   delays(step: 'offer' | 'pledge'): boolean {
     if (step === 'pledge') return this.#awaited.some(({ sign }) => sign !== 'named')

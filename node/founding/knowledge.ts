@@ -140,7 +140,8 @@ export class Knowledge {
 
   /**
    * Keeps the newest record of each disk. Linked and `needed` disks are never forgotten to make
-   * room. Returns false when the record is not newer than the known one, or no room can be made.
+   * space. Returns false when the record is not newer than the known one, or the table is full and
+   * nothing can be evicted.
    */
   learn(known: KnownRecord, needed: readonly PeerIdentity[]): boolean {
     const disk = diskOf(known)

@@ -6,7 +6,10 @@
 
 const HALF = 16
 const STEP = 0x9e3779b97f4a7c15n
-/** With this limit, two unrelated ids seem related once in 2^56 times. */
+/**
+ * The most recoveries in a row that are recognised. With this limit, the chance that two unrelated
+ * ids seem related is 1 in 2^56.
+ */
 const GENERATIONS_MAX = 256
 
 /** `randomId` has 32 hex digits, like every cluster id. */
@@ -16,8 +19,9 @@ export function successorId(clusterId: string, randomId: string): string {
 }
 
 /**
- * Any other restore may be a copy beside the living cluster, whose invitations must not lead to it.
- * Its id is a successor's with the last bit flipped. Applied to that, this returns the successor's.
+ * A restore that is not a take-over may run as a copy beside the original cluster, and the
+ * original's invitations must not lead to the copy. So the copy's id is a successor's id with the
+ * last bit flipped. This function converts in both directions.
  */
 export function copyId(id: string): string {
   return id.slice(0, -1) + (Number(`0x${id.slice(-1)}`) ^ 1).toString(16)

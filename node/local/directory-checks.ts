@@ -18,8 +18,9 @@ import { isOnlyMember } from './damage-remedy.ts'
 import { StartError } from './start-error.ts'
 
 /**
- * A directory may take another topic while it holds no node, as after `rejoin`. So may a restored
- * one before its first start: a restore lists its topic among the former ones, except for a drill.
+ * Checks that the directory belongs to this topic. It may take another topic while it holds no
+ * node, as after `rejoin`. So may a restored directory before its first start: a restore, unless it
+ * is a drill, lists the old topic in former-topics.json.
  */
 export function checkTopic(path: string, topic: string): void {
   const known = readTopic(nodeDisk, path)
@@ -74,14 +75,17 @@ function otherTopicText(path: string): Text {
   ])
 }
 
-/** A drill takes a free port, because programs expect the living cluster on the usual one. */
+/** A drill takes a free port, because programs expect the real cluster on the usual one. */
 export function drillCommand(path: string): Text {
   return locally(
     `join --topic-file ${pastable(`${path}/${INVITATION_FILE}`)} ${dataFlag(path)} --listen 127.0.0.1:0`,
   )
 }
 
-/** An invitation also fits the clusters that were made from the invited one. */
+/**
+ * Checks that an invitation names this directory's cluster. It also fits a cluster that was
+ * recovered or restored from the invited one.
+ */
 export function checkInvite(path: string, identity: IdentityRecord, topic: string): void {
   const { clusterId } = identity
   const invited = parseTopic(topic).clusterId
@@ -106,7 +110,8 @@ export function checkInvite(path: string, identity: IdentityRecord, topic: strin
 
 /**
  * Whether a recovery or restore in this directory has replaced the invited cluster. The ids do not
- * show that after a recovery by 0.4.0, or after the restore of a backup that is older than it.
+ * show that after a recovery by 0.4.0, or after the restore of a backup that is older than the
+ * invited cluster.
  */
 function hasReplaced(path: string, identity: IdentityRecord, invited: string): boolean {
   const { bound } = identity.founding

@@ -30,7 +30,10 @@ const THIS_HOST: Host = {
     }).catch(() => null),
 }
 
-/** Front ends come first, because they overwrite rules that were added past them. */
+/**
+ * Finds the host's firewall. Front ends such as ufw are checked first, because they overwrite rules
+ * that were added directly to nftables or iptables.
+ */
 export async function findFirewall({
   read,
   has,
@@ -75,7 +78,7 @@ export function isBridged(
   { read, has } = THIS_HOST,
 ): boolean {
   const folder = `/sys/class/net/${interfaceName}`
-  // That is an Ethernet interface without hardware, and no bridge, bond or VLAN.
+  // A veth is an Ethernet interface that has no hardware, and is not a bridge, bond or VLAN.
   const isVeth =
     read(`${folder}/type`).trim() === '1' &&
     !has(`${folder}/device`) &&

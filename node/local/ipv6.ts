@@ -1,6 +1,7 @@
 /**
  * Decides whether a node whose `--listen` names no host takes IPv6 besides IPv4. An IPv6 address is
- * often public where the IPv4 one is behind NAT, so only what demands a secret is opened unasked.
+ * often public where the IPv4 one is behind NAT, so IPv6 is opened by default only if every caller
+ * must present a secret.
  */
 
 import type { Socket } from 'node:net'
@@ -37,7 +38,8 @@ export async function addIPv6(
   }
   if (options.listen.host !== '0.0.0.0') return options.listen.host
   const { isPhrase } = parseTopic(options.topic)
-  // The machine may get a public address later.
+  // With a phrase as the topic, each IPv6 connection is checked for internal addresses, because the
+  // machine may get a public address later.
   const admits = ({ localAddress = '', remoteAddress = '' }: Socket): boolean =>
     !isPhrase ||
     localAddress.includes('.') ||
@@ -58,8 +60,9 @@ function whyNot(options: NodeOptions, port: number, isPhrase: boolean): Text | n
   if (isPhrase && ownAddresses().some((one) => one.family === 6 && !isInternal(one.address)))
     return advice`its topic is a phrase, which can be guessed, and the internet may reach its IPv6 address. Make a random topic with: ${locally('topic')}`
   if (options.hasListenHost) return `--listen names 0.0.0.0. ${both}`
-  // A rule such as ::/0 would begin to admit callers. And a caller that an IPv4 rule admits would
-  // be refused, if it knows the node by a name with both kinds of address.
+  // With `--network-user`, IPv6 stays closed. A rule such as ::/0 would begin to admit callers. And
+  // a caller that an IPv4 rule admits would be refused, if it knows the node by a name with both
+  // kinds of address.
   if (options.networkUsers.length > 0)
     return `--network-user admits callers without a token. ${both}`
   return null

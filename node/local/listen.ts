@@ -40,7 +40,10 @@ export async function listenOnPort(
   )
 }
 
-/** Listens on the first of the ports that is free, and returns it. `flag` sets another one. */
+/**
+ * Listens on the first of the ports that is free, and returns it. `flag` is the option that an
+ * error names for choosing another port.
+ */
 export async function listenOnFirst(
   server: Server,
   host: string | undefined,

@@ -21,7 +21,10 @@ export function revokedLinksOf(runtime: Runtime): string {
   return runtime.notes[REVOKED_LINKS_NOTE] ?? ''
 }
 
-/** Tells `doctor` what is open. A gap counts only where somebody can use it. */
+/**
+ * Tells `doctor` what is open. A security gap (protocol/access-setting.ts) is listed only if
+ * somebody can use it on this node.
+ */
 export function accessStatusOf(
   runtime: Runtime,
   options: NodeOptions,
@@ -40,7 +43,10 @@ export function accessStatusOf(
   return { setting, open: setting === 'strict' ? [] : gaps.filter((gap) => isOpen[gap]) }
 }
 
-/** The status is built often, and the users change rarely. */
+/**
+ * Caches whether any user has a roaming token, because the status is built often and the users
+ * change rarely.
+ */
 const KNOWN = new WeakMap<UserDirectory, { readonly serial: number; readonly has: boolean }>()
 
 function hasRoaming(users: UserDirectory | null): boolean {

@@ -15,9 +15,14 @@ import {
 } from '../storage/wal/segment.ts'
 import { StartError } from './start-error.ts'
 
-/** The limit of a container can change while it runs. */
+/**
+ * How often the memory is read again, because the limit of a container can change while it runs.
+ */
 const REREAD_MS = 10_000
-/** Releases below this level try any start, and an estimate must not end one that they managed. */
+/**
+ * A start is refused only for data of at least this feature level. Earlier releases tried to start
+ * whatever the memory, and an estimate must not refuse data with which they could run.
+ */
 const REFUSED_FROM_LEVEL = 5
 const WAY_OUT =
   'Add memory or swap, or move the data directory to a larger machine. Then start the node, and delete keys or files'
@@ -35,12 +40,15 @@ export function memoryGauge(givenBytes: number | null): () => MachineMemory {
   }
 }
 
-/** It goes by the sizes of the files, because opening the log already reads it into memory. */
+/**
+ * Returns the size of the snapshot and the log. It goes by the sizes of the files, because opening
+ * the log would already read it into memory.
+ */
 export function storedSize(directory: string): {
   readonly bytes: number
   readonly logBytes: number
 } {
-  // The last segment in use may be nearly empty.
+  // The last segment in use is left out, because it may be nearly empty.
   const segments = sizesIn(join(directory, 'wal'), holdsEntries).slice(0, -1)
   const logBytes = segments.reduce((sum, bytes) => sum + bytes, 0)
   const snapshots = sizesIn(join(directory, 'snapshots'), (path) => path.endsWith('.snapshot'))
@@ -69,7 +77,10 @@ export function checkStoredData(
   if (!mayHold(memory, peakBytes)) log('warn', 'memory.short', { text })
 }
 
-/** The log keeps many spare segments, in which no record has a valid checksum. */
+/**
+ * Whether a segment file has any entry. The log keeps many spare segments, in which no record has a
+ * valid checksum.
+ */
 function holdsEntries(path: string): boolean {
   if (!path.endsWith('.wal')) return false
   const head = new Uint8Array(SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES)

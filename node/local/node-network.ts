@@ -27,7 +27,10 @@ import { dropOldest } from '../transport/links/known-starts.ts'
 import { findFirewall, isBridged } from './host-facts.ts'
 
 const HEARD_MAX = 128
-/** Looking at the firewall may start a program, so it is rare, and waits out a failover. */
+/**
+ * The firewall is inspected after this many ticks in a row without a link to each member. That may
+ * start a program, so it is done rarely, and not at once, when a failover may be under way.
+ */
 const INSPECT_AT_TICKS = [2, 12, 60, 300]
 const LONELY_TICKS = 15
 
@@ -61,7 +64,8 @@ export class NodeNetwork implements Feature, Surroundings {
     if (source !== 'lan' || nodeKey === null) return
     const address = bareHost(url)
     const before = this.#heard.get(nodeKey)?.address
-    // A node with both IP versions is heard twice, and the advice must not alternate.
+    // A node with both IP versions is heard at two addresses. Its IPv4 address is kept, so that the
+    // advice does not alternate.
     const shown = address.includes(':') && before?.includes('.') ? before : address
     this.#heard.set(nodeKey, { address: shown, atMs: performance.now() })
     dropOldest(this.#heard, HEARD_MAX)
@@ -116,7 +120,8 @@ export class NodeNetwork implements Feature, Surroundings {
   #lanOf(own: OwnAddress): LanStatus {
     const isContainer = this.#bridged.get(own.address) ?? isBridged(own)
     this.#bridged.set(own.address, isContainer)
-    // A rented server shares its subnet with strangers, and a VPN's /32 has no other machine.
+    // Whether the subnet counts as a LAN. A rented server shares its subnet with strangers, and a
+    // VPN's /32 has no other machine.
     const { address, family, prefixBits = 0 } = own
     const isLan =
       family === 6 ? prefixBits >= 64 : isInternal(address) && prefixBits >= 8 && prefixBits < 32
@@ -130,7 +135,10 @@ export class NodeNetwork implements Feature, Surroundings {
     }
   }
 
-  /** A firewall or a bridge that also stops mDNS hides the others, so that no alarm names them. */
+  /**
+   * Warns if this node has met no other. A firewall or a container's bridge that also blocks mDNS
+   * hides the other nodes completely, so no alarm could name them.
+   */
   #warnIfShutIn(): void {
     const { name, founding, network } = this.#parts.status()
     if (founding === null || founding.have > 1 || network?.unreached.length !== 0) return
@@ -142,7 +150,8 @@ export class NodeNetwork implements Feature, Surroundings {
   }
 
   #flappingText(): string | null {
-    // A member that is often away raises no alert, also not through its peers.
+    // A member that is often away raises no alert, and its peers raise none about their links to
+    // it.
     const isAway = ({ nodeKey }: FlappingLink): boolean =>
       this.#parts.status().members.some((one) => one.nodeId === nodeKey && one.isOftenAway)
     const links = this.#parts.flapping().filter((link) => !isAway(link))

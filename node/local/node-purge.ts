@@ -1,6 +1,6 @@
 /**
- * Rids this node's log and snapshots of all that was deleted before `snapshot purge`. The request
- * is a note, so a member that is down, or restarts meanwhile, does its part later.
+ * Removes from this node's log and snapshots all data that was deleted before `snapshot purge`. The
+ * request is a note, so a member that is down, or restarts meanwhile, does its part later.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -62,7 +62,8 @@ export class NodePurge implements Feature {
 
   async #begin(): Promise<object> {
     const runtime = this.#runtime
-    // The revision must be at least that of each delete which was acknowledged before.
+    // A linearizable read comes first, so that the purge's revision covers every delete that was
+    // acknowledged before.
     await new Promise<void>((resolve, reject) =>
       backupAfterRead(
         (request, given) => runtime.request(request, given),

@@ -57,13 +57,16 @@ export class NodeRestored implements Feature {
     const { runtime } = this.#parts
     if (!this.#isDue || !(FORMER_LAYOUT_NOTE in runtime.notes) || !runtime.readiness().ready) return
     this.#isDue = false
-    // For example, the capacity 0 is refused until another member has joined.
+    // A failure is retried. For example, the capacity 0 is refused until another member has joined.
     this.#inheritLayout().catch(() => {
       this.#isDue = true
     })
   }
 
-  /** A flag wins, and so does whatever was set since. */
+  /**
+   * Takes over the zone and capacity of the former member with this name, unless a flag or a later
+   * change has set them.
+   */
   async #inheritLayout(): Promise<void> {
     const { runtime, options, setLayout } = this.#parts
     const { name, nodeId, memberId } = runtime.status()

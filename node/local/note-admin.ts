@@ -8,7 +8,10 @@ import { errorBody } from '../../protocol/protocol.ts'
 import { WEBHOOK_NOTE } from '../../protocol/webhook.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
-/** The notes of backups are left out: they hold the keys of the target. */
+/**
+ * Refuses a note that commands may not use. The notes of backups are among those, because they hold
+ * the keys of the target.
+ */
 async function requireKnown(name: string): Promise<void> {
   const isKnown =
     name.startsWith(DOMAIN_NOTE) || [WEBHOOK_NOTE, RESTART_NOTE, REVOKED_LINKS_NOTE].includes(name)

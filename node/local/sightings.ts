@@ -5,11 +5,20 @@ import type { Sighting } from '../founding/hold.ts'
 import { dropOldest } from '../transport/links/known-starts.ts'
 import type { WebSocketTransport } from '../transport/web-socket-transport.ts'
 
-/** A blank node asks by mDNS every second, but wireless networks lose many multicast packets. */
+/**
+ * How long a node counts as heard by mDNS. A blank node asks every second, but wireless networks
+ * lose many multicast packets.
+ */
 const HEARD_MS = 10_000
-/** A node that was heard for long counts for half as long again, up to this time: it may reboot. */
+/**
+ * A node that mDNS has heard for a long time may just be rebooting when it falls silent. So it
+ * still counts for half of that time, but at most this long.
+ */
 const REBOOT_MS = 120_000
-/** A punch that keeps failing is repeated within this time. */
+/**
+ * How long an answer through the DHT counts. A hole punch that keeps failing is repeated within
+ * this time.
+ */
 const ANSWER_MS = 90_000
 const NODES_MAX = 128
 

@@ -39,7 +39,8 @@ export class LineProcess {
     this.#child = spawn('/bin/sh', ['-c', command], {
       stdio: [theirs.input, theirs.output, 'inherit'],
       env: Object.fromEntries(env),
-      // It gets its own process group, so that Ctrl-C does not end it before the node has stopped.
+      // The child gets its own process group, so that Ctrl-C does not end it before the node has
+      // stopped.
       detached: true,
     })
     // Spawn errors are ignored here: a process that did not start has no output, so `read` throws.

@@ -310,7 +310,10 @@ function swapLost(situation: Situation): Decision | null {
   return null
 }
 
-/** Marks a member that was started with `--away`, and passes its vote on. */
+/**
+ * Marks a member that was started with `--away` as often away, and gives its vote to another
+ * member.
+ */
 function markAway(situation: Situation): Decision | null {
   const { voters, learners, input } = situation
   if (featureLevelOf(input.record) < AWAY_LEVEL) return null
@@ -323,8 +326,8 @@ function markAway(situation: Situation): Decision | null {
 }
 
 /**
- * Lists a member under the `--name` with which it was started last. It keeps its name while another
- * member has the new one, because commands could not tell the two apart.
+ * Lists a member under the `--name` with which it was started last. The member keeps its old name
+ * while another member has the new one, because commands could not tell the two apart.
  */
 function rename({ input: { record, nameOf } }: Situation): Decision | null {
   if (featureLevelOf(record) < RENAMING_LEVEL) return null
@@ -396,8 +399,8 @@ function swapOverdue(situation: Situation): Decision | null {
 }
 
 /**
- * Passes on the vote of a member that is too small for the state. Without a stand-by it keeps its
- * vote, because fewer voters would tolerate no more failures.
+ * Gives a stand-by the vote of a member that has too little memory for the state. Without a
+ * stand-by the member keeps its vote, because fewer voters would tolerate no more failures.
  */
 function swapSmall(situation: Situation): Decision | null {
   const voter = situation.voters.find((one) => situation.input.memoryOf?.(one) === 'short')

@@ -54,7 +54,10 @@ export const ONE_VOTER_LEVEL = 6
 
 const ID_CHARS_MAX = 128
 const REASON_CHARS_MAX = 200
-/** The largest request has two texts of a note. */
+/**
+ * The size limit of a request or an answer. The largest request holds two texts of a note: the new
+ * one and the expected one.
+ */
 const BYTES_MAX = 64 * 1024
 
 /** A duration in ms, counted from the time of the change. */
@@ -73,7 +76,7 @@ const isInvitation = objectOf({
   validMs: period,
   once: flag,
 })
-/** The functions have got the keys of this epoch. */
+/** Records that the functions have received the keys of this epoch. */
 const isRekeyed = objectOf({ type: oneOf(['rekeyed']), epoch: integer(0) })
 const isNote = objectOf({
   type: oneOf(['note']),
@@ -96,7 +99,7 @@ const isRequest = objectOf({
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
-  /** For `away`: ends the mark. */
+  /** For `away`: removes the member's mark as often away. */
   off: optional(flag),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, its completion, an invitation or a note. */

@@ -441,7 +441,10 @@ export class MemberChanges<Requester> {
     )
   }
 
-  /** If a stand-by is left, the autopilot gives it the free vote instead. */
+  /**
+   * Returns the change that leaves a single voter, if two would remain. If a stand-by is left, it
+   * returns none, because the autopilot gives that one the free vote.
+   */
   #oneVoter(leaving: Member, { members, voters }: Configuration): ConfChange[] {
     const steady = members.filter((one) => one !== leaving && !one.isOftenAway)
     const areVoters = steady.every(({ memberId }) => voters.includes(memberId))

@@ -25,8 +25,9 @@ export function awayChanges(
 }
 
 /**
- * Two voters stop when either fails. So the older one alone votes, as it would if no third member
- * had ever joined. Any other number of voters stays.
+ * Demotes one of exactly two voters, because a cluster of two voters stops when either fails. The
+ * first live one keeps its vote, as it would if no third member had ever joined. Any other number
+ * of voters stays.
  */
 export function toOneVoter(
   voters: readonly Member[],

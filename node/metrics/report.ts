@@ -16,7 +16,7 @@ export interface Readings {
   readonly isReady: boolean
   readonly pendingWrites: number
   readonly watchers: number
-  /** The carrier of each link. */
+  /** The type of each link: direct, punched or relayed. */
   readonly links: readonly Carrier[]
   readonly relaying: RelayLoad | undefined
   /** Null when the state machine has no revisions, or the node has no cluster. */

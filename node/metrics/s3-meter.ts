@@ -1,4 +1,4 @@
-/** Counts the requests of the port of `--s3`. */
+/** Counts the requests to the S3 port (`--s3`). */
 
 import { Histogram } from '../../base/pure/histogram.ts'
 import type { Exposition } from './exposition.ts'

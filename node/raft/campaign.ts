@@ -201,7 +201,7 @@ export class Campaign {
     const { role, self, term } = this.#core
     if (!this.#fast.hasEvidence || role === 'leader') return
     if (this.#leaderReportedAlive) return this.#abandonRound()
-    // Its own vote is still being saved. A new term would restart that save.
+    // This node's own vote is still being saved. A new term would restart that save.
     if (role === 'candidate' && this.#votes.get(self) !== true) return this.#fast.votesRequested()
     if (role === 'preCandidate') this.#transitions.becomeFollower(term)
     this.#fast.retry()
@@ -223,7 +223,7 @@ export class Campaign {
     // This node granted a pre-vote. Let that candidate finish first.
     if (this.#fast.phase === 'deferring') return
     if (!this.#mayCampaign) {
-      // It may not campaign, but the leader is silent, so forget it and be free to vote.
+      // This node may not campaign, but the leader is silent, so forget it and be free to vote.
       mark('raft: a node may not campaign')
       this.#timer.hold()
       return this.#transitions.forgetLeader()

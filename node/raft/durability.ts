@@ -71,7 +71,7 @@ export class Durability {
     return this.#savingTicks >= this.#electionTicks
   }
 
-  /** The disk had no room for the last save, and no save has succeeded since. */
+  /** The disk had no space for the last save, and no save has succeeded since. */
   get full(): boolean {
     return this.#fullTicks > 0
   }
@@ -82,14 +82,15 @@ export class Durability {
     if (this.#saving === null && this.#hasUnsavedCommit) this.#unsavedCommitTicks++
   }
 
-  /** Makes the next `take` save the commit index, if that is due at all. */
+  /** Makes the next `take` save the commit index without the usual delay, if it is unsaved. */
   hurry(): void {
     if (this.#hasUnsavedCommit) this.#unsavedCommitTicks = Number.POSITIVE_INFINITY
   }
 
   /**
-   * A restart without a majority applies the log only up to the durable commit index. Entries of
-   * log time alone are not worth a save, or an idle cluster would sync twice as often.
+   * Whether a newer commit index is worth saving. It matters because a restart without a majority
+   * applies the log only up to the durable commit index. A single `time` entry is not worth a save,
+   * or an idle cluster would sync twice as often.
    */
   get #hasUnsavedCommit(): boolean {
     const log = this.#log
@@ -166,7 +167,7 @@ export class Durability {
     if (this.#saving !== null) this.#savingTicks = 0
   }
 
-  /** The disk had no room for the save in flight; none of it is durable. */
+  /** The disk had no space for the save in flight; none of it is durable. */
   failed(): void {
     invariant(this.#saving !== null, 'no save is in flight')
     this.#saving = null

@@ -56,7 +56,7 @@ const REGRESSED_DENIALS = 3
 /**
  * A probe is an Append that looks for the index at which the logs match. If its entries would
  * exceed this size, it is sent without them. A probe is repeated after heartbeat responses, and
- * heartbeats overtake a large Append: on a slow line the copies would pile up.
+ * heartbeats overtake a large Append: on a slow link the copies would pile up.
  */
 const PROBE_BYTES_MAX = 16 * 1024
 const NO_PAYLOAD = new Uint8Array(0)
@@ -221,7 +221,10 @@ export class Leadership {
     return this.#changes.hasPending
   }
 
-  /** A request from this term confirms the leader as an answer to a heartbeat does (rule 59). */
+  /**
+   * Queues a linearizable read. If the asking voter is in this term and forms a quorum with this
+   * node, its request confirms the leader just as an answer to a heartbeat does (rule 59).
+   */
   readIndex(requestId: number, asker?: Asker): void {
     const isConfirmed = asker?.term === this.#term && this.#tracker.isQuorumWith(asker.peer)
     if (!isConfirmed || !this.termCommitted) return this.#reads.add(requestId)
@@ -308,8 +311,8 @@ export class Leadership {
   }
 
   /**
-   * The next index of each follower whose window has room but whose next entry must be loaded from
-   * disk.
+   * The next index of each follower whose in-flight window is not full, but whose next entry must
+   * be loaded from disk.
    */
   get loads(): Index[] {
     const loads: Index[] = []
@@ -425,7 +428,7 @@ export class Leadership {
     if (progress.commitSent < known || progress.askAgain) this.#sendAppend(peer, progress)
   }
 
-  /** The follower has room, and its next entry is in memory. */
+  /** Whether the follower's in-flight window is not full, and its next entry is in memory. */
   #hasEntriesFor({ paused, nextIndex }: Progress): boolean {
     return !paused && nextIndex > this.#log.unloadedIndex && nextIndex <= this.#log.lastIndex
   }

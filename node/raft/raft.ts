@@ -137,7 +137,7 @@ export class Raft {
     return this.#tracker
   }
 
-  /** The disk had no room for the last save, and no save has succeeded since. */
+  /** The disk had no space for the last save, and no save has succeeded since. */
   get diskFull(): boolean {
     return this.#disk.full
   }
@@ -351,7 +351,7 @@ export class Raft {
   }
 
   /**
-   * Reports that the disk had no room for the save in flight, and none of it is durable. A leader
+   * Reports that the disk had no space for the save in flight, and none of it is durable. A leader
    * resigns. A later Ready retries the save.
    */
   saveFailed(): void {

@@ -94,7 +94,7 @@ export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /**
  * Forwards (../frames.ts) with an id from here on carry only renewals of leases. They and their
- * replies go ahead of bulk data. To an earlier release they look like the forwards of another
- * process.
+ * replies go ahead of bulk data. An earlier release takes these ids for those of another process of
+ * the sender, which is harmless.
  */
 export const URGENT_IDS = 2 ** 52

@@ -25,7 +25,9 @@ export interface ForwardedRequest {
 const NOTHING = new Uint8Array(0)
 
 /**
- * After `overloaded` a client would send one call at a time, and its renewals behind this write.
+ * The message for a write that has timed out while it waited for a full link. Its code is not
+ * `overloaded`, because a client would then send one call at a time, and its lease renewals would
+ * queue behind this write.
  */
 const LINE_FULL = 'earlier writes still fill the line between the members: retry later'
 
@@ -82,7 +84,8 @@ export class Answers {
 
   fail(pending: Pending, code: ErrorCode, message: Text, maybeApplied = false): void {
     const isQuery = pending.request.type === 'query'
-    // A leader that commits nothing soon reaches its limit of uncommitted entries.
+    // While the voters' disks are full, the leader commits nothing and soon reaches its limit of
+    // uncommitted entries. Report the real cause.
     if (code === 'overloaded' && !isQuery && this.#fullVoters !== null)
       return this.#failAsFull(pending, maybeApplied)
     this.finish(pending, { ok: false, error: errorBody(code, message, maybeApplied && !isQuery) })
@@ -159,7 +162,7 @@ export class Answers {
     }
   }
 
-  /** Without a leader `failStalled` is not called, so the disks may get room unnoticed. */
+  /** Without a leader `failStalled` is not called, so the disks may get free space unnoticed. */
   forgetFullVoters(): void {
     this.#fullVoters = null
   }

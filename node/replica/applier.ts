@@ -11,7 +11,7 @@ import type { Entry } from '../raft/types.ts'
 type Outcomes = readonly Uint8Array[]
 
 interface ApplierParts {
-  /** Its `takeCommitted` must take one entry at a time. */
+  /** The Raft core. Its `takeCommitted` must take one entry at a time. */
   readonly raft: Pick<Raft, 'log' | 'takeCommitted'>
   /** The most slices in one turn. A small entry is one slice. */
   readonly slicesMax: number

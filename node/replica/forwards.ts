@@ -39,7 +39,10 @@ export class Forwards {
   readonly #patienceTicks: number
   readonly #byId = new Map<number, Forward>()
   #nextId: number
-  /** Urgent forwards overtake the others, which would then count as copies (HeardForwards). */
+  /**
+   * Urgent forwards have their own range of ids. They overtake the others, which the leader would
+   * otherwise drop as duplicates (HeardForwards).
+   */
   #nextUrgentId: number
   #bytes = 0
 
@@ -121,8 +124,8 @@ const LIVES_KEPT = 8
 /**
  * The receiving side: a node processes each forward of writes or of a membership change at most
  * once (rule 29). Example: n1 refuses a write from n2 because the state is full, and n2 tells its
- * client that nothing changed. Then there is room again. A second copy of the frame must not enter
- * the log now.
+ * client that nothing changed. Then space is freed. A second copy of the frame must not enter the
+ * log now.
  */
 export class HeardForwards {
   /**

@@ -24,7 +24,10 @@ import type { LogClock, Unlogged } from '../state/log-clock.ts'
 import type { Requester } from './answers.ts'
 import { RenewalTable } from './renewal-table.ts'
 
-/** With this many leases in the table, the next renewal is logged, and takes all others along. */
+/**
+ * With this many leases in the table, the next renewal goes through the log, and its time entry
+ * records all the others too.
+ */
 const UNLOGGED_MAX = 1024
 const WAITING_MAX = 4096
 
@@ -41,7 +44,10 @@ interface LeaseRenewalsParts {
 }
 
 interface Follower {
-  /** The highest serial number that it was sent, and that it has confirmed; -1 before the first. */
+  /**
+   * The highest serial number that was sent to this follower; `confirmed` is the highest that it
+   * has confirmed. Each is -1 before the first.
+   */
   sent: number
   confirmed: number
   sentMs: number
@@ -51,13 +57,19 @@ interface Follower {
 interface Leading {
   readonly term: Term
   readonly followers: Map<PeerId, Follower>
-  /** Counts the renewals. The number 0 stands for the collection of those of earlier terms. */
+  /**
+   * The serial number of the last renewal. The number 0 stands for a new leader's request for the
+   * renewals of earlier terms.
+   */
   serial: number
   /** The index of the last time entry that this leader has proposed, or 0. */
   stampIndex: Index
-  /** A member that has just started learns the time and the renewals from a time entry. */
+  /**
+   * Whether a member has linked since the last time entry. Another one is then due, because a
+   * member that has just started learns the time and the renewals from it.
+   */
   hasNewLink: boolean
-  /** The uptime from which on no renewal is missing from the tables that were collected. */
+  /** The tables that were collected from the followers lack no renewal after this uptime. */
   completeFromMs: number
 }
 
@@ -67,7 +79,10 @@ export class LeaseRenewals {
   readonly #linked = new Set<PeerId>()
   #leading: Leading | null = null
   #lastTimeEntry: EntryId = { term: 0, index: 0 }
-  /** Invariant: they belong to the term of `#leading`, and their serial numbers ascend. */
+  /**
+   * The renewals that wait for a quorum. Invariant: they belong to the term of `#leading`, and
+   * their serial numbers ascend.
+   */
   readonly #waiting: {
     readonly serial: number
     readonly requester: Requester
@@ -95,7 +110,8 @@ export class LeaseRenewals {
     const { raft, applied, clock } = this.#parts
     const { log, term } = raft
     const leading = this.#lead()
-    // The first time entry of a term may take the mark from a lease.
+    // Wait until the first time entry of this term is applied, because it may remove a lease's mark
+    // as kept.
     if (leading === null || this.#lastTimeEntry.term !== term) return false
     if (log.appliedIndex < log.commitIndex) return false
     if (this.#table.size >= UNLOGGED_MAX || this.#waiting.length >= WAITING_MAX) return false
@@ -122,7 +138,10 @@ export class LeaseRenewals {
     }
   }
 
-  /** Call it before the peer gets a read index, so that its read shows the right TTLs. */
+  /**
+   * Sends the peer the renewals that it lacks. Call it before the peer gets a read index, so that
+   * its read shows the right TTLs.
+   */
   update(peer: PeerId): void {
     const leading = this.#lead()
     if (leading === null || leading.serial === 0) return
@@ -133,7 +152,7 @@ export class LeaseRenewals {
     this.#linked.delete(peer)
   }
 
-  /** It may be called again for the same link. */
+  /** Notes a link to the peer. It may be called again for the same link. */
   linked(peer: PeerId): void {
     if (this.#linked.has(peer)) return
     this.#linked.add(peer)
@@ -182,7 +201,8 @@ export class LeaseRenewals {
     const renewals = this.#table.list(({ index }) => index >= leading.stampIndex)
     if (leading.stampIndex > 0 || !this.#hasKeptLeases) return { renewals, completeMs: null }
     mark('renewals: a new leader logs those that it has collected')
-    // The quorum that has answered need not overlap one of an earlier configuration.
+    // The configuration has changed since the last time entry, so the quorum that has answered need
+    // not overlap the one that confirmed earlier renewals. Some may be missing.
     if (this.#isReconfigured) return { renewals, completeMs: 0 }
     const othersMs = this.#parts.clock.uptimeMs - leading.completeFromMs
     return { renewals, completeMs: Math.min(this.#table.completeMs, othersMs) }
@@ -246,8 +266,8 @@ export class LeaseRenewals {
   #send(leading: Leading, peer: PeerId): void {
     const { raft, clock, send } = this.#parts
     const { term, serial } = leading
-    // A peer without this term on its disk could restart, and confirm a renewal of an earlier
-    // leader after it has answered the collection.
+    // A peer is asked for its earlier renewals only once it has an entry of this term on its disk.
+    // Otherwise it could answer, restart, and then confirm a renewal of an earlier leader.
     const matchIndex = raft.tracker.progress.get(peer)?.matchIndex ?? 0
     if (serial === 0 && raft.log.termAt(matchIndex) !== term) return
     const follower = followerOf(leading, peer)

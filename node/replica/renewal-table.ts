@@ -6,13 +6,16 @@
 import type { SentRenewal } from '../frames.ts'
 import type { EntryId, Term } from '../raft/types.ts'
 
-/** Only a node that applies nothing for long gets this many. It then forgets, as in a restart. */
+/**
+ * The size limit of the table. Only a node that applies nothing for a long time reaches it. It then
+ * forgets all renewals, as in a restart.
+ */
 const SIZE_MAX = 8192
 
 /** `term` and `index` are those of the leader's last entry at the time of the renewal. */
 interface Remembered extends EntryId {
   readonly atMs: number
-  /** The number that this node gave it as the leader, or 0. */
+  /** The serial number that this node gave the renewal as the leader, or 0. */
   readonly serial: number
 }
 

@@ -86,14 +86,19 @@ export interface ReplicaOptions extends AppliedStateOptions {
    * exactly `tickMs`.
    */
   readonly nowMs?: () => number
-  /** Returns how many more bytes the link to a peer should get (write-pace.ts), or null. */
+  /**
+   * Returns how many more bytes the link to a peer should be given now (write-pace.ts), or null.
+   */
   readonly roomTo?: (peer: PeerId) => number | null
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
   readonly leaderViewTicks: number
   /** Null disables the autopilot: the members then change only when an operator asks for it. */
   readonly autopilot: AutopilotDefaults | null
-  /** What the members' memory allows (runtime/memory-budget.ts). Without it, memory is ample. */
+  /**
+   * What the members' memory allows (runtime/memory-budget.ts). Without it, memory counts as
+   * unlimited.
+   */
   readonly memory?:
     | {
         limit(stateBytes: number): MemoryLimit | null
@@ -200,7 +205,8 @@ export class Replica {
       retryLater: (requester) => this.#redirect(requester),
       clock: this.#clock,
       renewals: this.#renewals,
-      // Without `growth` a full state would refuse deletes too.
+      // A state machine without `growth` gets no memory limit, because it could not tell deletes
+      // from other writes, and a full state would refuse them too.
       memoryLimit: (stateBytes) =>
         (options.machine.growth && options.memory?.limit(stateBytes)) ?? null,
     })
@@ -696,7 +702,10 @@ export class Replica {
     this.#requests.requeue(pending, this.#tick + 1)
   }
 
-  /** Nothing is committed without the only voter's disk, so it need not lead to read (rule 69). */
+  /**
+   * Whether this node is the only voter and has applied its whole log. Nothing is committed without
+   * that voter's disk, so it can serve reads without being the leader (rule 69).
+   */
   get #hasEveryCommit(): boolean {
     const { log, tracker } = this.#raft
     const isSoleVoter = tracker.selfIsVoter && tracker.voters.length === 1

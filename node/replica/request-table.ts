@@ -24,7 +24,7 @@ export type ServiceRequest =
       readonly timeoutMs: number
       /**
        * If true, the answer carries a `read` function instead of a body. The caller runs it once it
-       * has room for the result.
+       * can take the result.
        */
       readonly isDeferred?: boolean
       /** How many reads share this request; `query` holds the bytes of them all. */
@@ -83,9 +83,9 @@ export interface Pending {
    * last one is refused.
    */
   hasCopies: boolean
-  /** It waits for room on a full line (write-pace.ts). */
+  /** Whether the write is held back because a link is full (write-pace.ts). */
   isHeld: boolean
-  /** It is not sent before this tick. */
+  /** The request is not sent before this tick. */
   notBefore: number
   /** How often it was sent again because no answer came. */
   repeats: number
@@ -161,8 +161,8 @@ export class RequestTable {
   }
 
   /**
-   * If a write was queued again since the last call, the writes that wait for room on the line
-   * would overtake it. So they return to the queue, and all of it is put in order of arrival.
+   * If a write was queued again since the last call, the writes that are held back for a full link
+   * would overtake it. So they return to the queue, and the whole queue is put in order of arrival.
    */
   keepOrder(takeHeld: () => readonly Pending[]): void {
     const held = this.#hasRetries ? takeHeld() : []

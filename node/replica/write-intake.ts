@@ -146,7 +146,8 @@ export class WriteIntake {
     if (renewal !== null && this.#renewsUnlogged(renewal, requester)) return null
     const { log } = this.#parts.raft
     if (renewal !== null && mayWait && log.appliedIndex < log.commitIndex) {
-      // Otherwise it would be logged, perhaps behind a large value, only because of that commit.
+      // A renewal can stay out of the log only when all committed entries are applied, so it waits
+      // for that. Otherwise it would be logged, perhaps behind a large value.
       this.#early.push({ bytes, command, requester })
       return null
     }
@@ -156,7 +157,10 @@ export class WriteIntake {
     return null
   }
 
-  /** Call it in each turn after applying, and gather these again without `mayWait`. */
+  /**
+   * Takes the renewals that waited for committed entries to be applied. Call it in each turn after
+   * applying, and gather them again without `mayWait`.
+   */
   takeEarlyRenewals(): Write[] {
     return this.#early.splice(0)
   }

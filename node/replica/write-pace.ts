@@ -1,6 +1,8 @@
 /**
- * Decides which writes go on now, into the log or to the leader, and which wait in the WriteQueue
- * until the links have room. It affects only the order of writes from different sessions. Pure.
+ * Backpressure for writes. It decides which writes proceed now, into the log or to the leader, and
+ * which wait in the WriteQueue until the links can take more. A link's *room* is the number of
+ * bytes that may still be queued on it. This affects only the order of writes from different
+ * sessions. Pure.
  */
 import type { Command } from '../../protocol/protocol.ts'
 import { agreedIndex } from '../raft/quorum.ts'
@@ -18,7 +20,10 @@ interface WritePaceParts {
   readonly bytesMax: number
 }
 
-/** A smaller write takes about as long on a thin line as the wait for a commit. */
+/**
+ * A write above this size may have to wait (`#large`). On a slow link, sending a smaller one takes
+ * no longer than that wait for a commit would.
+ */
 const LARGE_BYTES = 256 * 1024
 const PATIENCE_TICKS_MAX = 100
 const AMPLE = Number.POSITIVE_INFINITY
@@ -26,37 +31,42 @@ const AMPLE = Number.POSITIVE_INFINITY
 export class WritePace {
   readonly #parts: WritePaceParts
   readonly #queue = new WriteQueue<Write>()
-  /** What the links had room for when this turn first asked. */
+  /** The links' room in this turn. It is measured on first use, and is null until then. */
   #roomBytes: number | null = null
   /** The bytes that have been let through, and are in no link's queue yet. */
   #passedBytes = 0
   #hasReleased = false
   /**
-   * A write that is larger than the room, and waits until the entries up to `index` are applied.
-   * Otherwise their answers would queue behind it. The index is known at the end of the turn.
+   * A write that is larger than the links' room, and waits until the entries up to `index` are
+   * applied. Otherwise the answers to those entries would queue behind it. The index is set at the
+   * end of the turn.
    */
   #large: { readonly write: Write; index: Index | null } | null = null
   /**
-   * A leader waits for its quorum, and then at most as long again for its other followers. Links
-   * share an uplink unevenly, so without that one follower would fall behind, and its clients with
-   * it. A follower that is slow by itself halves the rate at worst.
+   * For how many more ticks the leader also holds writes back for followers outside the quorum. It
+   * earns one tick for each tick that writes wait for the quorum. Links share an uplink unevenly,
+   * so without this one follower would fall behind, and its clients with it. A follower that is
+   * slow by itself halves the throughput at worst.
    */
   #patienceTicks = 0
-  /** Whether the writes that wait now do so for the quorum. */
+  /** Whether the held writes wait for the links to a quorum, and not just for another follower. */
   #isQuorumFull = false
 
   constructor(parts: WritePaceParts) {
     this.#parts = parts
   }
 
-  /** With `held` a later `release` returns the write. With `overloaded` it must be refused. */
+  /**
+   * Decides whether the write passes now. After `held`, a later `release` returns it. After
+   * `overloaded` the caller must refuse it.
+   */
   offer(write: Write): 'passes' | 'held' | 'overloaded' {
     const { bytes, command, requester } = write
     if ((this.#isEmpty && this.#hasRoom) || this.#parts.isRenewal(command)) {
       this.#passedBytes += bytes.length
       return 'passes'
     }
-    // The node's own requests have a limit of their own.
+    // The requests of this node's own clients are limited elsewhere (`pendingRequestBytesMax`).
     if (requester.type === 'own') requester.isHeld = true
     else if (this.#queue.bytes >= this.#parts.bytesMax) return 'overloaded'
     this.#queue.push(command.session, write, bytes.length)
@@ -68,7 +78,7 @@ export class WritePace {
     this.#patienceTicks = Math.max(0, Math.min(this.#patienceTicks + change, PATIENCE_TICKS_MAX))
   }
 
-  /** Returns the held writes for which there is room now. */
+  /** Returns the held writes that the links can take now. */
   release(): Write[] {
     const writes: Write[] = []
     for (let write = this.#next(); write !== undefined; write = this.#next()) {
@@ -97,8 +107,8 @@ export class WritePace {
   }
 
   /**
-   * `unsentBytes` have passed, but do not leave in this turn. Returns whether another turn should
-   * follow at once, because a fast link may take all that this one gives it.
+   * Ends the turn. `unsentBytes` were let through, but are not sent in this turn. Returns whether
+   * another turn should follow at once, because a fast link may take all that this one gives it.
    */
   endTurn(unsentBytes: number): boolean {
     const hasSent = this.#hasReleased || this.#passedBytes > unsentBytes
@@ -110,7 +120,7 @@ export class WritePace {
       return true
     }
     const { appliedIndex, commitIndex } = this.#parts.raft.log
-    // What this turn applies may free the large write.
+    // Applying more entries may release the large write.
     if (this.#large !== null) return appliedIndex < commitIndex
     return hasSent && !this.#isEmpty
   }
@@ -141,7 +151,10 @@ export class WritePace {
     return this.#passedBytes < this.#roomBytes
   }
 
-  /** Where no write can get on, none is held either. */
+  /**
+   * Returns the room of the links that writes must cross. It is unlimited if no write can be sent
+   * anyway, as without a leader, so that none is held then.
+   */
   #measure(): number {
     const { raft, roomTo } = this.#parts
     this.#isQuorumFull = false

@@ -1,7 +1,7 @@
 /**
- * Holds writes back while the line that they need is full. What has entered the log or a link
+ * Holds writes back while the link that they need is full. What has entered the log or a link
  * cannot be overtaken any more, so without this queue one client's bulk data would delay every
- * other write. Sessions take turns by bytes (deficit round robin), and each keeps its order. Pure.
+ * other write. Sessions are served by deficit round robin, and each keeps its order. Pure.
  *
  * Example: n1 leads, and its uplink carries 300 kB/s to each follower. One client sends 4 MB at
  * once, and another then asks for a lock. That claim waits for half a second instead of 13 s.

@@ -153,7 +153,7 @@ export class Admission {
 
   /**
    * The setting `access` of the newest configuration. The committed one may be older after a
-   * restart, and must not reopen what was closed.
+   * restart, and must not undo a stricter setting.
    */
   get accessSetting(): unknown {
     const record = this.#parts.replica()?.raft.log.configuration?.record

@@ -3,8 +3,8 @@
  * and n3 is 30 ms away. A commit takes 30 ms under n3, and under 1 ms under n1.
  *
  * It compares the leader's best round trip of its whole term with a candidate's present ones. So a
- * busy line never moves leadership, and each move halves the round trip, which rules out a cycle.
- * A transfer is safe at any time, so a wrong report costs only speed.
+ * busy link never moves leadership, and each move halves the round trip, which rules out a cycle. A
+ * transfer is safe at any time, so a wrong report costs only speed.
  */
 import type { MemberReport } from '../../protocol/status.ts'
 import { featureLevelOf } from '../members/feature-level.ts'
@@ -13,11 +13,16 @@ import { type Member, type MemberId, peerIdOf } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/** Below this level, a former leader may not report that an operator has chosen its successor. */
+/**
+ * Leadership is moved only from this feature level on. Below it, a former leader may not report
+ * that an operator has chosen its successor.
+ */
 const PLACING_LEVEL = 5
 /** A smaller gain is not worth an election, and may be the noise of a LAN. */
 const GAIN_MS_MIN = 5
-/** A candidate must be better for this long. It doubles after each transfer that has failed. */
+/**
+ * A candidate must be better for this long. The time doubles after each transfer that has failed.
+ */
 const STEADY_MS = 20_000
 
 /**
@@ -75,7 +80,10 @@ export class LeaderPlacement {
     this.#betterSinceMs.clear()
   }
 
-  /** The candidate must also be sound, keep up, and reach every member that the leader reaches. */
+  /**
+   * Whether this voter is a better leader. Besides a shorter round trip, it must have no alarm that
+   * the leader lacks, keep up with the log, and reach every member that the leader reaches.
+   */
   #isBetter(one: MemberReport, own: MemberReport): boolean {
     const isOwnToo = ({ kind }: { readonly kind: string }): boolean =>
       kind !== 'divergence' && own.alarms.some((alarm) => alarm.kind === kind)

@@ -108,7 +108,8 @@ export class MemberAdmin {
       args.revoke === true ? this.#removeAndRevoke(args) : this.#changeMember('remove', args),
     'members.away': (args) => {
       const record = this.#parts.config()?.record
-      // A leader of an earlier release would call the request malformed.
+      // Check the feature level here, because a leader of an earlier release would call the request
+      // malformed.
       if (record !== undefined && featureLevelOf(record) < AWAY_LEVEL)
         return needsLevel(AWAY_LEVEL, record)
       return this.#changeMember('away', args)

@@ -18,19 +18,28 @@ import { type AutomaticLimit, neededBytesOf, nextBytesMax } from './automatic-li
 
 const NOTE = 'memory'
 const LIMIT_NOTE = 'state limit'
-/** Below this level a leader may be of a release that lets the state outgrow the limit. */
+/**
+ * The limit applies from this feature level on. Below it, a leader may be of a release that lets
+ * the state outgrow the limit.
+ */
 const LIMIT_LEVEL = 5
 /**
- * A limit beyond the room ends when the state has not needed it for this long. Until then a delete
- * can be undone, and a job that empties the store can fill it again.
+ * A limit that exceeds what the memory fits is lowered once the state has not needed it for this
+ * long. Until then a delete can be undone, and a job that empties the store can fill it again.
  */
 const UNNEEDED_MS = 8 * 24 * 3_600_000
-/** The note names disks, because a restored cluster uses the member ids again. */
+/** The note lists members by storageId, because a restored cluster uses the member ids again. */
 const isNoted = listOf(objectOf({ storageId: text(64), bytes: integer(1) }), MEMBERS_MAX)
 const isAutomaticLimit = objectOf<AutomaticLimit>({ roomBytes: integer(0), bytesMax: integer(0) })
-/** Sessions open even in a full state, and all of them take this much. */
+/**
+ * How far the state may exceed its limit. Sessions can be opened even in a full state, and all of
+ * them together take this much.
+ */
 const OVERRUN_BYTES = 8 * 1024 * 1024
-/** Machines of one nominal size differ a little, and must be able to replace each other. */
+/**
+ * Two memory sizes count as equal down to this ratio. Machines of one nominal size differ a little,
+ * and must be able to replace each other.
+ */
 const ALIKE = 0.9
 
 export interface MemoryBudgetParts {
@@ -50,7 +59,9 @@ export class MemoryBudget {
   /** The voters' limits, the lowest first, up to the highest that a majority can hold. */
   #limits: readonly MemoryLimit[] = []
   #noted: AutomaticLimit | null = null
-  /** When the state last needed more than the room, or else when this node started. */
+  /**
+   * When the state last needed more than the voters' memory fits, or else when this node started.
+   */
   #neededMs: number
 
   constructor(parts: MemoryBudgetParts) {
@@ -90,13 +101,19 @@ export class MemoryBudget {
     return { member: room.member, bytesMax }
   }
 
-  /** Whether the member has no room for the state, and less than the voters that set the limit. */
+  /**
+   * Whether the state does not fit into the member's memory, and the member has less memory than
+   * the voters that set the limit.
+   */
   isTooSmall(member: Member, stateBytes: number): boolean {
     const { bytesMax = 0 } = this.#votersLimit(stateBytes) ?? {}
     return this.#roomOf(member) < Math.min(stateBytes, ALIKE * bytesMax)
   }
 
-  /** Whether the member may be too small, and has yet to say so. Any machine holds a tiny state. */
+  /**
+   * Whether the member's memory may be too small, and it has not reported that yet. A tiny state
+   * fits on any machine.
+   */
   isAwaited({ memberId }: Member, stateBytes: number): boolean {
     return (
       stateBytes > OVERRUN_BYTES && !this.#parts.reports().some((one) => one.memberId === memberId)
@@ -111,8 +128,9 @@ export class MemoryBudget {
   }
 
   /**
-   * Returns the change that the leader should make, or null. Large machines need no notes. Call it
-   * periodically on every member, so that the next leader knows how long the state has fitted.
+   * Returns the change of a note that the leader should make, or null. Large machines need no
+   * notes. Call it periodically on every member, so that the next leader knows how long the state
+   * has fitted.
    */
   review(stateBytes: number): NoteChange | null {
     this.refresh()
@@ -122,7 +140,8 @@ export class MemoryBudget {
       .filter((one) => this.#roomOf(one) < Math.max(MAX_STATE_BYTES, maxStateOf(record.settings)))
       .map(({ storageId }) => ({ storageId, bytes: this.#bytes.get(storageId) }))
     const limit = this.#limitToNote(stateBytes)
-    // The sizes go first: a new leader that knew no small voter would remove the limit.
+    // The note with the memory sizes is written first: a new leader that knew of no small voter
+    // would remove the limit.
     return this.#change(NOTE, small.length === 0 ? null : small) ?? this.#change(LIMIT_NOTE, limit)
   }
 
@@ -150,9 +169,11 @@ export class MemoryBudget {
   }
 
   /**
-   * A minority that the state has already outgrown sets no limit. Example: n3 comes back on a
-   * smaller machine. Refusing writes would not make the state fit there, and n1 and n2 have room.
-   * A voter is not outgrown by what its own noted limit has admitted.
+   * Returns the limit of the smallest voter that the state still fits on. A minority that the state
+   * has already outgrown sets no limit. Example: n3 comes back on a smaller machine. Refusing
+   * writes would not make the state fit there, and n1 and n2 have enough memory. If the noted limit
+   * is above a voter's memory, that voter does not count as outgrown while the state stays within
+   * that limit.
    */
   #votersLimit(stateBytes: number): MemoryLimit | null {
     if (this.#parts.record() !== this.#record) this.refresh()

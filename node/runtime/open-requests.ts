@@ -60,7 +60,8 @@ export class OpenRequests {
       if (asked === undefined) continue
       if (--asked.left === 0) this.#answers.delete(requestId)
       const pending = asked.waiting[position]
-      // Apps and locks renew their leases all the time, so an idle cluster would seem to write.
+      // Lease renewals are not counted as writes. Apps and locks renew their leases all the time,
+      // so an idle cluster would seem busy.
       if (asked.arrival !== null && !pending?.isRenewal) meter?.answered(asked.arrival, answer)
       else if (answer.ok) meter?.served(pending?.request)
       asked.answer(position, answer)

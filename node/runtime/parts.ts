@@ -38,7 +38,7 @@ export interface RuntimeParts {
   readonly machine: StateMachine
   /**
    * The name of the state machine in the cluster's settings. It is absent for the key-value store,
-   * which has none.
+   * which has no name.
    */
   readonly machineName?: string | null
   /** The values of `--network-user`, which the status shows. */
@@ -91,7 +91,10 @@ export interface RuntimeParts {
    */
   readonly meter?: Meter
   readonly report?: (readings: Readings) => string
-  /** Returns this node's memory, which `gauges` must report too. When absent, memory is ample. */
+  /**
+   * Returns this node's memory, which `gauges` must report too. When absent, memory counts as
+   * unlimited.
+   */
   readonly memory?: () => MachineMemory
   /** Returns the free space on the data directory's disk. Null or absent means unknown. */
   readonly freeBytes?: () => number | null

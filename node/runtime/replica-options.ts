@@ -19,7 +19,10 @@ import type { RuntimeLimits, RuntimeParts } from './parts.ts'
  * could leave fewer.
  */
 const HEARTBEATS_MIN = 3
-/** A write that comes within this time carries the commit index of the one before for free. */
+/**
+ * How long a new commit index waits for a save of its own. A write within this time saves it at no
+ * extra cost.
+ */
 const COMMIT_SAVE_MS = 1500
 
 export interface ReplicaSettings

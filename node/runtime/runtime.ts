@@ -338,18 +338,23 @@ export class Runtime implements Service, TransportEvents {
     this.#wake()
   }
 
-  /** A change of the note that fails is made again after the next report. */
+  /**
+   * On the leader, updates the notes of the memory budget. A change that fails is made again after
+   * the next report.
+   */
   #reviewMemory(replica: Replica): void {
     const change = this.#budget?.review(replica.quota.size.bytes)
     const { role, log, term } = replica.raft
-    // A leader that still replays its log would take a part of the state for the whole.
+    // A leader that still replays its log has only a part of the state, and would underestimate its
+    // size.
     if (!change || role !== 'leader' || log.termAt(log.appliedIndex) !== term) return
     const body = encodeChangeRequest({ verb: 'access', access: { type: 'note', ...change } })
     this.request({ type: 'change', body, timeoutMs: this.#limits.leaderViewMs }, () => {})
   }
 
   /**
-   * The limit does not protect a learner. It stops with a reason, which the kernel would not give.
+   * Stops a learner whose memory the state has outgrown, because the state's limit protects only
+   * voters. This gives the operator a reason, which the kernel's OOM killer would not.
    */
   #stopIfOutgrown(): void {
     const memory = this.#parts.memory?.()
@@ -816,7 +821,7 @@ export class Runtime implements Service, TransportEvents {
     if (alarms !== null) this.#alarms.replace(AUTOPILOT_ALARMS, alarms)
     this.#noteLeaderView(replica.raft.role === 'leader' ? null : replica.view)
     for (const { event, level, fields } of events) {
-      // Each start replays the earlier configurations, which are no news.
+      // Each start replays the earlier configurations, which are not logged again.
       if (event !== 'config.changed' || !replica.isOutdated(Number(fields.index)))
         this.#parts.log(this.#quorum.levelOf(event, fields, level), event, fields)
       if (event === 'config.changed') this.#configurationChanged()

@@ -67,7 +67,7 @@ function replicaStatus(parts: StatusParts, replica: Replica): OfReplica {
   const members = configuration?.members ?? []
   const self = members.find((member) => peerIdOf(member) === raft.self)
   const isVoter = raft.tracker.selfIsVoter
-  // A node that is no member itself cannot tell members from applicants.
+  // A node that is not a member itself cannot tell members from applicants.
   const applicants = (self === undefined ? [] : replica.applicants).map((one) => ({
     nodeId: one.nodeKey,
     name: one.name,
@@ -197,7 +197,10 @@ function memberStatus(
   }
 }
 
-/** The releases that name no version are 0.1.0 to 0.5.0, and they have the levels 1 to 5. */
+/**
+ * Returns a peer's version. The releases 0.1.0 to 0.5.0 name none, but their feature levels, 1 to
+ * 5, give it away.
+ */
 function versionOf({ hello }: Link): string {
   return hello.version ?? `0.${hello.featureLevel}.0`
 }

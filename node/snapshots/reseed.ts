@@ -2,7 +2,7 @@
  * Makes a new cluster from an old state, on one machine while no node runs there: after a lost
  * quorum (`recover`), or from a backup (`snapshot restore`). The result is a data directory whose
  * node is the only voter; other nodes can join it. It must never touch the old data before the new
- * directory is whole, and it makes indexes, revisions and ids jump ahead of those that the old
+ * directory is complete, and it makes indexes, revisions and ids jump ahead of those that the old
  * cluster may have issued. Revisions and ids jump to the *floor*, a number that grows with the wall
  * clock (revision-floor.ts).
  */
@@ -119,7 +119,10 @@ export interface NewClusterParts {
    * Revisions and ids continue above it (revision-floor.ts). Without it they rise by REVISION_GAP.
    */
   readonly floor?: number | undefined
-  /** Makes the last changes to the state, after its numbers have jumped and collection is held. */
+  /**
+   * Makes the last changes to the state, after its numbers have jumped and garbage collection is
+   * paused.
+   */
   readonly amend?: (() => void) | undefined
 }
 

@@ -18,8 +18,8 @@ const NUMBERS_PER_MS = 1000
 const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
 
 /**
- * The highest floor that is accepted. It leaves room for 2,000 jumps of REVISION_GAP (reseed.ts)
- * below the lease ids reserved from 8e15 on.
+ * The highest floor that is accepted. It allows 2,000 jumps of REVISION_GAP (reseed.ts) below the
+ * lease ids reserved from 8e15 on.
  */
 export const FLOOR_MAX = 6e15
 

@@ -189,7 +189,10 @@ export class SnapshotDriver {
     return this.#fetching.progress ?? this.#taking.progress ?? this.#sending.progress ?? idle
   }
 
-  /** A low estimate of the state's memory. The quota counts more for small keys than they take. */
+  /**
+   * A low estimate of the state's memory. The quota's size alone would be too high, because it
+   * counts more for small keys than they take.
+   */
   get heldBytes(): number {
     const storedBytes = (this.#newest?.sizeBytes ?? 0) + this.#appliedLogBytes
     return Math.min(this.#replica?.quota.size.bytes ?? 0, storedBytes)
@@ -270,7 +273,8 @@ export class SnapshotDriver {
     const { log } = replica.raft
     this.#fetching.committed(log.commitIndex)
     for (const offer of offers) if (this.#hasMemoryFor(offer)) this.#fetching.onOffer(offer)
-    // Another leader may still have the entries that the refused snapshot would have replaced.
+    // End the refusal once the log has reached that snapshot's index: another leader may still have
+    // had the entries that it would have replaced.
     if (log.commitIndex >= this.#refusedIndex) this.#endRefusal()
     this.#peakBytes = Math.max(this.#peakBytes, replica.quota.size.bytes)
     this.#taking.step()
@@ -299,8 +303,9 @@ export class SnapshotDriver {
   }
 
   /**
-   * Begins to replace the log and the snapshots by files that have nothing from before the commit
-   * index but the present state. Call the returned function now and then, until it returns null.
+   * Begins a purge: the log and the snapshots are replaced by files that hold only the present
+   * state, and no older data from before the commit index. Call the returned function periodically,
+   * until it returns null.
    */
   purge(): () => PurgeNeed {
     const replica = this.#replica
@@ -313,7 +318,8 @@ export class SnapshotDriver {
       const left = retired?.() ?? null
       if (left === 'save') return 'entry'
       const index = Math.max(commitIndex, left ?? 0)
-      // A retired segment may end with entries that a later leader has replaced by fewer.
+      // The log must first grow past the last retired segment. That segment may end with entries
+      // that a later leader has replaced by fewer.
       if (index > log.lastIndex) return 'entry'
       if (index > log.appliedIndex || this.#isClosed) return 'time'
       this.#unwantedIndex = Math.max(this.#unwantedIndex, index)
@@ -412,7 +418,7 @@ export class SnapshotDriver {
     )
     const bytesMax = Math.max(limits.snapshotLogBytesMax, forLarge)
     if (logBytes >= bytesMax) return true
-    // On a nearly full disk, the log must also have room to grow while the snapshot is written.
+    // On a nearly full disk, the log must also have space to grow while the snapshot is written.
     if (logBytes < limits.snapshotLogBytes / 2) return false
     const isTight = (freeBytes() ?? Number.POSITIVE_INFINITY) < 3 * limits.snapshotLogBytes
     if (logBytes < limits.snapshotLogBytes && !isTight) return false
@@ -452,7 +458,8 @@ export class SnapshotDriver {
     // A newer snapshot from the leader was installed while this one was being written.
     if (info.index < replica.raft.log.snapshotIndex) return this.#removeUnneeded()
     const { sizeBytes, checksum } = info
-    // An estimated size falls when a snapshot measures it, which must not make another one due.
+    // An estimated size of the state falls when a snapshot measures it. That must not count as
+    // freed memory, which would make another snapshot due.
     this.#peakBytes = Math.min(this.#peakBytes, sizeBytes)
     replica.raft.snapshotSaved({ id, configuration, sizeBytes, checksum })
     this.#sending.setNewest(info)
@@ -491,7 +498,10 @@ export class SnapshotDriver {
 
   // --- installing --------------------------------------------------------------------------------
 
-  /** Raises an alarm if not. The old state stays in memory until the new one is verified. */
+  /**
+   * Whether the offered snapshot fits into memory, and raises an alarm if not. The old state stays
+   * in memory until the new one is verified, so both must fit.
+   */
   #hasMemoryFor({ id, sizeBytes }: SnapshotOffer): boolean {
     const memory = this.#parts.memory?.()
     if (memory === undefined || mayHold(memory, this.heldBytes + sizeBytes)) {

@@ -171,7 +171,10 @@ export class AppliedState {
    * operations applied since.
    */
   #machineBytes: number
-  /** What measuring has added to that, so that overlapping captures correct it only once. */
+  /**
+   * The total correction that measuring snapshots has made to `#machineBytes`. It is kept so that
+   * overlapping captures correct the estimate only once.
+   */
   #correctionBytes = 0
   /** The total size of the outcomes so far of the entry that is being applied. */
   #outcomeBytes = 0

@@ -1,6 +1,7 @@
 /**
  * Converts a clone of the state to an earlier feature level, for the `backup run` of an earlier
- * release (docs/internals/backups.md). That release must restore the result whole. Pure.
+ * release (docs/internals/backups.md). That release must be able to restore all of the result.
+ * Pure.
  */
 
 import { encodeMessage } from '../../protocol/objects.ts'
@@ -10,7 +11,7 @@ import { updateStore } from './catalog/rows.ts'
 import type { Keyspace } from './kv/keyspace.ts'
 import { packBytes, unpackBytes } from './sessions/kept-reply.ts'
 
-/** Its message names what the earlier level cannot hold. */
+/** The state cannot be converted. The message names what the earlier level cannot hold. */
 export class LevelError extends Error {}
 
 /** Each function removes what one level has added, or throws LevelError if that would lose data. */
@@ -39,7 +40,8 @@ const STEPS: Readonly<Record<number, StepDown>> = {
       updateStore(objects.catalog, { keepsFound: undefined as never })
     },
   },
-  // Segments of points and marks of members may stay, because a restore drops points and members.
+  // Segments of restore points and marks of members may stay, because a restore drops restore
+  // points and members.
   5: {
     record(record) {
       for (const [name, text] of Object.entries(record.access?.notes ?? {})) {

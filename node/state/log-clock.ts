@@ -53,7 +53,7 @@ export const UNLOGGED_LEVEL = 5
 /** The renewals since the previous time entry that have no entry of their own. */
 export interface Unlogged {
   readonly renewals: readonly { readonly lease: number; readonly ageMs: number }[]
-  /** Renewals that are older than this may be missing. It is null if none is. */
+  /** Renewals that are older than this may be missing. It is null if none is missing. */
   readonly completeMs: number | null
 }
 
@@ -248,7 +248,8 @@ export class LogClock {
       mark('log clock: a new leader does not know the time yet')
       return false
     }
-    // The ages are taken before the time, so that a stall between the two shortens no lease.
+    // The renewals' ages are read before the time, so that a stall between the two readings
+    // shortens no lease.
     const unlogged = this.#options.unlogged()
     if (unlogged === null) return false
     const result = raft.propose('time', encodeLogTime(this.estimateMs, this.#outageMs, unlogged))

@@ -15,7 +15,10 @@ import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
  * 64 KiB.
  */
 export const PIECE_BYTES_MAX = 64 * 1024 - 1
-/** This is far above the size of any entry or reply, so a record that claims more is corrupt. */
+/**
+ * The size limit of a record. It is far above the size of any entry or reply, so a record that
+ * claims more is corrupt.
+ */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 const NOTHING = new Uint8Array(0)

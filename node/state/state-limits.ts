@@ -1,7 +1,7 @@
 /**
  * How the limit on the replicated state (`max-state`) is divided. Deletes must work when the state
- * is full, and the cluster keeps a reply or an idempotency key for each. Room for that is set aside
- * from the beginning, so that no delete makes the state larger than its limit. Every member
+ * is full, and the cluster keeps a reply or an idempotency key for each. Space for that is set
+ * aside from the beginning, so that no delete makes the state larger than its limit. Every member
  * computes the same from the same setting. Pure.
  */
 
@@ -21,12 +21,16 @@ const SHARE = 8
 const MIB = 1024 * 1024
 
 /**
- * Up to which share of the reserve each kind of write is admitted. So no database can take the room
- * of an undo, and nothing but locks and leases can take theirs.
+ * The share of the reserve (state-quota.ts) up to which each kind of write is admitted. So an app's
+ * database cannot use up the space that an undo needs, and the last quarter is left to locks and
+ * leases.
  */
 export const RESERVE_SHARES = { data: 0, apps: 1 / 2, upkeep: 3 / 4, locks: 1 } as const
 
-/** Returns the size of the reserve that lies beyond this limit. */
+/**
+ * Returns the size of the reserve, the space beyond this limit that only some kinds of write may
+ * use.
+ */
 export function reserveBytesOf(limitBytes: number): number {
   return Math.min(8 * MIB, limitBytes, Math.max(MIB, Math.floor(limitBytes / 16)))
 }
@@ -60,7 +64,7 @@ export function maxStateOf(settings: Readonly<Record<string, unknown>> | undefin
 
 /**
  * Whether an operator has chosen `max-state`. Every release stores the default at founding, so that
- * value counts as chosen only with a mark.
+ * value counts as chosen only if `isMaxStateChosen` is set.
  */
 export function hasChosenMaxState(
   settings: Readonly<Record<string, unknown>> | undefined,

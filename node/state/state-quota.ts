@@ -25,11 +25,11 @@ import { reserveBytesOf } from './state-limits.ts'
 const ENTRIES_AHEAD = 8
 /** Roughly how much the largest write that a gateway admits grows the state. */
 const LARGEST_GROWTH_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + 64
-/** With a small `max-state`, the alarm is raised only when less than 1/8 of the room is free. */
+/** With a small `max-state`, the alarm is raised only when less than 1/8 of the limit is free. */
 const SMALL_STATE_SHARE = 8
 const MIB = 1024 * 1024
 
-/** The largest state that a voter's memory has room for. */
+/** The largest state that fits into a voter's memory. */
 export interface MemoryLimit {
   readonly member: Member
   readonly bytesMax: number
@@ -69,7 +69,7 @@ export class StateQuota {
 
   /**
    * Returns null if the well-formed command may enter the log, or else the reason: `quota` if the
-   * state has no room for it, `overloaded` if it may fit once the in-flight writes are applied,
+   * state has no space for it, `overloaded` if it may fit once the in-flight writes are applied,
    * `not-leader` if this leader has not applied all earlier terms yet. `gatheredBytes` is the size
    * of the writes that are admitted but not appended yet.
    */
@@ -112,8 +112,9 @@ export class StateQuota {
   }
 
   /**
-   * Sessions do not count here, because they are always admitted. Under a limit that was lowered by
-   * more than the reserve, it begins at the smallest size that this process has seen since.
+   * Returns how much of the reserve is left for this command. Sessions do not count here, because
+   * they are always admitted. If the limit was lowered so far that the state exceeds the reserve
+   * too, the reserve begins at the smallest size of the state that this process has seen since.
    */
   #reserveLeftFor(command: Command, limitBytes: number): number {
     const applied = this.#parts.applied()
@@ -131,8 +132,8 @@ export class StateQuota {
 
   /**
    * Returns the text of the alarm while the state is nearly full, or else null. Every member raises
-   * it when the free room is less than the largest write, and less than 1/8 of the limit. It clears
-   * only when twice that margin is free, so that it does not flap with each delete.
+   * it when the free space is less than the largest write, and less than 1/8 of the limit. It
+   * clears only when twice that margin is free, so that it does not flap with each delete.
    */
   takeAlarm(): Text | null {
     const { bytes, bytesMax } = this.size

@@ -50,8 +50,8 @@ export type EntriesRead = (result: readonly Entry[] | StorageError) => void
 /**
  * At most one save is in flight at a time: calling `save` again before `done` is a bug (assertion).
  * `done(null)` means the batch is durable. A write that fails with `disk-full` may be retried when
- * there is room. It leaves the earlier batches intact, though after a crash the failed batch may be
- * recovered too. A failed fsync is fatal and never retried (`io`).
+ * there is space. It leaves the earlier batches intact, though after a crash the failed batch may
+ * be recovered too. A failed fsync is fatal and never retried (`io`).
  */
 export interface LogStorage {
   readonly recovered: Recovered
@@ -76,10 +76,10 @@ export interface LogStorage {
    */
   compact(to: Index): void
   /**
-   * Retires all files that the log has now: each further save begins a new one, and `compact`
-   * deletes them instead of writing into them again. The returned function says what the last of
-   * them waits for: a save, a compaction up to an index, or with null nothing. A log in memory
-   * lacks this.
+   * Retires all files that the log has now, for a purge: further saves go to new files, and
+   * `compact` deletes the retired ones instead of reusing them. The returned function says what
+   * must happen before the last of them can go: a save, or a compaction up to the returned index.
+   * It returns null once all are gone. A log in memory lacks this method.
    */
   retire?(): () => 'save' | Index | null
   /** Idempotent. Waits for the save in flight. */

@@ -29,7 +29,10 @@ export const DATA_DIRECTORY = '/data'
 const SEGMENT_BYTES = 16 * 1024
 /** The wall-clock time at which virtual time begins. It is for display only. */
 const EPOCH_MS = Date.UTC(2026, 0, 1)
-/** With swap even a tiny machine runs, so that a few writes reach the limit of its memory. */
+/**
+ * The machine's swap space. With it even a machine with tiny memory can start, so that a few writes
+ * are enough to reach its memory limit.
+ */
 const SWAP_BYTES = 2 ** 30
 /** How long a removed node takes to stop. */
 const STOP_US = 100_000
@@ -39,7 +42,7 @@ const HAND_OVER_US_MAX = 1_500_000
 export interface DiskMood {
   /** Chance that an operation fails with an I/O error, parts per million. */
   ioPpm: number
-  /** Chance that there is no room for an operation, parts per million. */
+  /** Chance that there is no space for an operation, parts per million. */
   fullPpm: number
   /**
    * The range of durations of a background operation, such as a write with its fdatasync, in
@@ -140,7 +143,7 @@ export class SimMachine {
   starts = 0
   /** The offset that is added to this machine's wall clock, to simulate clock skew. */
   wallShiftMs = 0
-  /** The memory for the next start, or null if it is ample. It needs `gauges`. */
+  /** The memory for the next start, or null if it is unlimited. It needs `gauges`. */
   memoryBytes: number | null = null
 
   constructor(world: World, dice: Dice, options: MachineOptions) {

@@ -108,7 +108,10 @@ export class SimNetwork {
   weather: Weather
   /** The round trip that new links report. Null means that they have not measured one. */
   rttMs: number | null = null
-  /** Returns the room that new links report. Without it they take any amount. */
+  /**
+   * Returns how many more bytes new links report that they can take. Without it they take any
+   * amount.
+   */
   room: (() => number) | null = null
   /** The transport of each machine's running process, by machine index. */
   readonly #endpoints = new Map<number, SimTransport>()

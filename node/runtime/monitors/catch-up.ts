@@ -11,7 +11,7 @@ import type { Link } from '../../transport/transport.ts'
 
 /** A member is behind when it lacks an entry that was committed this many samples ago. */
 const PATIENCE_SAMPLES = 2
-/** An entry of 1 MiB takes seconds on a slow line, so the speed is measured over many samples. */
+/** An entry of 1 MiB takes seconds on a slow link, so the speed is measured over many samples. */
 const SPEED_SAMPLES = 20
 
 /** The progress of the snapshot that a member is receiving, or will receive. */

@@ -200,10 +200,13 @@ export class MemberReports {
   readonly #catchUp: CatchUp
   /** The newest report of each member, this node included. */
   readonly #heard = new Map<MemberId, Heard>()
-  /** This outlasts a member's report, because it says how to start that member again. */
+  /**
+   * How each member was last run. This is kept after its report is dropped, because it says how to
+   * start that member again.
+   */
   readonly #launches = new Map<MemberId, LastLaunch>()
   #unlinkedSinceMs: ReadonlyMap<MemberId, number> = new Map()
-  /** How far this node had come when it last made progress or had nothing to do. */
+  /** This node's position at the last time that it made progress or had nothing to do. */
   #progress = { appliedIndex: -1, snapshotBytes: 0, parts: 0, atMs: 0 }
   #pauseMs = PAUSE_MS_MIN
   #dueMs = 0
@@ -250,7 +253,10 @@ export class MemberReports {
     return true
   }
 
-  /** A new member that cannot load the snapshot knows no member but the leader. */
+  /**
+   * Sends this node's report to the leader alone if it lacks the memory for the snapshot. A new
+   * member that cannot load the snapshot knows no other member.
+   */
   #tellShortage(replica: Replica, nowMs: number): void {
     const { leader } = replica.raft
     if (leader === null || !this.#parts.alarms.list.some(({ kind }) => kind === 'memory-short'))
@@ -333,7 +339,7 @@ export class MemberReports {
   #stalledMs({ raft, view }: Replica, nowMs: number): number {
     const { appliedIndex } = raft.log
     const snapshotBytes = this.#parts.snapshotBytes()
-    // Each part of a large frame from the leader counts as progress: on a slow line a single large
+    // Each part of a large frame from the leader counts as progress: on a slow link a single large
     // entry takes many seconds.
     const parts = this.#parts.peers.linkTo(raft.leader ?? '')?.receivedParts ?? 0
     const before = this.#progress

@@ -1,4 +1,4 @@
-/** The words of a node that is too small for the data that it should load. Pure. */
+/** The messages of a node that has too little memory for the data that it should load. Pure. */
 import type { MachineMemory } from '../../../base/machine-memory.ts'
 import { sizeText } from '../../../diagnosis/finding.ts'
 import { memoryFor } from '../../../options/memory.ts'

@@ -1,6 +1,6 @@
 /**
  * Stops the only voter of a cluster for good when it meets the cluster that has replaced its own
- * (rule 64). No lost quorum would stop it.
+ * (rule 64). Unlike a voter of a larger cluster, it would never be stopped by a lost quorum.
  *
  * Example: n1 votes, and n2 is its stand-by. n1 loses its power, and the operator runs `recover` on
  * n2. When a service starts n1 again, both would take writes, and `rejoin` would drop those of n1.
@@ -16,7 +16,10 @@ import type { PeerBook } from '../peer-book.ts'
 
 /** For at most this long after its start, the only voter looks for the others before it leads. */
 const LOOKING_MS = 2000
-/** A dead link to the node that has been recovered ends within this time. */
+/**
+ * How long a successor is remembered. A dead link to the node that has been recovered closes within
+ * this time.
+ */
 const SIGHTING_MS = 15_000
 const SIGHTINGS_MAX = 128
 
@@ -44,7 +47,10 @@ export class OwnSuccessor {
   readonly #parts: OwnSuccessorParts
   /** The successors that nodes have shown, by node key, and when each was first judged. */
   readonly #sightings = new Map<string, Sighting>()
-  /** The clusters of former members, who have no say even if they never heard of their removal. */
+  /**
+   * The ids of clusters that former members have shown. They are copies and not successors: a
+   * removed member has no say, even if it never heard of its removal.
+   */
   readonly #copies = new Set<string>()
   #lookingSinceMs: number | null = null
   #hasLooked = false
@@ -95,8 +101,9 @@ export class OwnSuccessor {
   }
 
   /**
-   * A member that is still linked has only had a copy of its directory recovered. Any other node
-   * counts only while the topic alone makes it an administrator (rule 56).
+   * Whether to believe a node that shows a successor. If it is a member that is still linked, only
+   * a copy of its directory was recovered. A node that is not a member is believed only in epoch 0,
+   * when the topic alone makes it an administrator (rule 56).
    */
   #believes({ raft }: Replica, nodeKey: string): boolean {
     const member = raft.tracker.configuration.members.find((one) => one.nodeKey === nodeKey)
@@ -108,7 +115,8 @@ export class OwnSuccessor {
     const { identity, fatal, log } = this.#parts.node
     this.#isReplaced = true
     try {
-      // Earlier versions know only `removed`, and so refuse to start too.
+      // `removed` is set too, because earlier versions do not know `successor`, and must also
+      // refuse to start.
       identity.update({ removed: true, leaving: false, successor })
     } catch (error) {
       log('warn', 'identity.not-updated', { reason: (error as Error).message })

@@ -1,8 +1,8 @@
 /**
- * Finds the nodes of the topic that no carrier reaches, and raises the alarm `unreachable` with the
- * remedy. mDNS and the DHT name the nodes, and the DHT keeps the record of a killed one for 20
- * minutes. So a node counts as running only while it answers. Part of the runtime; it decides
- * nothing.
+ * Finds the nodes of the topic to which no type of link can be made, and raises the alarm
+ * `unreachable` with the remedy. mDNS and the DHT name the nodes, and the DHT keeps the record of a
+ * killed one for 20 minutes. So a node counts as running only while it answers. Part of the
+ * runtime; it decides nothing.
  */
 import type { Text } from '../../../base/pure/advice.ts'
 import {
@@ -113,7 +113,8 @@ export class ReachMonitor {
 
   /**
    * Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no
-   * node counts as unreached. A member has had a link, so its silence needs no new port.
+   * node counts as unreached. A member has had a link before, so opening a port is not advised
+   * merely because it is silent.
    */
   get cause(): Text | null {
     if (this.#unreached.length === 0) return null

@@ -52,7 +52,10 @@ export function* applyChange(
   return encodeOutcomes(outcomes)
 }
 
-/** The instances of an idle app keep rewriting their records, which are no data. */
+/**
+ * Whether the change concerns files. The instances of an idle app keep rewriting their own records,
+ * which do not count as data.
+ */
 function changesFiles(change: Change): boolean {
   if (!('bucket' in change)) return false
   const paths =

@@ -1,15 +1,15 @@
 /**
  * Applies the changes of blobs and their chunks. Pure. A blob passes through these states, and only
- * a kept one goes back:
+ * a kept one can go back:
  *
  *   state        rows                     begins with
  *   pending      pending                  `beginBlob`, before any chunk is written
  *   referenced   chunks                   the PUT of an object or part
- *   kept         chunks, kept             the end of its last reference, if a point may name it
- *   garbage      chunks, garbage          the end of its last reference or point
+ *   kept         chunks, kept             the end of its last reference, if restore points need it
+ *   garbage      chunks, garbage          the end of its last reference or restore point
  *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
  *
- * The segment of a point goes from pending to kept.
+ * The segment of a restore point goes from pending to kept.
  *
  * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that
  * is not pending is refused.
@@ -110,7 +110,7 @@ export function discardBlob(catalog: Catalog, blob: string): void {
   catalog.table.set(KEYS.garbage(blob), new Uint8Array(0))
 }
 
-/** Ends the state `kept`, and returns whether the blob was in it. */
+/** Takes the blob out of the state `kept`, and returns whether it was in that state. */
 export function unkeep(catalog: Catalog, blob: string): boolean {
   const [, , size] = catalog.kept(blob) ?? []
   if (size === undefined) return false
@@ -119,7 +119,10 @@ export function unkeep(catalog: Catalog, blob: string): boolean {
   return true
 }
 
-/** Whether an object may refer to this whole blob. The snapshot of a point is no such blob. */
+/**
+ * Whether an object may refer to this blob, with exactly this size. The snapshot of a restore point
+ * does not qualify.
+ */
 export function isAvailable(catalog: Catalog, { blob, size }: Extent): boolean {
   const count = Math.ceil(size / CHUNK_BYTES)
   const isWhole =
@@ -172,7 +175,10 @@ export function markMember(
   return 'done'
 }
 
-/** Counts the chunks that the member holds, and no confirmed member that stays. */
+/**
+ * Counts the chunks that the member holds, and that no confirmed member which stays in the cluster
+ * holds too.
+ */
 export function lastCopiesOn(
   catalog: Catalog,
   { member, confirmed }: Omit<Change<'leave'>, 'type'>,

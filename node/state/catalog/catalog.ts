@@ -58,12 +58,12 @@ export function decodeObject(row: Uint8Array): StoredObject {
   })
 }
 
-/** Results stay valid when the catalog changes. */
+/** Reads the catalog's table. Results stay valid when the catalog changes. */
 export class Catalog {
   readonly table: Table
   /**
-   * It is told of each chunk row that is written or removed. It is no
-   * part of the state: a catalog that was loaded from a snapshot has none.
+   * Called for each chunk row that is written or removed. The observer is not part of the state: a
+   * catalog that was loaded from a snapshot has none.
    */
   observer: ((chunk: Chunk, isRemoved: boolean) => void) | null = null
 
@@ -71,7 +71,7 @@ export class Catalog {
     this.table = table
   }
 
-  /** It is null until the first bucket is created. */
+  /** The record of the whole store. It is null until the first bucket is created. */
   get store(): StoreRecord | null {
     return this.#shared(KEYS.store)
   }
@@ -184,7 +184,7 @@ export class Catalog {
     return this.#head(KEYS.point(blob))
   }
 
-  /** Returns all points, the oldest first. */
+  /** Returns all restore points, the oldest first. */
   points(): Point[] {
     return Array.from(this.table.scan(KEYS.point('')), ({ value }) => headOf<Point>(value)).sort(
       (a, b) => a.from - b.from,
@@ -217,7 +217,10 @@ export class Catalog {
     )
   }
 
-  /** Every request reads these few rows, so all callers get the same object. */
+  /**
+   * Returns a cached, frozen row. Every request reads these few rows, so all callers share one
+   * object.
+   */
   #shared<Head>(key: string): Head | null {
     const known = this.table.decoded.get(key) as Head | undefined
     if (known !== undefined) return known

@@ -76,7 +76,10 @@ const isSource = record({ ...PATH, version: [3, integer(0)] })
  * at one point in time.
  */
 export type Source = Checked<typeof isSource>
-/** What the proposing node expects of the catalog when the change is applied (limits.ts). */
+/**
+ * The bounds that the proposing node sets, which are checked when the change is applied
+ * (limits.ts).
+ */
 const BOUNDS = {
   catalogBytesMax: [4, optional(integer(0))],
   /** The number of zones that the node waits for before it acknowledges the change. */
@@ -94,10 +97,13 @@ const isAbsorbed = record({
   key: [ABSORBING_LEVEL, isObjectKey],
   version: [ABSORBING_LEVEL, integer(0)],
 })
-/** The objects of its bucket that a put deletes. It is refused if one of them has changed. */
+/** The objects of its bucket that a put deletes. The put is refused if one of them has changed. */
 const ABSORBS = { absorbs: [ABSORBING_LEVEL, optional(list(isAbsorbed, BATCH_MAX))] } as const
 const BLOB = { blob: [3, isNewBlob], isOfApp: [APP_CHUNKS_LEVEL, optional(flag)] } as const
-/** Asks for a fallback if the new version has one copy. The `spared` members need not keep it. */
+/**
+ * Asks for a fallback if the new version has one copy. The `spared` members have the new version,
+ * and need not keep the old one (fallbacks.ts).
+ */
 const FALLBACK = {
   fallback: [FALLBACKS_LEVEL, optional(record({ spared: [FALLBACKS_LEVEL, isMembers] }))],
 } as const
@@ -136,15 +142,15 @@ export const CHANGES = {
   putInline: [3, record({ ...PUT, shareBytes: [3, integer(0)], ...ABSORBS })],
   putBlob: [3, record({ ...PUT, ...BLOB, ...ABSORBS, ...FALLBACK })],
   /**
-   * Shares the blobs of the source. It repeats their extents, because the quota bounds growth by
-   * the length of an operation.
+   * Shares the blobs of the source. The change repeats their extents, because the quota bounds
+   * growth by the length of an operation.
    */
   copy: [3, record({ ...PUT, source: [3, isSource], extents: [3, isExtents], ...FALLBACK })],
   tag: [3, record({ ...PATH, tags: [3, isPairs], ...BOUNDS, ...SEEN })],
   setAcl: [4, record({ ...PATH, isPublic: [4, flag], ...SEEN })],
   /**
-   * It has one outcome for each object. With `folder` it is refused as a whole, unless it names all
-   * objects under that prefix, and all their conditions hold.
+   * A delete has one outcome for each object. With `folder` it is refused as a whole, unless it
+   * names all objects under that prefix, and all their conditions hold.
    */
   delete: [
     3,
@@ -187,7 +193,7 @@ export const CHANGES = {
       ...FALLBACK,
     }),
   ],
-  /** With `activeMs`, it is refused if the upload has got a part since. */
+  /** With `activeMs`, the abort is refused if the upload has got a part since. */
   abortUpload: [3, record({ ...PATH, upload: [3, isId], activeMs: [3, optional(integer(0))] })],
   beginBlob: [
     3,
@@ -228,11 +234,14 @@ export const CHANGES = {
   beginPoint: [4, record({ point: [4, isId], store: [4, optional(isId)] })],
   renewPoint: [4, record({ point: [4, isId], isTaken: [4, flag] })],
   storePoint: [4, record({ blob: [4, isNewBlob], summary: [4, isPointSummary] })],
-  /** Commits a pending blob as a segment of a point's snapshot. */
+  /** Commits a pending blob as a segment of a restore point's snapshot. */
   storeSegment: [5, record({ point: [5, isId], blob: [5, isNewBlob], size: [5, integer(1)] })],
-  /** Lets a point keep segments of another. It is refused if one of them has been released. */
+  /**
+   * Lets a restore point keep segments of another one. It is refused if one of them has been
+   * released.
+   */
   shareSegments: [5, record({ point: [5, isId], blobs: [5, list(isId, BATCH_MAX)] })],
-  /** With `renewals`, it is refused if the point has been renewed since. */
+  /** With `renewals`, the removal is refused if the restore point has been renewed since. */
   removePoint: [
     4,
     record({
@@ -241,14 +250,17 @@ export const CHANGES = {
       evictedMs: [4, optional(integer(0))],
     }),
   ],
-  /** Makes garbage of those kept blobs that no point names any more. */
+  /** Makes garbage of those kept blobs that no restore point names any more. */
   releaseKept: [4, record({ blobs: [4, list(isId, BATCH_MAX)] })],
   /** Stores an object of a restore point again. Its blobs must be referenced or kept. */
   revive: [
     4,
     record({ ...OBJECT, attributes: [4, isAttributes], extents: [4, isExtents], ...FALLBACK }),
   ],
-  /** Ends the fallbacks of these units, unless they have got other ids. */
+  /**
+   * Ends the fallbacks of these files or databases (fallbacks.ts), unless a newer fallback, with
+   * another id, has replaced one.
+   */
   releaseFallbacks: [
     6,
     record({
@@ -353,8 +365,8 @@ export function decodeOutcomes(result: Uint8Array): Outcome[] {
 }
 
 /**
- * These changes run also when the state is full, because deleting, hiding and repairing must. They
- * add at most a few bytes for each chunk.
+ * These changes run also when the state is full, because deleting, unpublishing and repairing must
+ * always work. They add at most a few bytes for each chunk.
  */
 const ALWAYS_ADMITTED: readonly ChangeType[] = [
   'deleteBucket',

@@ -38,11 +38,11 @@ export interface Fallback {
   readonly bucket: string
   /** The key of a file, or the folder of a database. */
   readonly unit: string
-  /** It is never reused. */
+  /** The fallback's id, which is never reused. */
   readonly id: number
   /** When the version was written. */
   readonly modifiedMs: number
-  /** How far a database had come. */
+  /** For a database, the position of the last write that the version contains. */
   readonly position?: Position
 }
 
@@ -177,8 +177,9 @@ function* safeFile(catalog: Catalog, { bucket, key }: Replacing): Sliced<Version
 }
 
 /**
- * Returns the snapshot and the batches before the first file with one copy, unless the fallback is
- * newer. Only a snapshot and a merged batch make earlier files go.
+ * Returns the newest version of a database that has two copies: its snapshot and the batches before
+ * the first file with one copy. Returns null if the existing fallback is newer. Only a new snapshot
+ * or a merged batch causes earlier files to be deleted, so other writes need no fallback.
  */
 function* safeDatabase(catalog: Catalog, change: Replacing): Sliced<Version | null> {
   const { bucket } = change
@@ -195,12 +196,15 @@ function* safeDatabase(catalog: Catalog, change: Replacing): Sliced<Version | nu
   const last = files[keys.length - 1]
   if (last === undefined) return null
   const before = fallbackOf(catalog, bucket, file.folder)?.position
-  // After an undo, the whole present version may be behind its fallback.
+  // After an undo, even the newest files of the database may be older than its fallback.
   if (keys.length < files.length && before !== undefined && isBefore(last, before)) return null
   return { keys, position: { session: last.session, end: last.end } }
 }
 
-/** An inline object has no chunks, and is in every member's log. */
+/**
+ * Whether each chunk has two copies. That is true of an inline object, which has no chunks and is
+ * in every member's log.
+ */
 function* hasTwoCopies(catalog: Catalog, extents: readonly Extent[]): Sliced<boolean> {
   const pace = new Pace()
   for (const chunk of chunksOf(catalog, extents)) {

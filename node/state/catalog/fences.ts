@@ -48,7 +48,7 @@ export function isOvertaken(catalog: Catalog, change: Change): boolean {
   })
 }
 
-/** Notes a change that was done, unless the version of its object shows it. */
+/** Records an applied change in its slots, unless the version of its object already shows it. */
 export function raiseFences(catalog: Catalog, change: Change): void {
   if (!isFenced(change) || change.seen === undefined || isOfObject(change)) return
   const version = addTo(catalog, KEYS.versions, 1)
@@ -61,8 +61,8 @@ function isOfObject({ type }: Change): boolean {
 }
 
 /**
- * Whether the change stores or deletes one object whatever that holds, and does nothing else. Of
- * two such changes in a row, the first leaves no trace.
+ * Whether the change stores or deletes one object unconditionally, and does nothing else. Of two
+ * such changes in a row, the first leaves no trace.
  */
 export function replacesWhole(change: FencedChange): boolean {
   if (change.type === 'delete') {

@@ -1,6 +1,6 @@
 /**
- * Decides what a caller may do with objects. A change is checked when it is applied, so none
- * follows its user's revocation in the log. Pure.
+ * Decides what a caller may do with objects. A change is checked when it is applied, so none takes
+ * effect after its user was revoked. Pure.
  */
 import { packUtf8 } from '../../../base/pure/utf8.ts'
 import type { ObjectRights } from '../../../protocol/objects.ts'

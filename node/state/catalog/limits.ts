@@ -23,7 +23,8 @@ export function limitRefusal(
   if ('catalogBytesMax' in change && catalog.table.bytes >= Number(change.catalogBytesMax))
     return 'catalog-full'
   if (change.type === 'deleteBucket') {
-    // The user of a bucket could otherwise create it again without its quota.
+    // A user who may write only some buckets cannot delete one that has a quota. They could
+    // otherwise create it again without the quota.
     const isConfined = rights !== undefined && !rights.write.includes('')
     return isConfined && hasQuota(catalog.bucket(change.bucket) ?? {}) ? 'has-quota' : null
   }
@@ -36,8 +37,8 @@ export function limitRefusal(
 }
 
 /**
- * A write that does not grow its bucket passes even beyond the quota. The state of an app counts,
- * but is never refused.
+ * Whether the write would exceed the bucket's quota. One that does not grow the bucket is allowed
+ * even beyond the quota. The state of an app counts towards the quota, but is never refused.
  */
 export function exceedsQuota(catalog: Catalog, to: Destination, size: number): boolean {
   const { bucket, key, upload, number } = to

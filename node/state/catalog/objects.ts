@@ -219,7 +219,8 @@ function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObje
     upload,
   }
   const data = isInline ? object.inline : encodeExtents(object.extents)
-  // This is a Message whose body is another, without a copy of the data for each.
+  // The row is a Message whose body is another Message. Both are written at once, so that the data
+  // is not copied twice.
   const row = new ByteWriter(ROW_SCRATCH)
   row.bytes(encodeAsciiJson(summary)).bytes(encodeAsciiJson(object.attributes)).raw(data)
   catalog.table.set(KEYS.object(bucket, key), row.since(0))

@@ -52,7 +52,10 @@ export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
 }
 
-/** The key '' stands for the bucket as a whole. */
+/**
+ * Returns which part of an app the object belongs to, or null. The key '' stands for the bucket as
+ * a whole.
+ */
 export function appPartOf(catalog: Catalog, path: ObjectPath): AppPart | null {
   if (path.bucket === ASSETS_BUCKET && path.key === '') return 'assets'
   const part = appPartAt(path.bucket, path.key)

@@ -44,7 +44,10 @@ export const KEYS = {
   garbage: (blob: string) => `g${blob}`,
   /** A KeptBlob: it has no references, but a restore point may name it. */
   kept: (blob: string) => `j${blob}`,
-  /** A Point, by the id of the blob that holds its snapshot or the index of that. */
+  /**
+   * A restore point (Point), by the id of the blob that holds its snapshot or the index of its
+   * segments.
+   */
   point: (blob: string) => `y${blob}`,
   chunk: (name: string) => `c${name}`,
   /** A Counter of the chunks that exactly these members hold. */
@@ -67,15 +70,15 @@ export const KEYS = {
   /** The remaining rows are Counters too. Those from `versions` on only rise. */
   buckets: 'k',
   inline: 'i',
-  /** Counts the deleted blobs that points keep, and their bytes. */
+  /** Counts the deleted blobs that restore points keep, and their bytes. */
   keptUsage: 'f',
-  /** The last era of the newest point, or 0 without points. `Point` has an example. */
+  /** The last era of the newest restore point, or 0 if there is none. `Point` has an example. */
   horizon: 'z',
   versions: 'v',
   /** The present era. */
   era: 'e',
   pointIds: 'a',
-  /** Counts the changes of files from the first point on. */
+  /** Counts the changes of files from the first restore point on. */
   fileChanges: 'd',
   chunkChanges: 'w',
   bucketChanges: 'x',
@@ -193,7 +196,7 @@ export type BucketSettings = Checked<typeof isBucketSettings>
 export type Bucket = BucketSettings & { readonly createdMs: number }
 
 /**
- * `away`: out of reach for `replace-after`, so nobody waits for it. `full`: it has no room.
+ * `away`: out of reach for `replace-after`, so nobody waits for it. `full`: it has no free space.
  * `leaving`: it is being removed, or was.
  */
 export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
@@ -210,11 +213,14 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
    * so none deletes foreign chunks.
    */
   readonly id: string
-  /** True from a restore until the operator agrees: no node deletes a chunk. */
+  /**
+   * True from a restore until the operator resumes garbage collection. Meanwhile no node deletes a
+   * chunk.
+   */
   readonly isHeld: boolean
   /**
-   * True from a restore that did not hold collection until the operator agrees: for a while, each
-   * node keeps the unknown files that it finds on its disk (sweeper.ts).
+   * True from a restore that did not pause garbage collection, until the operator confirms it. Each
+   * node then keeps the unknown files that it finds on its disk for a while (sweeper.ts).
    */
   readonly keepsFound?: boolean
   /**
@@ -223,7 +229,7 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
    */
   readonly isWeighted?: boolean
   /**
-   * When a restore point was last removed to make room, by the leader's wall clock. It is 0 once
+   * When a restore point was last removed to free space, by the leader's wall clock. It is 0 once
    * that is acknowledged.
    */
   readonly evictedMs?: number
@@ -246,7 +252,7 @@ export const isMemberRecord = record({
   diskBytes: [4, optional(integer(0))],
   /** Why it cannot use that disk, or '' if it can. */
   fault: [4, optional(text(FAULT_CHARS_MAX))],
-  /** Whether the disk of its log has no room for a larger state. */
+  /** Whether the disk of its log lacks the space for a larger state. */
   isCramped: [4, optional(flag)],
   /** Whether it has been out of reach for `repair-after`, so that others take its copies. */
   isGone: [4, optional(flag)],
@@ -264,7 +270,7 @@ export function decodeCounter(value: Uint8Array | null): Counter {
   return { count: reader.u64(), bytes: reader.u64() }
 }
 
-/** One whole blob within an object. */
+/** A reference from an object to one blob, which it always uses in full. */
 export const isExtent = record({ blob: [3, isId], size: [3, integer(0)] })
 export type Extent = Checked<typeof isExtent>
 
@@ -357,14 +363,20 @@ export function chunksOfExtent({ blob, size }: Extent): Pick<Chunk, 'name' | 'si
 
 export const isPointSummary = record({
   atMs: [4, integer(0)],
-  /** Why it was taken, or '' if by the schedule. */
+  /** Why the restore point was taken, or '' if by the schedule. */
   reason: [4, text(200)],
   /** The size of its blob. */
   size: [4, integer(1)],
-  /** If present, the blob is no snapshot, but the index of the segments of one with this size. */
+  /**
+   * If present, the blob is not a snapshot, but the index of a snapshot's segments, and this is the
+   * size of that snapshot.
+   */
   snapshotBytes: [5, optional(integer(1))],
   objects: [4, integer(0)],
-  /** It is equal for two points only if no key or file has changed between them. */
+  /**
+   * The fingerprints of two restore points are equal only if no key or file has changed between
+   * them.
+   */
   fingerprint: [4, text(100)],
 })
 
@@ -388,16 +400,20 @@ export const isPointSummary = record({
  */
 export interface Point {
   readonly blob: string
-  /** Its snapshot was taken in one of the eras `from` to `to`. */
+  /** The restore point's snapshot was taken in one of the eras `from` to `to`. */
   readonly from: number
   readonly to: number
-  /** Its users raise this number now and then, which keeps it from expiring. */
+  /**
+   * A backup or undo that uses the restore point raises this number periodically, which keeps the
+   * point from expiring.
+   */
   readonly renewals: number
   readonly stored?: Checked<typeof isPointSummary> & { readonly id: number }
 }
 
 /**
  * The eras in which the blob was committed and lost its last reference, and its size. A segment
- * never has a reference: its eras are the `from` of the first and the last point that names it.
+ * never has a reference: its eras are the `from` of the first and the last restore point that names
+ * it.
  */
 export type KeptBlob = readonly [born: number, died: number, size: number, isSegment?: true]

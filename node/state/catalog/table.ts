@@ -25,7 +25,7 @@ export interface Table {
   get(key: string): Uint8Array | null
   /** Yields the rows whose keys begin with `prefix`. */
   scan(prefix: string, start?: ScanStart): Iterable<Row>
-  /** It copies the value. */
+  /** Stores a copy of the value. */
   set(key: string, value: Uint8Array): void
   delete(key: string): void
 }

@@ -63,7 +63,7 @@ function* putPart(
     releaseBlob(catalog, before)
     uncount(catalog, change.bucket, before)
   }
-  // Level 3 stores settings that it does not know, and must not act on them.
+  // At feature level 3 a bucket may store a quota as an unknown setting, which must have no effect.
   const isCounted = level >= LAYOUT_LEVEL && catalog.bucket(change.bucket)?.quotaBytes !== undefined
   if (isCounted) addTo(catalog, KEYS.partUsage(change.bucket), 1, content.size)
   catalog.table.set(
@@ -124,7 +124,10 @@ export function* removeUpload(
   catalog.table.delete(KEYS.upload(bucket, key, upload))
 }
 
-/** Level 3 has no such counter, whatever unknown fields a part's row holds. */
+/**
+ * Removes a part from `partUsage`. Level 3 has no such counter, even if a part's row has
+ * `isCounted` as an unknown field.
+ */
 function uncount(catalog: Catalog, bucket: string, { isCounted, size }: Part): void {
   if (isCounted && catalog.has(KEYS.partUsage(bucket)))
     addTo(catalog, KEYS.partUsage(bucket), -1, -size)

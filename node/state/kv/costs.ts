@@ -26,8 +26,8 @@ import { extraWorkOfMultiKey, growthOfMultiKey } from './multi-key.ts'
 const LISTED_MAX = TRANSACTION_ANSWER_BYTES_MAX / ITEM_HEADER_BYTES
 const LISTED_PER_WRITE = 8
 /**
- * The size bounds a short transaction's comparisons. Its steps are counted, because each may
- * replace a large value.
+ * The limits of a short transaction. The size limit bounds the number of its comparisons. Its steps
+ * are counted, because each may replace a large value.
  */
 const SHORT_BYTES_MAX = 4096
 const SHORT_STEPS_MAX = 4

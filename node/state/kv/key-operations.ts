@@ -110,7 +110,8 @@ export function writeKey(
 export function growthOfKey(keyspace: Keyspace, operation: KvOperation): number {
   const { key } = operation
   const { item } = keyspace.items.find(key)
-  // The leader asks this of each request that arrives, and must not copy a long value for it.
+  // An append's growth is computed without building the new value. The leader estimates each
+  // request that arrives, and must not copy a long value for that.
   const isAppend = operation.type === 'append' && keyspace.level >= LONG_APPEND_LEVEL
   const after = isAppend ? (item?.value ?? NOTHING) : valueAfter(keyspace, operation, item)
   if (after === null || typeof after === 'string') return 0
@@ -122,7 +123,8 @@ export function growthOfKey(keyspace: Keyspace, operation: KvOperation): number 
 export function extraWorkOfKey({ items, level }: Keyspace, operation: KvOperation): number {
   switch (operation.type) {
     case 'append': {
-      // The appends that are not applied yet may make the value long, so none counts as free.
+      // Appends that are not applied yet may make the value long, so each append is charged a
+      // minimum of work.
       const bytesMin = level < LONG_APPEND_LEVEL ? 0 : APPENDED_BYTES_MAX
       const bytes = Math.max(bytesMin, items.find(operation.key).item?.bytes ?? 0)
       return Math.floor(bytes / COPIED_BYTES_PER_WRITE)

@@ -250,7 +250,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (code !== ETCD_CODE || given[start + 1] !== REVOKE_CODE) return null
     const request = this.#etcdRequestIn(given.subarray(start))
     const { leases, leaseIds } = this.#keyspace
-    // A pending grant may give a lease to an id that has none yet.
+    // An etcd lease id that is unknown now may get a lease from a grant that is not applied yet. So
+    // its revocation may end any lease.
     return (request?.type === 'revoke' && leaseIds.find(request.id, leases)) || 'any'
   }
 

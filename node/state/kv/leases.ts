@@ -4,7 +4,7 @@
  *
  * A lease never expires before its TTL has passed in real time. Log time never runs ahead of real
  * time (log-clock.ts), and the leader appends the current log time before each command that grants
- * a lease or keeps it alive. Most renewals are no commands in the log: they arrive with the next
+ * a lease or keeps it alive. Most renewals are not commands in the log: they arrive with the next
  * time entry (replica/lease-renewals.ts).
  *
  * There are two kinds. A client asks for a *granted* lease. A put with `ttlMs` joins the *shared*
@@ -66,7 +66,7 @@ interface Lease {
   readonly isExtended: boolean
   /** Whether the lease may have renewals that are not in the log. A logged renewal sets it. */
   readonly isKept: boolean
-  /** The id of the user that was granted the lease, or 0 if that caller was no user. */
+  /** The id of the user that was granted the lease, or 0 if that caller was not a named user. */
   readonly user: number
   readonly keys: Set<string>
   /**
@@ -109,7 +109,10 @@ export class Leases {
    * Invariant: applying an entry never calls it.
    */
   #unloggedMs: (id: number) => number | null = () => null
-  /** The last result of `dueMsAt` for the granted leases. No renewal makes it too late. */
+  /**
+   * The last result of `dueMsAt` for the granted leases. Renewals only move deadlines later, so
+   * they never make it too late.
+   */
   #noDueBeforeMs = 0
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */
@@ -414,7 +417,10 @@ export class Leases {
     return this.#keptCount > 0
   }
 
-  /** For a clone whose snapshot is of a level that logs every renewal. */
+  /**
+   * Clears `isKept` on all leases. It is for a clone that is converted to a feature level at which
+   * every renewal is logged.
+   */
   unmarkKept(): void {
     for (const [id, lease] of [...this.#leases])
       if (lease.isKept) this.#set(id, { ...lease, isKept: false })
@@ -425,8 +431,9 @@ export class Leases {
   }
 
   /**
-   * `nowMs` is the leader's estimate, which no time entry that it has proposed exceeds. So none of
-   * those ends a lease that passes (rule 60).
+   * Whether the lease may be renewed without a log entry. `nowMs` is the leader's estimate of log
+   * time, and no time entry that it has proposed is later. So none of those entries can end a lease
+   * that passes this check (rule 60).
    */
   mayRenewUnlogged(id: number, nowMs: number): boolean {
     const lease = this.#leases.get(id)

@@ -111,7 +111,7 @@ export function* deleteRange(
 }
 
 /**
- * Returns the range's first items that lie side by side in one block, and are no protected claims.
+ * Returns the range's first items that lie side by side in one block, and are not protected claims.
  */
 function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
   for (const run of keyspace.sorted.runs(range)) {

@@ -36,7 +36,9 @@ import {
 import { type Run, SortedItems } from './reading/sorted-items.ts'
 import { UndoLog } from './undo-log.ts'
 
-/** A smaller block is merged with a neighbour that has room, so that deleting gives memory back. */
+/**
+ * A smaller block is merged with a neighbour that has space, so that deleting gives memory back.
+ */
 const BLOCK_BYTES_MIN = BLOCK_BYTES_MAX / 4
 /**
  * A block that has shrunk keeps its array until that is more than this many times as large as
@@ -469,7 +471,7 @@ export class PackedItems {
   }
 
   /**
-   * Replaces a block of at most one item by a new one, with room for an item of `itemBytes` unless
+   * Replaces a block of at most one item by a new one, with space for an item of `itemBytes` unless
    * that is 0. The old block stays as it is, for the history, clones and long reads.
    */
   #replace(number: number, itemBytes: number, bytes: Uint8Array = NOTHING): Block {
@@ -520,7 +522,7 @@ export class PackedItems {
   }
 
   /**
-   * Merges a small block with a neighbour that has room. It tries both: when keys are deleted in
+   * Merges a small block with a neighbour that has space. It tries both: when keys are deleted in
    * order, only one of them is small.
    */
   #merge(low: string, number: number): void {

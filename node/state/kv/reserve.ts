@@ -40,7 +40,10 @@ export function reserveShareOf(keyspace: Keyspace, step: Operation | Transaction
   }
 }
 
-/** The key of an etcd lock or election ends in the id of its lease. */
+/**
+ * Like `reserveShareOf`, for an etcd request. The key of an etcd lock or election is recognised by
+ * ending in the id of its lease.
+ */
 export function reserveShareOfEtcd(keyspace: Keyspace, request: EtcdRequest): number {
   const growth = growthOfEtcd(keyspace, request)
   if (growth === 0 || request.type === 'grant') return locks
@@ -56,7 +59,8 @@ export function reserveShareOfEtcd(keyspace: Keyspace, request: EtcdRequest): nu
 export function reserveShareOfChange(catalog: Catalog, operation: Uint8Array): number {
   const change = decodeChange(operation)?.head
   switch (change?.type) {
-    // A node begins no blob for a user's file while the state is full (objects/admission.ts).
+    // These may use the reserve, because a node begins no blob for a user's file while the state is
+    // full (objects/admission.ts).
     case 'beginBlob':
     case 'storePoint':
     case 'storeSegment':

@@ -133,7 +133,7 @@ export class IdempotencyKeys {
   /**
    * `keyed` holds the key's hash, the request's hash and an operation. Runs the operation, unless
    * this key was used before: a retry gets the first reply. Returns the encoded Outcome. With
-   * `conflict` (the key came with another request), `full` (no room for more keys) and `expired`
+   * `conflict` (the key came with another request), `full` (no space for more keys) and `expired`
    * the operation did not run now. An unknown key is `expired` if the request is so old (`isLate`)
    * that it may have run before. Example: n1 slept and sends an old request again, whose key may be
    * forgotten already.

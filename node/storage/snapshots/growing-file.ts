@@ -53,7 +53,7 @@ export class GrowingFile {
    * flight.
    */
   #isBusy = true
-  /** The callbacks of `append`, which wait until the buffer has room (backpressure). */
+  /** The callbacks of `append`, which wait until the buffer has space (backpressure). */
   readonly #waiters: Done[] = []
   /**
    * Whether a task is scheduled to run the callbacks in `#waiters`. There is at most one: a
@@ -93,7 +93,7 @@ export class GrowingFile {
   }
 
   /**
-   * Copies the parts. Calls `done` in a later turn, when the buffer has room for more. A write
+   * Copies the parts. Calls `done` in a later turn, when the buffer has space for more. A write
    * error may be reported only to a later call.
    */
   append(parts: readonly Uint8Array[], done: Done): void {

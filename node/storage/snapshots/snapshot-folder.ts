@@ -1,6 +1,6 @@
 /**
  * The snapshot files of a data directory (docs/internals/snapshots.md):
- * `<index>-<sha-256>.snapshot` is whole and durable, `<sha-256>.part` is being received,
+ * `<index>-<sha-256>.snapshot` is complete and durable, `<sha-256>.part` is being received,
  * `writing-<n>` is being written. A file must never get its final name before all of it is durable.
  */
 import { mark } from '../../../base/pure/marks.ts'

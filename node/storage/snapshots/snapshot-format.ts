@@ -18,7 +18,10 @@ export const PIECE_HEADER_BYTES = 12
 export const SNAPSHOT_TRAILER_BYTES = 32
 /** A state machine produces pieces of about 64 KiB, but one large value is a piece of its own. */
 export const PIECE_BYTES_MAX = 16 << 20
-/** This is far more than the configuration of 64 members with their addresses needs. */
+/**
+ * The size limit of the configuration. It is far more than the configuration of 64 members with
+ * their addresses needs.
+ */
 export const CONFIGURATION_BYTES_MAX = 1 << 20
 const SNAPSHOT_BYTES_MIN = SNAPSHOT_HEADER_BYTES + 4 + SNAPSHOT_TRAILER_BYTES
 

@@ -14,7 +14,9 @@ import type { SnapshotMeta } from './snapshots.ts'
  * plus the time to restore its pieces.
  */
 const SLICE_BYTES = 128 * 1024
-/** From this size on, the file's hash is worth the time and memory of a thread. */
+/**
+ * From this size on, the file's hash is computed on a thread, which costs time and memory to start.
+ */
 export const THREADED_BYTES_MIN = 64 * 1024 * 1024
 
 export interface SnapshotContent {

@@ -55,7 +55,10 @@ export interface SnapshotStorage {
   readonly newest: SnapshotInfo | null
   /** All such files at open, newest first. */
   readonly found: readonly SnapshotInfo[]
-  /** A sentence that names the damaged files that were left out at open, or an empty folder. */
+  /**
+   * For error messages: a sentence that names the damaged files that were left out at open, or says
+   * that the folder is empty.
+   */
   readonly lack?: string | undefined
   /** Begins a snapshot. Beginning a second one before the first has ended is a bug (assertion). */
   write(meta: SnapshotMeta): SnapshotWriter
@@ -100,7 +103,7 @@ export interface SnapshotSink {
 export interface SnapshotWriter {
   /**
    * Copies and appends a piece of 1 byte to 16 MiB; `load` returns it with the same boundaries.
-   * Calls `done` when there is room for more.
+   * Calls `done` when the buffer can take more.
    */
   append(piece: Uint8Array, done: (error: StorageError | null) => void): void
   /** Completes the file atomically: afterwards it is durable and complete, or absent. */
@@ -130,7 +133,7 @@ export interface SnapshotReceiver {
   /** The offset of the next byte that is wanted. */
   readonly position: number
   /**
-   * Copies the bytes and appends them at `position`. Calls `done` when there is room for more; a
+   * Copies the bytes and appends them at `position`. Calls `done` when the buffer can take more; a
    * write error may be reported only to a later call. After a crash, the next receiver's `position`
    * tells how much survived. Fails with `corrupt-snapshot` beyond the offer's size.
    */

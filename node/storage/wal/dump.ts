@@ -174,7 +174,7 @@ function isErased(bytes: Uint8Array, at: number): boolean {
   return bytes.subarray(at, at + RECORD_HEADER_BYTES).every((byte) => byte === 0)
 }
 
-/** The offset of the first whole record at or after `from`; null when there is none. */
+/** The offset of the first intact record at or after `from`; null when there is none. */
 export function nextWholeRecord(bytes: Uint8Array, from: number, seed: number): number | null {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   let at = text.indexOf(RECORD_MAGIC_BYTES, from)

@@ -20,7 +20,9 @@ import {
 export interface IntactLog {
   /** The unbroken sequences of entries, oldest first. The indexes within each are consecutive. */
   readonly runs: readonly (readonly Entry[])[]
-  /** The highest index that a whole batch mentions. Damage at the very end may hide later ones. */
+  /**
+   * The highest index that an intact batch mentions. Damage at the very end may hide later ones.
+   */
   readonly highestIndex: Index
 }
 

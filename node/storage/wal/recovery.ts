@@ -197,7 +197,8 @@ function checkSegment(
   const bytes = new Uint8Array(file.buffer, file.byteOffset, file.length)
   refuseNewerSegment(bytes, path)
   const header = decodeSegmentHeader(bytes)
-  // A segment gets its name only when it is whole and durable, so nothing here can be a torn write.
+  // A segment gets its name only when it is complete and durable, so nothing here can be a torn
+  // write.
   if (typeof header === 'string') throw corrupt(path, 0, header)
   if (header.storageId !== storageId) {
     throw new StorageError(

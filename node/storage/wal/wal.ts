@@ -144,7 +144,7 @@ class Wal implements LogStorage {
   #noRoomBehind = false
   /** The number of the newest segment. Invariant: it grows by exactly 1 with each new spare. */
   #newest: number
-  /** The segments up to this number are neither filled up nor used again. */
+  /** The segments up to this number are retired: they get no more batches, and are not reused. */
   #retired = 0
 
   /**
@@ -243,7 +243,10 @@ class Wal implements LogStorage {
     this.#tend()
   }
 
-  /** A spare may have the records of an earlier segment, and so may the one that is being made. */
+  /**
+   * The spares are retired too, including one that is being made, because a spare may still have
+   * the records of an earlier segment.
+   */
   retire(): () => 'save' | Index | null {
     const last = this.#newest + Number(this.#isTending)
     this.#retired = last

@@ -38,8 +38,8 @@ export class Playback {
   }
 
   /**
-   * Runs to the end of the scenario's story (its script, see story.ts), or until a few seconds
-   * after the last action.
+   * Runs to the end of the scenario's story (its scripted run, see story.ts), or until a few
+   * seconds after the last action.
    */
   runToEnd(): void {
     const last = this.#actions.at(-1)

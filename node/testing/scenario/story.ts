@@ -10,7 +10,7 @@ import type { StageNode } from './stage-node.ts'
 export type Script<Result = void> = Generator<void, Result, void>
 
 export interface Story extends Omit<StageOptions, 'seed'> {
-  /** The figure or section of the extended Raft paper that it illustrates. */
+  /** The figure or section of the extended Raft paper that the story illustrates. */
   readonly source: string
   readonly title: string
   /** The story begins before the founding. */

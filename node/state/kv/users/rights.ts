@@ -18,7 +18,7 @@ const NAME_SPACES = ['lock/', 'election/', 'once/', 'schedule/']
 const ALL_KEYS: KeyRange = { from: Uint8Array.of(0), to: null }
 
 interface GrantedRange extends KeyRange {
-  /** It is null unless the range holds exactly the keys with one prefix. */
+  /** The prefix, if the range holds exactly the keys with one prefix, or else null. */
   readonly prefix: Uint8Array | null
 }
 
@@ -31,8 +31,8 @@ export class KeySet {
   /** Invariant: the ranges are sorted, not empty, and neither overlap nor touch. */
   readonly #ranges: readonly GrantedRange[]
   /**
-   * The prefix that granted the last key, because a user's requests come in runs. Invariant: all
-   * keys with it are in the set.
+   * The prefix that granted the last key, because a user's requests tend to follow each other.
+   * Invariant: all keys with it are in the set.
    */
   #lastPrefix: Uint8Array | null = null
 
@@ -78,8 +78,8 @@ export class KeySet {
 
 export interface Rights {
   /**
-   * The id of the user, which owns the leases that it is granted. It is 0 for a caller that is no
-   * user.
+   * The id of the user, which owns the leases that it is granted. It is 0 for a caller that is not
+   * a named user.
    */
   readonly id: number
   /**

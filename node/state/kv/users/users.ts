@@ -1,6 +1,6 @@
 /**
  * The replicated table of users and roles. It holds only hashes of tokens and passwords, but an S3
- * secret that a user has brought is in clear. Cloning is O(1). Pure.
+ * secret that was set for a user is stored in clear. Cloning is O(1). Pure.
  */
 import { decodeAsciiJson, encodeAsciiJson } from '../../../../base/pure/ascii-json.ts'
 import {
@@ -74,8 +74,8 @@ const isAccount = objectOf({
   grants: listOf(isGrant, GRANTS_MAX),
   roles: listOf(isName, ROLES_PER_USER_MAX),
   /**
-   * Signatures need the secret itself. It is not sealed, so that it outlasts a restore under a new
-   * topic.
+   * Signatures need the secret itself. It is not encrypted, so that it outlasts a restore under a
+   * new topic.
    */
   s3Secret: optional(text(S3_SECRET_CHARS_MAX)),
   /** Whether its last token was a roaming one. */
@@ -111,7 +111,10 @@ export class Users {
    * the name. Each change clears it.
    */
   readonly #heads = new Map<number, KnownHead>()
-  /** The last hit in `#heads`, because a user's requests come in runs. Each change clears it. */
+  /**
+   * The last hit in `#heads`, because a user's requests tend to follow each other. Each change
+   * clears it.
+   */
   #lastHead: KnownHead | null = null
 
   /** Creates an empty table, or a copy-on-write clone of `from`. */

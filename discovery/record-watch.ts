@@ -3,6 +3,11 @@
  * dozens of requests. But every node stores its record at the same few DHT nodes, the *holders*, so
  * one request to one of them shows a newcomer just as well. It also watches for the DHT's return
  * after a query that did not reach it, even if no node is missing.
+ *
+ * So a node that stays absent causes little traffic: full queries, punches (punches.ts) and dials
+ * (node/transport/carriers/dialer.ts) all back off. The node that returns does the work instead.
+ * After a start, a sleep, a new address or the return of its internet connection, it searches and
+ * dials at once. test/process/nat/absent.test.ts counts the requests.
  */
 import { isIPv4 } from 'node:net'
 import b4a from 'b4a'

@@ -2,6 +2,9 @@
  * What a command has learned about the DHT, kept for the next one: which DHT nodes hold the topic's
  * records, and which relay handshakes to each node. They are only asked first, and the usual
  * search follows. So a file that is stale, damaged or cannot be written never fails a command.
+ *
+ * The file is in `raft-p2p/dht` of the user's cache folder. It is named by a hash of the discovery
+ * key and the DHT, and holds no secret. Nodes and programs keep none.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'

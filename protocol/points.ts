@@ -2,7 +2,7 @@
 import type { BackupStatus } from './status.ts'
 
 export const POINTS_LEVEL = 4
-/** From this level on, points and backups share segments (docs/internals/segments.md). */
+/** From this level on, points and backups share segments (objects/segments/cutter.ts). */
 export const SEGMENTS_LEVEL = 5
 /** A point that is in use is renewed this often. It counts as unused after ten times as long. */
 export const RENEW_MS = 60_000

@@ -1,4 +1,16 @@
-/** What `raft-p2p proxy` and the nodes agree on (docs/internals/proxy.md). */
+/**
+ * What `raft-p2p proxy` (cli/proxy/) and the nodes (server/proxy/) agree on.
+ *
+ * The proxy keeps one client link to each node in reach. It parses no request: each TCP connection
+ * of a caller becomes a stream in one of those links. A stream begins with the name of its service,
+ * and the node leads it to:
+ *
+ *   api    a second port of the gateway on loopback, where only a token gives rights
+ *   s3     an S3 port on loopback
+ *   apps   the host of the apps, which routes the requests as on its shared port
+ *
+ * Each of these refuses requests from foreign web pages (`isFromForeignPage`).
+ */
 
 export const PROXY_SERVICES = ['api', 's3', 'apps'] as const
 export type ProxyService = (typeof PROXY_SERVICES)[number]

@@ -2,6 +2,9 @@
  * Discovery for clients: turns its results into addresses, best first, and keeps them current. A
  * node reached by hole punching gets the pseudo-address `ws://KEY.punched.invalid`, which is never
  * looked up in DNS. Addresses are untrusted: each node must prove that it knows the topic.
+ *
+ * A private address from another LAN may lead to any machine on this one. So a wrong topic counts
+ * as a refusal only at an address that the user gave.
  */
 import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
 import { bareHost, isOfContainerBridge } from '../../discovery/addresses.ts'

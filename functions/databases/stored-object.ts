@@ -1,4 +1,23 @@
-/** Reads and replaces the databases of one Durable Object in its bucket, without workerd. */
+/**
+ * Reads and replaces the databases of one Durable Object in its bucket, without workerd.
+ *
+ * Export, import and vacuum rebuild the SQLite files on the machine of the command. Inside workerd
+ * an export would block the app, an import would have to fit into memory and 30 s, and VACUUM is
+ * refused.
+ *
+ * An export reads up to the end of the log that it has first listed. A vacuum or an import replaces
+ * the database:
+ *
+ * 1. It stores a version of the function that is stopped, and waits until no instance is
+ *    registered.
+ * 2. It reads the rest of the log, and uploads one snapshot whose end is above every batch
+ *    (FINAL_END). That PUT is the commit.
+ * 3. It deletes the earlier files, and starts the function again.
+ *
+ * The command holds no lock, because SQLite blocks its event loop for seconds. Instead it checks
+ * the function's version before and after the commit. If another command has started the function
+ * meanwhile, the database runs in a new session, which ignores the late snapshot.
+ */
 
 import { copyFileSync, createReadStream, createWriteStream, statSync } from 'node:fs'
 import { join } from 'node:path'

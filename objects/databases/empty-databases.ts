@@ -9,6 +9,10 @@
  * - Any other instance must change that record before it writes, and the folder is deleted only if
  *   it still has exactly the files that were examined.
  * - A late write of the old owner is refused, because that record has gone (catalog/fences.ts).
+ * - A vacuum, an import and an undo wait until no instance is registered, and the instance whose
+ *   host asks for these deletes stays registered until they have ended.
+ *
+ * This needs feature level 6.
  */
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'

@@ -1,6 +1,23 @@
 /**
- * The files in which the pinned workerd stores the SQLite databases of one Durable Object.
- * docs/internals/databases.md describes them.
+ * The files in which the pinned workerd stores the SQLite databases of one Durable Object in its
+ * function's bucket. D1 databases, queues and Workflows are such objects too. Nodes and commands
+ * read and write these files, so a newly pinned workerd must pass
+ * test/process/functions/databases/.
+ *
+ * The format is that of `log.rs`, `ownership.rs` and `frames.capnp` in workerd's
+ * src/workerd/server/cluster/. The files lie under `v1/do/NAMESPACE/ID/`, and
+ * node/state/catalog/database-files.ts encodes their names:
+ *
+ *   leader.json            The owner. Each takeover begins a *session*, and the field `from` is
+ *                          the last session that has opened.
+ *   snapshot/SESSION/END   A Cap'n Proto message that lists the *lanes*, and then their SQLite
+ *                          files. A lane is the object's own database, or that of a facet.
+ *   log/SESSION/END        A *batch* of numbered frames before END. A frame creates or deletes a
+ *                          lane, or has the pages of some commits.
+ *
+ * Snapshots and batches are gzip streams. An object's state is the newest snapshot of the session
+ * `from`, followed by the later batches. A frame that is already applied is skipped. A gap between
+ * frames and an unknown kind of frame are errors.
  */
 import type { Bytes } from '../chunks/transfers.ts'
 import { messageOf, rootOf, type Struct, segmentSizesOf, tableBytesOf } from './capnp.ts'

@@ -5,6 +5,18 @@
  *
  * A merged batch has the newest version of each page. It takes the key of the last batch, and the
  * same change deletes the others, so the bucket holds the complete log at every moment.
+ *
+ * That change is refused if one of the batches has changed. The node of the database's owner
+ * merges, from feature level 5, and merges the result again until that exceeds SMALL_BYTES_MAX.
+ *
+ * Others may see a merge at a bad moment:
+ *
+ * - workerd may send a merged batch's key again, which batch-put.ts handles. A late batch whose key
+ *   was deleted by the merge is stored, and a takeover skips it.
+ * - A takeover that has listed a batch just before its merge fails once, and the next call repeats
+ *   it.
+ * - A merge may outlast its instance, so `undo app` compares the bucket again until a pass changes
+ *   no database.
  */
 import { hash } from 'node:crypto'
 import { promisify } from 'node:util'

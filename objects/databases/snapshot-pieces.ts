@@ -10,6 +10,9 @@
  * A piece that equals the one in the previous snapshot shares its blob. New pieces are the parts of
  * one multipart upload for each database, so if workerd gives an attempt up, its next attempt
  * resumes that upload.
+ *
+ * The object differs from what workerd has sent. That is safe, because workerd compares neither its
+ * ETag nor its size.
  */
 import { hash } from 'node:crypto'
 import { pipeline, Readable } from 'node:stream'

@@ -1,6 +1,10 @@
 /**
- * Produces the bytes of a snapshot file, separated into framing and content
- * (docs/internals/segments.md).
+ * Produces the bytes of a snapshot file, separated into *framing* and *content*. Only the content
+ * is cut into segments (objects/segments/cutter.ts), and the framing is stored in their index.
+ *
+ * Framing is what depends on a position in the file: the header and the two type bytes of each
+ * piece, the length and type of a record of items, and the length of any other large record. So the
+ * content is the same on each member, wherever that member's blocks and pieces end.
  */
 
 import { MACHINE } from '../../node/state/applied-state.ts'

@@ -1,6 +1,11 @@
 /**
  * Finds the shortages of space that block writes, and how much each needs freed. It also finds the
  * restore points that exceed `restore-points-share`.
+ *
+ * There is a shortage if too few members or zones can take a copy of a chunk, if a majority has no
+ * space for the log, or if the state has reached `max-state`. Example: of three members, n2 and n3
+ * are full, which is a shortage. If only n3 were full, uploads would succeed and all points would
+ * stay.
  */
 
 import type { Catalog } from '../../node/state/catalog/catalog.ts'

@@ -1,6 +1,15 @@
 /**
- * Cuts a stream into segments by content-defined chunking (docs/internals/segments.md), so that a
- * change alters only the segments around it.
+ * Cuts a snapshot into *segments* by content-defined chunking, so that a change alters only the
+ * segments around it. From feature level 5, restore points and backups store a snapshot as segments
+ * and an index (segment-index.ts). They share each segment that the previous restore point or
+ * backup has, so their cost follows what has changed. Each changed place costs about two segments.
+ *
+ * A segment has at least one *unit* of content, on average two, and at most eight or 2 MiB. The
+ * boundaries come from a Rabin-Karp hash, whose table is derived from a random seed. Its window is
+ * half a unit, which is long enough to find boundaries even in a run of equal values.
+ *
+ * Each index passes its unit and seed on to the next. Readers need neither, so the cutter can
+ * change without a new format.
  */
 import { createHash, hash } from 'node:crypto'
 import { CHUNK_BYTES } from '../../node/state/catalog/records.ts'

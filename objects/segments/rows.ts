@@ -1,6 +1,8 @@
 /**
  * Finds rows in a stored snapshot without reading it from the start. The index has the length and
  * type of each record of items as framing, so it tells where the records lie in the content.
+ *
+ * A binary search of the records by their first keys then reads only a few segments.
  */
 import { ByteReader, ByteWriter, compareBytes } from '../../protocol/bytes.ts'
 import { ROWS_PAGE_BYTES } from '../../protocol/points.ts'

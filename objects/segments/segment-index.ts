@@ -1,5 +1,18 @@
 /**
- * The index that lists the segments of a snapshot. It is stored data (docs/internals/segments.md).
+ * The index that lists the segments of a snapshot (cutter.ts). It is a stored format, and its
+ * integers are big-endian:
+ *
+ *   index     u32 unit, 12 bytes seed, and then an entry for each segment
+ *   entry     12 bytes id, 32 bytes SHA-256 of the content, u32 size of the content,
+ *             u32 length of the framing, framing
+ *   framing   repeated: u32 offset in the segment's content, u8 length, the bytes to insert there
+ *
+ * The segments in their order, each with its framing inserted, are a snapshot file with all its
+ * checksums. objects/in-node/snapshot-spans.ts says which bytes are framing.
+ *
+ * In a backup each segment is a file of its own with a random id. So the values that only a removed
+ * backup had are deleted with it, and nothing is ever repacked. In a restore point each segment is
+ * a blob of one chunk.
  */
 import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'

@@ -6,6 +6,16 @@
  *
  * The parts are in base64url. The cluster stores the hash of the whole text, so nobody can make an
  * ordinary token roam.
+ *
+ * Roaming needs feature level 5. The token does not depend on the cluster's secret, so it outlasts
+ * `token rotate`, also with `--revoke`. A link opens in three steps, and can never become a peer's
+ * link:
+ *
+ * 1. After the Noise handshake, the client names its user.
+ * 2. Both ends run the topic proof with a key that is derived from the token's hash. So a stranger
+ *    that announces the discovery key never gets the token.
+ * 3. The client's hello has the token itself. The hash alone must not be enough, because it is also
+ *    in snapshots.
  */
 import { createHash, createHmac } from 'node:crypto'
 

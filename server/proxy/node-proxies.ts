@@ -1,6 +1,13 @@
 /**
  * Serves the links of `raft-p2p proxy`. Their streams lead to ports at which a caller has no rights
  * but those of its own token or keys.
+ *
+ * Under strict access, a stream to the apps names the link's user, and the host checks that user's
+ * grants for each request.
+ *
+ * A proxy with the topic gets the key of each new epoch over its link, and keeps it only in memory.
+ * So it is refused after `token rotate --revoke`, after its own restart, or if it sleeps through a
+ * rotation's grace period.
  */
 
 import { connect } from 'node:net'

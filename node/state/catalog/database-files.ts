@@ -1,5 +1,5 @@
 /**
- * The names of the files in which workerd stores a database (docs/internals/databases.md). Pure.
+ * The names of the files in which workerd stores a database (objects/databases/format.ts). Pure.
  */
 import { APP_BUCKET_PREFIX } from '../../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'

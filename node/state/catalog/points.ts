@@ -2,6 +2,24 @@
  * Applies the changes of restore points. A point is a snapshot of the state, which is stored in
  * blobs, and keeps the blobs that it names from becoming garbage. Pure. `Point` in records.ts
  * explains the eras by an example.
+ *
+ * One log orders keys, files and the state of apps, and chunks never change. So a snapshot,
+ * together with the chunks that it names, is a consistent copy of everything. The life of a point:
+ *
+ * 1. `beginPoint` starts an era. From then on no deleted blob becomes garbage.
+ * 2. A node takes a snapshot, and `renewPoint` closes the point's range of eras.
+ * 3. A blob that loses its last reference is *kept* if it was committed before the end of a point's
+ *    range. That costs one row.
+ * 4. After a point is removed, the leader releases the kept blobs whose eras overlap no remaining
+ *    point. The state machine checks that again.
+ *
+ * A running backup holds a point without storing its snapshot.
+ *
+ * At feature level 4, a point's blob is a whole snapshot file. From level 5 it is an index of
+ * segments (objects/segments/segment-index.ts). A segment counts as a kept blob from the start. Its
+ * eras run from the first point that names it (`storeSegment`) to the last (`shareSegments`), so it
+ * is released like a deleted file. Example: P1 stores the segments a and b, and P2 shares a and
+ * stores c. The removal of P1 then frees only b.
  */
 import { Pace, type Sliced } from '../../../base/pure/slices.ts'
 import { encodeMessage } from '../../../protocol/objects.ts'

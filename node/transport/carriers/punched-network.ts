@@ -1,6 +1,14 @@
 /**
  * The punched carrier: the WebSocket of a link over a hole-punched UDP stream, which discovery
  * provides. It must never decide whether the other end may have a link.
+ *
+ * Noise and the topic proof run inside the WebSocket, as on a direct link, so nothing relies on the
+ * stream's own encryption. Each stream ends with its link. The link's ping therefore detects a dead
+ * stream, and simultaneous dials are settled as for TCP.
+ *
+ * Unlike TCP, a stream may open and never carry a byte, no kernel sends its last bytes after a
+ * close, and it has no receive window. So the upgrade has a time limit, a closed stream lingers for
+ * a moment, and a stream with too much unread data is destroyed.
  */
 import { createServer } from 'node:http'
 import type { Duplex } from 'node:stream'

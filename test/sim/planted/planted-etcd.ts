@@ -101,6 +101,6 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
 
 export const ETCD_BUGS: readonly PlantedBug[] = BUGS.map((bug) => ({
   ...bug,
-  breaks: 'docs/internals/etcd-state.md',
+  breaks: "etcd's semantics (node/state/kv/etcd/)",
   preset: 'apps',
 }))

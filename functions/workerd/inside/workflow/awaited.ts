@@ -14,6 +14,10 @@
  *
  * A trace ends at any other promise that has several reactions or none. Nothing is assumed beyond
  * that point, so such a wait counts as awaited, as every wait does on Cloudflare.
+ *
+ * That happens for a listener in the background, for the result of an async function that is used
+ * twice, and for a callback that resolves a `new Promise`. A wait has lost only if all its traces
+ * end at combinators that have settled.
  */
 import type { Turn } from './link.ts'
 

@@ -2,6 +2,9 @@
  * Runs beside a Workflow's code, and gives it its `step`. It reports to the engine what the code
  * waits for (link.ts). When the engine ends a run, the open steps never settle, so no `catch` or
  * `finally` of the code runs.
+ *
+ * An AsyncLocalStorage tells which run and which callback the code is in, so a function with
+ * Workflows always gets the compatibility flag `nodejs_als`.
  */
 import type { AsyncLocalStorage } from 'node:async_hooks'
 import { fullStackOf, keepingCauses } from '../causes.ts'

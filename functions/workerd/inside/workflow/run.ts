@@ -5,6 +5,18 @@
  * stored with its position first, and a replay hands them out in that order, so each race has the
  * same winner again. A sleep or a wait ends only when the code has all earlier outcomes, because
  * only then is it known which waits have lost.
+ *
+ * After a deploy, the code may no longer reach a stored step. A replay waits for that step only for
+ * a while (GAP_MS), and then hands out the earliest stored outcome that the code has asked for. It
+ * does not wait at all for:
+ *
+ * - a step that another step's callback has called, because a replay skips that callback;
+ * - an outcome that the code has evidently passed, because it has called a step that first followed
+ *   that outcome;
+ * - an outcome that workerd's bundled engine has stored, because that has no stored position.
+ *
+ * A rollback in a new process first replays the stored outcomes, to get the rollback handlers
+ * again. In that replay, steps without an outcome never settle.
  */
 import { Attempts } from './attempts.ts'
 import { fatal, markPassedOn, revived, storedError, timedOut } from './errors.ts'

@@ -4,6 +4,18 @@
  *
  * Every call, alarm and outcome ends in `wake`, which does what is due and then sets the alarm. So
  * each commit that leaves work to do also holds a wake-up for it (rule 70).
+ *
+ *   the Workflow                        its alarm
+ *   runs code, in a step or outside     within 5 s
+ *   waits for a step, and also for      as far ahead as the code has been silent, from 5 s to
+ *   something that is not a step        5 minutes
+ *   waits for up to a minute            at the first deadline
+ *   waits longer                        after LINGER_MS, to leave memory; then at the first deadline
+ *   is paused                           none
+ *
+ * This file has the statuses, the binding's calls and the alarm. run.ts decides which outcome the
+ * code gets next, attempts.ts and rollback.ts call its callbacks, and history.ts stores the keys.
+ * code.ts and awaited.ts run beside the app's code, and report what it waits for.
  */
 import type { Attempts } from './attempts.ts'
 import { errorOf, refusal, reportedError, revived, storedError, terminatedAs } from './errors.ts'

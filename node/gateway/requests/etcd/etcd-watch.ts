@@ -2,6 +2,8 @@
  * A watch with etcd's semantics: any range, filters, whole revisions, and its progress. The node
  * wakes watches only by a key or a prefix (watch-answers.ts), so this one waits on a prefix that
  * covers its range, and then reads just the range.
+ *
+ * While a watch waits, its progress is the last revision for which the node has woken all watches.
  */
 
 import { LongList } from '../../../../base/pure/long-list.ts'

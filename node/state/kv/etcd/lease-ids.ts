@@ -6,6 +6,12 @@
  * ETCD_LEASE_BASE, so the id of a lock's lease is never reused. Every other lease of an etcd client
  * gets an id above ETCD_LEASE_BASE, and the chosen id, if any, is its *alias*. An alias outlives
  * its lease while the history has items that name the lease.
+ *
+ *   the client chooses                       the lease's id             etcd clients see
+ *   nothing                                  the next one above 8e15    that id
+ *   an id between the counter and 8e15       that id, which the         that id
+ *                                            counter will skip
+ *   any other id                             the next one above 8e15    the chosen id, as an alias
  */
 import { type ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import { readInt64, writeInt64 } from '../../../../protocol/etcd/requests.ts'

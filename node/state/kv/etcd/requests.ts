@@ -1,6 +1,10 @@
 /**
  * Applies an etcd request from the log. This file handles leases and compaction, and
  * transactions.ts handles keys. Pure.
+ *
+ * etcd's requests need feature level 2. They run on the same items, history and leases as the
+ * native operations, so both APIs show the same revisions. Their types and encodings are in
+ * protocol/etcd/.
  */
 import type { Sliced } from '../../../../base/pure/slices.ts'
 import type { EtcdRequest } from '../../../../protocol/etcd/requests.ts'

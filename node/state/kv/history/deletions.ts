@@ -12,6 +12,9 @@
  *   spans       config/a at 3; jobs/17 to jobs/42 at 5 to 9
  *
  * Now `jobs/20` may have been deleted at revision 6, but no key under `locks/` was ever deleted.
+ *
+ * A snapshot of a level below 3 has no deletions, so a node that loads one assumes that any key may
+ * have been deleted before it.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../../../protocol/bytes.ts'
 import type { KeyRange } from '../../../../protocol/protocol.ts'

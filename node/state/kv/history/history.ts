@@ -15,7 +15,9 @@
  * The last put drops the block with b@2. So revision 2 is incomplete, although c@2 is still stored.
  *
  * Watches and queries see more than this replicated part: the blocks that this node retains
- * (retention.ts), and the deleted keys (deletions.ts).
+ * (retention.ts), and the deleted keys (deletions.ts). Members differ in those two, so applying an
+ * entry reads only the replicated part. A past read inside a transaction that writes therefore
+ * reaches back only `history-size`, and all members agree on whether it fails as `compacted`.
  */
 
 import { viewOf } from '../../../../base/pure/data-view.ts'
@@ -269,7 +271,8 @@ export class History implements KnownEvents {
 
   /**
    * Yields the range's changes that this node has from the position on, oldest first. The history
-   * must not change while they are read.
+   * must not change while they are read. Blocks outside the range are skipped, but if every block
+   * has keys on both sides of the range, one call scans the whole history.
    */
   *changesIn(range: KeyRange, { from, skip }: WatchPosition): Generator<Change> {
     const blocks = this.blocksFrom(from)

@@ -2,6 +2,9 @@
  * An event that is larger than a block of the history. It shares its large values with the map of
  * items, which never changes them in place (packed-items.ts), and is encoded only for a watch or a
  * snapshot. So a put copies its value once, and the value that it replaces not at all. Pure.
+ *
+ * Each shared value has an array of its own, so it keeps no log entry in memory. All limits count
+ * the event's encoded size, so members of every release drop the same events.
  */
 import { ByteWriter } from '../../../../protocol/bytes.ts'
 import {

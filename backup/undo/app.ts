@@ -1,6 +1,8 @@
 /**
  * Restores an app with its data. The app's record says `restoring` from before the first write
  * until after the last, so the app never runs on half-restored data, even if this command dies.
+ *
+ * Hosts do not run such a record, and refuse the writes of its instances to the bucket.
  */
 
 import { CommandError, failureOf } from '../../base/command-error.ts'

@@ -1,4 +1,15 @@
-/** One undo from one source: it compares, takes a restore point, and writes the differences. */
+/**
+ * One undo from one source: it compares, takes a restore point, and writes the differences.
+ *
+ * An undo is a client of the cluster. It asks the node for the restore point's rows under its
+ * prefix, or reads the snapshot as a stream from a backup or from a point without segments. It
+ * merges those rows with a listing of the present, and writes the differences. So each request and
+ * each pass is safe to repeat.
+ *
+ * The plan notes the version of each key and file that differs, and each write is conditional on
+ * that version (rule 63). The undo's own restore point is taken between the plan and the writes,
+ * and so has everything that is replaced.
+ */
 
 import { createHash } from 'node:crypto'
 import { CommandError, failureOf } from '../../base/command-error.ts'

@@ -2,6 +2,13 @@
  * Lists the objects that may correspond to a set of local files, and skips the pages of the listing
  * between them. A small folder is thus cheap to compare with a large bucket, and no folder costs
  * more than a full listing.
+ *
+ * It sorts the local names, and begins each page just before the next name that the pages so far
+ * have not reached. So one file costs two pages in a bucket of any size. That needs only the
+ * ordinary listing, and works with nodes of every release.
+ *
+ * If an object were missed, the file would be uploaded again, perhaps under a second Unicode
+ * spelling of its name. It would never overwrite an object with another name.
  */
 import { packUtf8, unpackUtf8 } from '../../base/pure/utf8.ts'
 import { isObjectKey } from '../../protocol/object-names.ts'

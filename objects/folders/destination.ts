@@ -1,4 +1,18 @@
-/** The local folder that `files get` writes to. It tracks which subfolders still need an fsync. */
+/**
+ * The local folder that `files get` writes to. It tracks which subfolders still need an fsync.
+ *
+ * Each file costs one fsync, and its folder is synced only once for all files. A power cut after
+ * each step leaves:
+ *
+ * 1. Write a temporary file, set its date and mode, and fsync it: the old file, and perhaps the
+ *    temporary one, which the next download into that folder removes.
+ * 2. Rename it: the old file, or the complete new one.
+ * 3. After the last file, fsync each folder, and the parents of new folders: the new file.
+ *
+ * Only then is the cache of hashes saved (known-hashes.ts), so it names only content that is on
+ * disk. An interrupted run saves no cache. The next run therefore does not take its files for
+ * known, and syncs their folders.
+ */
 import { type BigIntStats, existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'

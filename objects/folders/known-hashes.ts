@@ -1,7 +1,21 @@
 /**
- * Remembers the ETag of each file by its *stamp*: device, inode, size, mtime and ctime. A program
- * can restore the mtime after a write, but not the ctime. The cache must never report a changed
- * file as unchanged; docs/internals/folders.md lists the cases.
+ * Remembers the ETag of each local file by its *stamp*: device, inode, size, mtime and ctime. So a
+ * folder copy need not read unchanged files. A line of the cache says only that this version of the
+ * file has that ETag; the bucket is still listed on every run.
+ *
+ * The cache must never vouch for a file that has changed:
+ *
+ * - A write that keeps the size and restores the mtime still changes the ctime.
+ * - A write while the file is read is noticed, because the stamp is taken before and after.
+ * - A write in the same clock tick as the one before leaves the stamp as it is. So a hash is kept
+ *   only if the ctime was older than TICK_MS when the reading began.
+ * - A write just after `files get` has renamed the file replaces the mtime that the download has
+ *   set (`noteWritten`).
+ * - Lines are kept only for file systems whose stamps can be trusted (TRUSTED_TYPES).
+ *
+ * One case remains for downloads: a program that writes the same size and also restores the mtime,
+ * all within the clock tick of the rename, which is at most 10 ms. Noticing that would take a
+ * second reading of every downloaded file.
  */
 import { type BigIntStats, lstatSync, statfsSync } from 'node:fs'
 import type { CacheFile } from './cache-file.ts'

@@ -130,7 +130,10 @@ export function ownAddresses(): OwnAddress[] {
   return found.sort((a, b) => rank(a) - rank(b))
 }
 
-/** Returns the own IPv6 addresses that last. If none does, it returns all. */
+/**
+ * Returns this machine's long-lived IPv6 addresses. If it has none, it returns all its IPv6
+ * addresses.
+ */
 export function lastingIPv6(own: readonly OwnAddress[] = ownAddresses()): OwnAddress[] {
   const all = own.filter(({ family }) => family === 6)
   const fleeting = all.length > 1 ? fleetingAddresses() : []

@@ -21,7 +21,7 @@ const BIND_ATTEMPTS = 4
 /**
  * Allows one hole punch per second through a router that randomises ports. Such a punch costs that
  * router 256 NAT mappings, and the other router 50 a second. With HyperDHT's default of one per 20
- * s, nodes in three homes would need a minute to link, and a second command would have to wait.
+ * s, nodes in three locations would need a minute to link, and a second command would have to wait.
  */
 const RANDOM_PUNCHES = { randomPunchInterval: 1000 }
 

@@ -1,7 +1,7 @@
 /**
- * A node's record in the DHT, which has room for three IPv4 endpoints and nothing else. The last
- * one may be a note: the host 0.0.0.0, which 0.1.0 ignores, with flags as its port. Example: n1
- * listens on 192.168.1.2:7700 behind a router that keeps ports.
+ * A node's record in the DHT, which can hold three IPv4 endpoints and nothing else. The last one
+ * may be a note: the host 0.0.0.0, which 0.1.0 ignores, with flags as its port. Example: n1 listens
+ * on 192.168.1.2:7700 behind a router that keeps ports.
  *
  *     192.168.1.2:7700   203.0.113.5:7700   0.0.0.0:11
  *
@@ -40,7 +40,7 @@ export function announcedEndpoints(self: Announcement): Endpoint[] {
   const advertised = self.urls.flatMap((url) => {
     if (!URL.canParse(url)) return []
     const { protocol, hostname, port } = new URL(url)
-    // A record has no room for a name or a scheme: peers dial what it holds as ws://.
+    // A record cannot hold a name or a scheme: peers dial what it holds as ws://.
     if (protocol !== 'ws:' || !isHostIPv4(hostname)) return []
     return [{ host: hostname, port: port === '' ? 80 : Number(port) }]
   })

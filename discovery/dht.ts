@@ -291,7 +291,8 @@ export class DhtDiscovery implements Discovery {
     watch.observe(query.closestReplies.map(({ from }) => from))
     if (query.closestReplies.length === 0) this.#pace.renew()
     else this.#hasSearched = true
-    // A record with all its holders is safe for minutes, and a newcomer dials this node itself.
+    // A record that all its holders have is safe for minutes, and a new node dials this one by
+    // itself. So queries can be rare.
     if (watch.hasAllHolders && this.#stored !== null) this.#pace.relax()
     if (!nat.observe(query.closestReplies)) return
     this.#seen.dropMissing(startMs)
@@ -374,7 +375,8 @@ export class DhtDiscovery implements Discovery {
         nat: () => nat.finding,
         answered: (nodeKey) => this.#seen.answered(nodeKey),
       })
-    // Without a DHT node of its own for streams, a private DHT only claims to be reachable.
+    // The firewall is probed in the public DHT, or if streams have a DHT node of their own.
+    // Otherwise a private DHT's node only claims to be reachable.
     const isProbed = nodes.store === null || nodes.streams !== nodes.client
     const firewall =
       isProbed && punches !== null
@@ -387,7 +389,10 @@ export class DhtDiscovery implements Discovery {
     return { nodes, swarm, nat, firewall, watch, punches }
   }
 
-  /** A DHT without bootstrap nodes is one of the LAN, which has no search to save. */
+  /**
+   * Loads the cache of the last search. A DHT without bootstrap nodes exists only on the LAN, where
+   * a cache would save no time.
+   */
   #recall({ bootstrap, streams }: DhtNodes, scope: readonly string[]): void {
     const { cacheFolder } = this.#options
     if (cacheFolder === undefined || bootstrap.length === 0) return

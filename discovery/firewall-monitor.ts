@@ -1,6 +1,7 @@
 /**
  * Notices a firewall that appears in front of a reachable machine. dht-rpc probes only at its
- * start. If it passes, HyperDHT tells every peer to connect without a punch, and refuses to punch.
+ * start. If that probe passes, HyperDHT tells every peer to connect without a punch, and refuses to
+ * punch.
  *
  * A firewall lets in what comes from a DHT node that the same socket has just written to. So the
  * probe asks DHT nodes to answer to a new socket, which has never sent anything.
@@ -57,7 +58,8 @@ export class FirewallMonitor {
   async #isShut(): Promise<boolean> {
     const { node } = this.#options
     const witnesses = node.toArray().slice(0, WITNESSES)
-    // Silence proves nothing while the line is down, so it must be up before and after the probe.
+    // Silence proves nothing while the uplink is down, so the machine must be online before and
+    // after the probe.
     const isOnline = () => anyPasses(witnesses.map((one) => node.ping(one)))
     if (await this.#getsThrough(witnesses.slice(0, 1))) return false
     if (!this.#isProbeValid) {

@@ -10,7 +10,10 @@ import { isInternal } from './internet-hosts.ts'
 import { judgeNat, type NatFinding, type NatSample, NO_FINDING } from './nat.ts'
 
 const ASK_MS = 5000
-/** One silent DHT node is replaced by the next query, which takes less than this. */
+/**
+ * The machine counts as offline after this long without an answer from a DHT node beyond its
+ * router. A single silent DHT node is replaced sooner, by the next query.
+ */
 const OFFLINE_MS = 2.5 * ASK_MS
 
 export class NatMonitor {

@@ -74,8 +74,9 @@ export function judgeNat(
   const seenAs = (isOwnAddress: boolean): readonly NatSample[] =>
     foreign.filter(({ to }) => isOwn(to) === isOwnAddress)
   const translated = largestGroup(seenAs(false), ({ to }) => to.host)
-  // A DHT node behind the same router sees no translation, so it has no vote. One that has a public
-  // address, or is in the network of a node that reports a translation, is not behind that router.
+  // A DHT node behind the same router sees no address translation, so its reply is no evidence
+  // against one. A node that has a public address, or is in the network of a node that reports a
+  // translation, is not behind that router.
   const dissent = seenAs(true).filter(
     ({ from }) =>
       !isInternal(from.host) || translated.some((one) => networkOf(one.from) === networkOf(from)),

@@ -48,7 +48,7 @@ export class Pace {
     if (this.#eager) this.#quietMs = this.#options.quietMsMin
   }
 
-  /** Skips the shorter quiet waits, unless nodes are missing. */
+  /** Unless nodes are missing, jumps to the longest wait between searches. */
   relax(): void {
     if (!this.#eager) this.#quietMs = this.#options.quietMsMax
   }

@@ -33,7 +33,10 @@ const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
  * record.
  */
 const ABSENT_MS = { after: 20_000, nodeMax: 5 * 60_000, clientMax: 30_000 }
-/** If no dial followed a pause for this long, the node was linked meanwhile. */
+/**
+ * A back-off is forgotten if no dial followed it for this long, because the node must have been
+ * linked meanwhile.
+ */
 const OUTDATED_MS = 60_000
 /**
  * HyperDHT punches only after replies from this many DHT nodes have revealed the local NAT type.

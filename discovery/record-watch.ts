@@ -85,7 +85,7 @@ export class RecordWatch {
 
   /**
    * In a small DHT every node is a holder. If no bootstrap node is among them, only a part answers,
-   * such as the nodes of one home whose line is down.
+   * such as the nodes of one location whose uplink is down.
    */
   get #isCutOff(): boolean {
     if (this.#lastQuery === 'failed') return true

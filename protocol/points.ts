@@ -2,30 +2,33 @@
 import type { BackupStatus } from './status.ts'
 
 export const POINTS_LEVEL = 4
-/** From this level on, points and backups share segments (objects/segments/cutter.ts). */
+/** From this level on, restore points and backups share segments (objects/segments/cutter.ts). */
 export const SEGMENTS_LEVEL = 5
-/** A point that is in use is renewed this often. It counts as unused after ten times as long. */
+/**
+ * A restore point that is in use is renewed this often. It counts as unused after ten times as
+ * long.
+ */
 export const RENEW_MS = 60_000
 
 export interface PointInfo {
-  /** The points of a cluster are numbered from 1. */
+  /** The restore points of a cluster are numbered from 1. */
   readonly id: number
   readonly atMs: number
-  /** Why it was taken, or '' if by the schedule. */
+  /** Why the restore point was taken, or '' if by the schedule. */
   readonly reason: string
   readonly objects: number
   /** `readChunk` gives its snapshot as the chunks of a blob with this id and size. */
   readonly blob: string
   readonly size: number
-  /** It repeats `size` for a point that shares segments with others. */
+  /** Repeats `size` for a restore point that shares segments with others. */
   readonly snapshotBytes?: number | undefined
-  /** By this the schedule knows whether anything has changed since. */
+  /** The schedule compares this to see whether anything has changed since the restore point. */
   readonly fingerprint?: string | undefined
 }
 
 /** Whether a person has confirmed a bulk delete, or a script runs it. */
 export type DeleteKind = 'confirmed' | 'script'
-/** The reason of the point before such a delete is this, followed by what is deleted. */
+/** The reason of the restore point before such a delete is this, followed by what is deleted. */
 export const DELETE_REASONS: Readonly<Record<DeleteKind, string>> = {
   confirmed: 'before the delete of ',
   script: "before a script's delete of ",
@@ -33,9 +36,9 @@ export const DELETE_REASONS: Readonly<Record<DeleteKind, string>> = {
 export const WHAT_CHARS_MAX = 150
 
 export interface DeletePoint {
-  /** Why no point is taken, or null if one is. */
+  /** Why no restore point is taken, or null if one is. */
   readonly obstacle: 'off' | 'full' | 'frequent' | null
-  /** The number of the new point. It is null in a dry run too. */
+  /** The number of the new restore point. It is null in a dry run too. */
   readonly point: number | null
   /** Whether the caller is a named user without the admin role, which an undo needs. */
   readonly isOfUser?: boolean
@@ -53,7 +56,10 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
   return ages.length === 0 ? null : Math.min(...ages)
 }
 
-/** Returns the name by which an operator knows a point that has no snapshot, and so no number. */
+/**
+ * Returns the name by which an operator knows a restore point that has no snapshot, and so no
+ * number.
+ */
 export function holdName(blob: string): string {
   return `hold-${blob.slice(0, 8)}`
 }

@@ -27,7 +27,7 @@ export const PROXY_PORTS: Readonly<Record<ProxyService, number>> = {
  * that none takes the caller for a local one.
  */
 export const PROXY_ADDRESS = '192.0.0.8'
-/** A visitor with this name of an app is routed as on the shared port. */
+/** A connection that gives this as the app's name is routed as on the shared port. */
 export const ANY_APP = '*'
 
 export const FOREIGN_PAGE =

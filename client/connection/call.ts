@@ -47,7 +47,7 @@ export type CallRequest =
        * The operation applies to the node that was asked, so it must not be sent to another one.
        */
       readonly ofNode: boolean
-      /** A node that has no cluster runs it too. */
+      /** If set, a node that has no cluster yet runs the operation too. */
       readonly needsNoCluster?: boolean
       /** The operation is not sent again, even after a transient refusal. */
       readonly isSingle?: boolean
@@ -73,7 +73,7 @@ export const SINGLE = Symbol('single')
 
 /**
  * The key of an internal option of `connect`. With it, a call's timeout starts anew whenever an
- * earlier call is answered, so that a burst of any size passes a thin line.
+ * earlier call is answered, so that a burst of any size passes a slow link.
  */
 export const PATIENT = Symbol.for('raft-p2p.patient')
 

@@ -78,9 +78,9 @@ const SUSPECT_MS = 250
  */
 const BYTES_PER_ROUND_TRIP = 16 * 1024
 /**
- * While a connection carries files, a probe may take this long. Transfers fill the line's
- * buffer, the pieces of all connections queue ahead of the probe, and a move would start the file
- * over. Between files the time is shorter, so that a call can still move within its timeout.
+ * While a connection carries files, a probe may take this long. Transfers fill the link's buffer,
+ * the pieces of all connections queue ahead of the probe, and a move would start the file over.
+ * Between files the time is shorter, so that a call can still move within its timeout.
  */
 const TRANSFER_MS = { inFile: 20_000, betweenFiles: 5_000 }
 /** After this much further silence, the client ends the connection. */
@@ -165,7 +165,7 @@ export interface ConnectionOwner {
 export class Connection {
   readonly url: string
   memberId: number | null = null
-  /** It is true until the node has named its cluster, which the owner has accepted. */
+  /** True until the node has named its cluster, and the owner has accepted that. */
   isBlank = true
   /** What the node last said of its leader. */
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
@@ -294,7 +294,9 @@ export class Connection {
     return this.#pendingBytes
   }
 
-  /** It includes a part of a message where the socket reports that. */
+  /**
+   * The bytes received so far, including those of an incomplete message if the socket reports them.
+   */
   get receivedBytes(): number {
     return Math.max(this.#arrivedBytes, this.#messageBytes)
   }

@@ -53,7 +53,7 @@ export interface ConnectorEvents {
    * out their back-off.
    */
   elected(): void
-  /** There is room to send, possibly on another connection. */
+  /** Requests can be sent again, possibly on another connection. */
   flushSoon(): void
   answered(connection: Connection, call: ClientCall, answer: Answer): void
   /** A connection ended with these calls unanswered: they may have run. */
@@ -331,9 +331,9 @@ export class Connector implements ConnectionOwner {
   }
 
   /**
-   * A punch to an absent node fails at once, but the round lasts until the dial of its private
-   * address has timed out. So a client that has lost its connection does not wait for the next
-   * round.
+   * Dials a node as soon as it has appeared, if the client has lost its connection. Waiting for the
+   * next round of dials would be slow: a punch to an absent node fails at once, but the round lasts
+   * until the dial of its private address has timed out.
    */
   #appeared(url: string): void {
     if (this.#current !== null || this.#lastUrl === null || this.#returnTimer !== null) return

@@ -76,14 +76,17 @@ const PASSING: ReadonlySet<RaftErrorCode> = new Set<RaftErrorCode>([
   'timeout',
 ])
 
-/** The answer to a call that has waited this long shows that a backlog moves. */
+/**
+ * A call that waited this long was part of a backlog, so its answer shows that the backlog is
+ * moving (see PATIENT).
+ */
 const BACKLOG_MS = 250
 
 interface DispatcherOptions extends ConnectorOptions {
   readonly timeoutMs: number
   /** See PATIENT. */
   readonly isPatient?: boolean
-  /** It is called at each new connection. */
+  /** Called at each new connection. */
   readonly connected?: () => void
 }
 
@@ -301,7 +304,7 @@ export class Dispatcher implements ConnectorEvents {
     if (call.signal !== undefined) this.#unlisten(call, call.signal)
     if (call.command !== null) call.session?.forget(call.command.sequence)
     if (call.inFlight) call.unwatch?.()
-    // A session limits its unanswered writes, and may have room for another one.
+    // A session limits its unanswered writes, and may now accept another one.
     this.flushSoon()
   }
 

@@ -10,7 +10,7 @@
  */
 
 /**
- * The largest window: room for the 1,024 writes that a session may have unanswered, plus 1,024
+ * The largest window: enough for the 1,024 writes that a session may have unanswered, plus 1,024
  * reads.
  */
 export const WINDOW_MAX = 2048

@@ -94,7 +94,7 @@ export class Scouts {
     this.#noteFailure(connection)
   }
 
-  /** Its dial is overdue, so that no call waits for it any longer. */
+  /** Notes that a scout's dial is overdue, so that no call waits for it any longer. */
   failed(connection: Connection): void {
     if (this.has(connection)) this.#noteFailure(connection)
   }

@@ -1,6 +1,6 @@
 /**
  * A second connection, for renewals of leases. Nothing overtakes the bytes in a socket, so on a
- * thin line a renewal may wait for many seconds behind the client's own writes, or its answer
+ * slow link a renewal may wait for many seconds behind the client's own writes, or its answer
  * behind those to large reads and watches. Such a renewal is sent here too, which is harmless, and
  * the first answer counts. A renewal that is late for another reason opens no connection, so an
  * election does not double the clients of a node.
@@ -23,7 +23,10 @@ export class SideLine {
     this.#main = main
   }
 
-  /** It fails as the call on the main connection does. */
+  /**
+   * Sends a call on the main connection, and also on the second one if the main one is busy with
+   * bulk data. Only a failure on the main connection rejects.
+   */
   call<T>(request: CallRequest, options: CallOptions, read: (result: CallResult) => T): Promise<T> {
     const main = this.#main
     const before = main.traffic.receivedBytes

@@ -31,7 +31,7 @@ import type { NodeFinder } from './node-finder.ts'
 export interface TopicAccess {
   /** The link capability: the 32-byte key, derived from the topic, that both ends prove to know. */
   readonly capability: Uint8Array
-  /** It is set if the capability is that of this roaming token. */
+  /** Set if the capability is that of this roaming token. */
   readonly user?: { readonly name: string; readonly token: string }
   readonly isProxy?: boolean
   /**
@@ -99,7 +99,10 @@ class TopicWebSocket {
   readonly #access: TopicAccess
   readonly #keys: Uint8Array[]
   readonly #isNamed: boolean
-  /** A punch leads to the node that has announced itself, and a private address to any. */
+  /**
+   * Whether the connection is hole-punched. A punch leads to the node that has announced itself,
+   * whereas a private address may lead to any machine.
+   */
   readonly #isPunched: boolean
   #handshakeHash = new Uint8Array()
   readonly #raw: WebSocket

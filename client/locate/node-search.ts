@@ -175,7 +175,8 @@ export class NodeSearch implements NodeFinder {
     const found = `nodes of the topic were found, but none could be reached (${tried})`
     const firewalls = advice`${found}. Check their firewalls, and ${DOCTOR}`
     if (this.#hasHeardLan) return firewalls
-    // A record has the node's best address first. That of a host's own bridge comes later.
+    // Only each node's first address is examined. A record lists the best one first, and that of a
+    // host's own container bridge later.
     const bestUrls = [
       ...new Map([...this.#hints].reverse().map(([url, key]) => [key, url])).values(),
     ]

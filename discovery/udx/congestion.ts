@@ -1,6 +1,6 @@
 /**
  * Decides how fast a UDX stream sends, by a short form of BBR (Cardwell et al., ACM Queue, 2016),
- * which libudx uses too. It measures the line's bandwidth and its least round trip, and sends at
+ * which libudx uses too. It measures the path's bandwidth and its least round trip, and sends at
  * that bandwidth. So it fills no router's queue, and random loss does not slow it down. Pure.
  *
  *   phase     rate, times the bandwidth    it ends
@@ -21,17 +21,22 @@ const BANDWIDTH_ROUNDS = 10
 const SLACK_MS = 4
 /** A least round trip of this age is measured again, with a window that leaves no queue. */
 const RTT_AGE_MS = 10_000
-/** The first probe then comes after a second, as in RFC 9002. */
+/**
+ * The round trip that is assumed before the first sample. The first probe then comes after a
+ * second, as in RFC 9002.
+ */
 const FIRST_RTT_MS = 333
 
-/** What was known when a packet was sent. Its acknowledgement makes a sample of it. */
+/**
+ * The state at the time a packet was sent. Its acknowledgement turns this into a bandwidth sample.
+ */
 export interface Departure {
   readonly sentMs: number
   readonly deliveredBytes: number
   readonly deliveredMs: number
-  /** When the packet was sent that was the last to be acknowledged then. */
+  /** The send time of the packet that had last been acknowledged at that moment. */
   readonly lastSentMs: number
-  /** Whether the writer had too little data to fill the line. */
+  /** Whether the writer had too little data to fill the link. */
   readonly isIdle: boolean
 }
 
@@ -122,7 +127,10 @@ export class Congestion {
     if (this.#phase === 'drain' && flyingBytes <= this.#pipeBytes) this.#nextPhase()
   }
 
-  /** A round trip that did not fill the line says nothing against the bandwidth. */
+  /**
+   * Ends a round trip. One in which the sender did not fill the link says nothing about the
+   * bandwidth, so it does not age the earlier samples.
+   */
   #endRound(isLimited: boolean): void {
     this.#round++
     this.#roundEndBytes = this.#deliveredBytes

@@ -34,7 +34,8 @@ function bind(host: string, port: number): { socket: Socket; bound: Promise<Sock
   const socket = createSocket({
     type: 'udp4',
     recvBufferSize: RECEIVE_BUFFER_BYTES,
-    // A look-up that answers at once keeps a send within its call, and so with its TTL.
+    // The look-up answers synchronously, so that a send happens within its call, while the socket
+    // still has that send's TTL.
     lookup: (address, _family, found) => found(null, address, 4),
   })
   const bound = once(socket, 'listening').then(() => socket)
@@ -84,7 +85,10 @@ export class DatagramSocket extends EventEmitter implements StreamSocket {
   readonly #ready: Socket[]
   readonly #streams = new Set<UdxStream>()
   #socket: Socket | null = null
-  /** It never rejects. A socket that could not be bound loses all that is sent. */
+  /**
+   * Resolves when the bind has ended, and never rejects. A socket that could not be bound loses all
+   * that is sent.
+   */
   #binding: Promise<unknown> = Promise.resolve()
   #closing: Promise<unknown> | null = null
   #isClosed = false

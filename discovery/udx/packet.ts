@@ -25,7 +25,7 @@ export interface Header {
 export interface Packet extends Header {
   /** The start and the end of each range that has arrived beyond `ack`. */
   readonly sacks: readonly number[]
-  /** It is a view of the datagram. */
+  /** The data, as a view of the datagram. */
   readonly data: Buffer
 }
 
@@ -52,7 +52,7 @@ export function decodePacket(bytes: Buffer): Packet | null {
   }
 }
 
-/** `bytes` begins with room for the header. */
+/** `bytes` begins with space for the header. */
 export function writeHeader(bytes: Buffer, header: Header): Buffer {
   bytes.writeUInt32LE(0x1ff | (header.flags << 16), 0)
   bytes.writeUInt32LE(header.streamId, 4)

@@ -14,13 +14,16 @@ const BURST_MS = 2
 /** A timer that is late by up to this much costs no throughput. */
 const CREDIT_MS = 4
 const PROBE_MS = { min: 25, backOffMax: 2000 }
-/** A pause of this process alone ends no stream, because it takes both the time and the probes. */
+/**
+ * A stream times out only after both this time and this many probes, so a pause of this process
+ * alone ends none.
+ */
 const GIVE_UP = { ms: 20_000, probes: 7 }
 
 export interface Outgoing {
   readonly seq: number
   readonly flags: number
-  /** It begins with room for the header. */
+  /** The packet, which begins with space for the header. */
   readonly bytes: Buffer
 }
 
@@ -90,7 +93,7 @@ export class Sender {
         const packet = this.#remove(seq)
         if (packet === undefined) continue
         bytes += sizeOf(packet)
-        // So early an answer is that of an earlier transmission.
+        // An answer this soon after a retransmission belongs to an earlier transmission.
         const isStale = packet.isRepeated && nowMs - packet.sentMs < this.#congestion.minRttMs
         if (!isStale && packet.sentMs >= (newest?.sentMs ?? 0)) newest = packet
       }
@@ -152,7 +155,7 @@ export class Sender {
         congestion.ranDry(this.#flyingBytes)
         break
       }
-      // One packet may always go, and its probes find out when a full window has room again.
+      // One packet may always go, and its probes find out when a full window opens again.
       const unacked = seqDistance(this.seq, this.#acked)
       const isFull =
         unacked >= AHEAD_PACKETS_MAX / 2 || (unacked + 1) * DATA_BYTES_MAX > this.#peerWindowBytes

@@ -25,9 +25,7 @@ export interface StreamSocket {
   removeStream(stream: UdxStream): void
 }
 
-/**
- * It is asked about a packet from another socket than the stream's, and returns true to drop it.
- */
+/** Called for a packet from another socket than the stream's, and returns true to drop it. */
 export type Firewall = (socket: StreamSocket, port: number, host: string) => boolean
 type Done = (error?: Error | null) => void
 

@@ -17,12 +17,12 @@ type Event = 'post' | 'sequel' | 'receipt'
 
 interface Sent {
   readonly timer: NodeJS.Timeout
-  /** An empty text means success. */
+  /** Ends the post with the text of a failure, or with '' for success. */
   readonly end: (failure: string) => void
 }
 
 interface Arriving {
-  /** They are views of received batches, which a link never uses again. */
+  /** The pieces so far. They are views of received batches, which a link never uses again. */
   readonly pieces: Uint8Array[]
   leftBytes: number
   reportedMs: number
@@ -42,12 +42,18 @@ const POST_BYTES_MAX = 4 * 2 ** 20
 const PIECES_MAX = 4096
 const ARRIVING_MAX = 128
 const REASON_CHARS_MAX = 200
-/** A post fails after this time without progress, which the receiver reports on a thin line. */
+/**
+ * A post fails after this time without progress, so the receiver reports its progress if the link
+ * is slow.
+ */
 const SILENCE_MS_MAX = 120_000
 const PROGRESS_MS = 10_000
 /** A receipt that finds the link's queue full is sent again after this time. */
 const RETRY_MS = 250
-/** Streams count from 1, and a post with a stream's id would share that stream's turns. */
+/**
+ * The first id of a post. Streams count from 1, and a post with a stream's id would share that
+ * stream's turns.
+ */
 const FIRST_ID = 2 ** 31
 const NOTHING = new Uint8Array(0)
 
@@ -67,8 +73,8 @@ export class MemberPosts {
   }
 
   /**
-   * Resolves when the member's handler has. The first piece must be small, and none may change any
-   * more.
+   * Sends a post, and resolves when the member's handler has resolved. The first piece must be
+   * small, and none may change any more.
    */
   post(member: number, pieces: readonly Uint8Array[]): Promise<void> {
     const peer = this.#parts.members().find(({ memberId }) => memberId === member)

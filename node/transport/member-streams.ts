@@ -19,7 +19,7 @@ export interface StreamsParts {
   /** Returns false when there is no link, or its queue is full. */
   readonly send: (to: PeerIdentity, frame: StreamFrame) => boolean
   readonly memberIdOf: (peer: PeerIdentity) => number | null
-  /** It gets the frames of posts, and is told of lost links. */
+  /** Receives the frames of posts, and is told of lost links. */
   readonly posts?: MemberPosts
 }
 
@@ -38,11 +38,14 @@ const PIECE_BYTES = 64 * 1024
  */
 export const STREAMS_MAX = 32
 /**
- * The connections between workerd's instances last long, so they are counted apart. They are more,
- * and have smaller windows.
+ * The connections between workerd's instances are long-lived, so their streams have a limit of
+ * their own. It allows more streams, with smaller windows.
  */
 export const TUNNEL_PROTOCOL = 'raft-p2p/tunnel'
-/** The visitors of apps are counted apart too, so that they cannot crowd out anything else. */
+/**
+ * The connections of the apps' visitors have their own limit too, so that they cannot crowd out
+ * anything else.
+ */
 export const VISITOR_PROTOCOL = 'raft-p2p/visitor'
 export const VISITORS_MAX = 256
 /** The connections of `raft-p2p proxy`, which has a link of its own (server/proxy/tunnels.ts). */

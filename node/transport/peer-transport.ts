@@ -205,7 +205,7 @@ export class PeerTransport implements Transport {
     return !this.#started || this.#unreached.hasDeclined(nodeKey)
   }
 
-  /** Whether it takes inbound connections. */
+  /** Whether the transport takes inbound connections. */
   get accepts(): boolean {
     return this.#acceptsClients && this.#closing === null
   }
@@ -365,8 +365,8 @@ export class PeerTransport implements Transport {
 
   /**
    * Returns whether a dial reached the wrong node for a harmless reason, so that it is not
-   * reported. Example: n1 and n2 are in two homes, and both have 192.168.1.2. n1 dials the address
-   * of n2 and reaches itself.
+   * reported. Example: n1 and n2 are in two different LANs, and both have 192.168.1.2. n1 dials the
+   * address of n2 and reaches itself.
    */
   #isStrayDial({ nodeKey, expectedKey, url }: PeerLink): boolean {
     if (expectedKey === null || url === null) return false

@@ -26,7 +26,9 @@ export interface Link {
   readonly rttMs: number | null
   /** The least such time of the last minutes, which neither a queue nor a busy machine raises. */
   readonly leastRttMs?: number | null
-  /** How many more bytes of Appends and requests it should get now. It may be negative. */
+  /**
+   * How many more bytes of Appends and requests the link should be given now. It may be negative.
+   */
   readonly roomBytes?: number | undefined
   readonly carrier: Carrier
   /** The node key of the relay; null unless the carrier is `relayed`. */

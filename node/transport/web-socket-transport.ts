@@ -179,7 +179,8 @@ class WebSocketNetwork implements Network {
       if (!ended) end(this.#channel(dialled, true, route ?? routeTowards(url)))
     })
     dialled.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
-      // Bun calls a machine that is out of reach one that refuses, which would mean that it runs.
+      // Bun reports an unreachable machine as ECONNREFUSED, which would wrongly suggest that the
+      // machine runs.
       const isUnsure = 'Bun' in globalThis && code === 'ECONNREFUSED' && !namesHere(url)
       failure = isUnsure ? null : (FAILURE_OF_CODE[code] ?? null)
     })

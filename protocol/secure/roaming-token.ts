@@ -28,7 +28,7 @@ export interface Locator {
 export interface RoamingToken extends Locator {
   readonly token: string
   readonly name: string
-  /** Both ends of a link prove it in place of the topic's. */
+  /** The key that both ends of a link prove in place of the topic's. */
   readonly capability: Uint8Array
 }
 
@@ -36,7 +36,7 @@ export const NO_SUCH_USER =
   'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced, or its user was removed'
 const FORM = /^user\.[\w-]{43}\.([\w-]+)\.([\w-]{44})$/
 
-/** Returns what follows the secret. */
+/** Returns the part of a roaming token that follows the secret. */
 export function roamingSuffix(name: string, { discoveryKey, isPhrase }: Locator): string {
   const locator = Buffer.concat([discoveryKey, Uint8Array.of(Number(isPhrase))])
   return `.${Buffer.from(name).toString('base64url')}.${locator.toString('base64url')}`

@@ -23,7 +23,7 @@ import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over
 import type { AppConnections } from '../domains/app-connections.ts'
 import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
 
-/** It returns null if this node cannot serve the connection. */
+/** Opens the connection for a stream, or returns null if this node cannot serve it. */
 type Dial = (link: Link) => Promise<Duplex | null>
 
 interface NodeProxiesParts {
@@ -32,7 +32,7 @@ interface NodeProxiesParts {
   readonly isReady: () => boolean
   readonly tokens: () => TokenEpochs
   readonly listenForApi: () => Promise<number>
-  /** It is null if the state machine is not the key-value store. */
+  /** The store's features, or null if the state machine is not the key-value store. */
   readonly store: { readonly objects: NodeObjects; readonly apps: AppConnections } | null
 }
 
@@ -103,7 +103,10 @@ export class NodeProxies implements Feature {
     }
   }
 
-  /** It cannot wait for the tick, because a link that misses an epoch is refused. */
+  /**
+   * Runs at once when the tokens change, and not at the next tick, because a link that misses an
+   * epoch is refused.
+   */
   renewTokens(): void {
     const wasStrict = this.#isStrict
     this.#isStrict = this.#parts.tokens().access === 'strict'

@@ -27,7 +27,10 @@ export const NOTE_MS = 1000
 
 const KINDS = { frames: 1, note: 2 }
 const OTHER_END = { nodeKey: '', storageId: '' }
-/** Only an end that opens its windows and does not read makes this much wait. */
+/**
+ * The limit of unsent bytes. Only an end that opens its windows and then does not read can reach
+ * it.
+ */
 const QUEUE_BYTES_MAX = 48 * 2 ** 20
 
 export class Tunnels {

@@ -1,7 +1,7 @@
 /**
- * Applies the changes of restore points. A point is a snapshot of the state, which is stored in
- * blobs, and keeps the blobs that it names from becoming garbage. Pure. `Point` in records.ts
- * explains the eras by an example.
+ * Applies the changes of restore points. A restore point ("point" below) is a snapshot of the
+ * state, which is stored in blobs, and keeps the blobs that it names from becoming garbage. Pure.
+ * `Point` in records.ts explains the eras by an example.
  *
  * One log orders keys, files and the state of apps, and chunks never change. So a snapshot,
  * together with the chunks that it names, is a consistent copy of everything. The life of a point:
@@ -29,7 +29,7 @@ import type { Change, Outcome } from './changes.ts'
 import { KEYS, type KeptBlob, type Point } from './records.ts'
 import { addTo, createStore, updateStore } from './rows.ts'
 
-/** The `to` of a point whose snapshot is not taken yet. */
+/** The `to` of a restore point whose snapshot is not taken yet. */
 const OPEN = 0xffff_ffff
 
 export function* changePoint(

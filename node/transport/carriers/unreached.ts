@@ -9,7 +9,10 @@ import { dropOldest } from '../links/known-starts.ts'
  * again, its time without a link starts over.
  */
 const FORGET_MS = 120_000
-/** This outlasts the pause between two dials. */
+/**
+ * How long a node that has declined a link is remembered as such. It is longer than the pause
+ * between two dials.
+ */
 const DECLINED_MS = 60_000
 const NODES_MAX = 256
 

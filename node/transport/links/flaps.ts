@@ -12,7 +12,10 @@ import type { PeerLink } from './peer-link.ts'
 const FLAPS_MIN = 3
 const WINDOW_MS = 10 * 60_000
 const UNANSWERED_MS = 800
-/** How long the first dial takes, without round trips. */
+/**
+ * A stalled link that returns within this time, plus some round trips, counts as a flap. It is how
+ * long the first dial takes.
+ */
 const RETURN_MS = 750
 /** The same for a punch, or when dials back off because the last link was short-lived. */
 const LATE_RETURN_MS = 3500
@@ -39,7 +42,8 @@ export class Flaps {
   readonly #peers = new Map<string, History>()
 
   down(link: Watched, route: Route, nowMs: number): void {
-    // A relayed link stalls with one of its halves, whose ends report that.
+    // A relayed link is ignored: it stalls when one of its two halves does, and their ends report
+    // that.
     if (link.carrier === 'relayed' || link.unansweredMs < UNANSWERED_MS) return
     const { nodeKey, name } = link.hello
     const isLate = link.carrier === 'punched' || nowMs - link.upMs < STEADY_MS

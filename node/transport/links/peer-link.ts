@@ -48,7 +48,10 @@ export interface LinkOptions {
   readonly acceptClient: AcceptClient
   /** If set, this node sends no hello, and hangs up on anybody who is not a client. */
   readonly isForClients?: boolean
-  /** Is called when a dialled node has proved the topic, and has then hung up like that. */
+  /**
+   * Called when a dialled node has proved the topic, and has then hung up because it takes only
+   * clients.
+   */
   readonly declined: (nodeKey: string) => void
   /** Returns what a named user proves in place of the topic, or null if this node cannot tell. */
   readonly capabilityOf?: ((user: string) => Uint8Array | null) | undefined

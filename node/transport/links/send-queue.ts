@@ -142,7 +142,7 @@ export class SendQueue {
     this.#flush()
   }
 
-  /** The channel has room again. */
+  /** Called when the channel accepts writes again. */
   drained(): void {
     this.#blocked = false
     this.#flush()
@@ -173,8 +173,8 @@ export class SendQueue {
       case 'forward':
         return frame.requestId >= URGENT_IDS ? this.#urgent : this.#bulk
       case 'forwardReply': {
-        // A stand-by or a slow voter may have many seconds of Appends waiting for it. It needs
-        // none of them to answer its client's write.
+        // A small reply overtakes a backlog. A stand-by or a slow voter may have many seconds of
+        // Appends waiting for it, and needs none of them to answer its client's write.
         const overtakes = this.roomBytes < 0 && frameBytes(frame) <= OVERTAKING_BYTES_MAX
         const isUrgent = overtakes || (frame.replies[0]?.requestId ?? 0) >= URGENT_IDS
         return isUrgent ? this.#urgent : this.#bulk
@@ -230,7 +230,7 @@ export class SendQueue {
     const taken: WireFrame[] = []
     window.resume(this.sentMs)
     let urgentBytes = this.#take(this.#urgent, taken, batchBytesMax)
-    // Relayed frames may fill only half of a batch, so that room remains for this node's own
+    // Relayed frames may fill only half of a batch, so that space remains for this node's own
     // Appends.
     urgentBytes += this.#take(this.#circuits, taken, batchBytesMax / 2 - urgentBytes)
     for (const frame of taken) {
@@ -259,7 +259,7 @@ export class SendQueue {
   }
 
   /**
-   * Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves room for
+   * Moves frames from the lane to `taken` while they fit, and returns their bytes. Leaves space for
    * the window's ping and a repeated heartbeat.
    */
   #take(lane: WireFrame[], taken: WireFrame[], bytesMax: number): number {
@@ -299,8 +299,8 @@ export class SendQueue {
   }
 
   /**
-   * Cuts `pieceBytes` off a frame that is clearly larger. Returns null if it must leave whole. The
-   * data of a stream needs no parts, so other streams can come between its pieces.
+   * Cuts `pieceBytes` off a frame that is clearly larger. Returns null if it must be sent uncut.
+   * The data of a stream needs no parts, so other streams can come between its pieces.
    */
   #split(frame: WireFrame, pieceBytes: number, isChunk: boolean): [WireFrame, WireFrame] | null {
     const size = frameBytes(frame)
@@ -323,7 +323,10 @@ export class SendQueue {
   }
 }
 
-/** The offset of a stream's data counts from the start, and that of a post from the end. */
+/**
+ * The offset of a stream's data counts from the start, and that of a post (one bulk message, see
+ * member-posts.ts) from the end.
+ */
 function splitStream(frame: StreamFrame, pieceBytes: number): [StreamFrame, StreamFrame] {
   const first = frame.body.subarray(0, pieceBytes)
   const rest = frame.body.subarray(pieceBytes)

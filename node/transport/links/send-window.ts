@@ -1,11 +1,11 @@
 /**
  * Bounds the bytes of one link that are in flight: in the socket, in a router's queue, in a relay.
- * A heartbeat cannot overtake them, and a socket accepts megabytes, which are seconds on a home's
- * uplink. Pings acknowledge them: a pong shows that the peer has read everything before its ping.
- * The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the target, and
- * shrinks when they come later. Data leaves in *pieces* of an eighth of the window, with a ping
- * after each. Streams have a smaller window within this one (stream-window.ts), so the rest is free
- * for Appends.
+ * A heartbeat cannot overtake them, and a socket accepts megabytes, which are seconds on a
+ * residential uplink. Pings acknowledge them: a pong shows that the peer has read everything before
+ * its ping. The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the
+ * target, and shrinks when they come later. Data leaves in *pieces* of an eighth of the window,
+ * with a ping after each. Streams have a smaller window within this one (stream-window.ts), so the
+ * rest is free for Appends.
  */
 import { Uplink } from '../../../base/pure/base-delay.ts'
 import type { Room } from './stream-turns.ts'

@@ -12,7 +12,10 @@ const OWN_PROTOCOL = new TextEncoder().encode('raft-p2p/')
 /** The key of the frames that belong to no stream. */
 const SNAPSHOTS = -1
 
-/** Which streams the line has room for. A snapshot does not yield, because a quorum may need it. */
+/**
+ * Which streams may send now: all, only the sparse ones, or none. A snapshot is never held back,
+ * because a quorum may need it.
+ */
 export type Room = 'all' | 'sparse' | 'none'
 
 interface Flow {
@@ -69,7 +72,7 @@ export class StreamTurns {
 
   #next(room: Room): Flow | undefined {
     if (this.#flows.size === 0) return undefined
-    // A heavy stream that is owed a turn also gets the room of the sparse ones.
+    // A heavy stream that is owed a turn may send even when only the sparse ones could.
     const isOwed = this.#sparseBytes >= SPARSE_BYTES_MAX
     const heavy = this.#first(this.#heavy, room === 'all' || (isOwed && room === 'sparse'))
     return isOwed && heavy !== undefined

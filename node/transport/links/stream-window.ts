@@ -1,15 +1,17 @@
 /**
  * Bounds what streams may have in flight on a link, so that uploads and repair leave only a short
- * queue in the home's router, and yield to other traffic. It takes the base delay and the fixed
- * target from LEDBAT (RFC 6817). It runs above TCP, and sees round trips instead of one-way delays.
+ * queue in the router, and yield to other traffic. It takes the base delay and the fixed target
+ * from LEDBAT (RFC 6817). It runs above TCP, and sees round trips instead of one-way delays.
  */
 import { BaseDelay, drainingMs, type Uplink } from '../../../base/pure/base-delay.ts'
 
 const FIRST_BYTES = 32 * 1024
 const BYTES_MIN = 16 * 1024
-/** Streams yield only down to this rate, so that another's upload makes none of them time out. */
+/** Streams yield only down to this rate, so that other traffic makes none of them time out. */
 const BYTES_PER_MS_MIN = 200
-/** Each link wants this much more than its share, so links on one line converge to equal shares. */
+/**
+ * Each link wants this much more than its share, so links on one uplink converge to equal shares.
+ */
 const FAIRNESS_BYTES = 1024
 /**
  * The best of this many samples counts. A lost packet or a busy peer delays a few without a queue.
@@ -32,7 +34,9 @@ export class StreamWindow {
     return drainingMs(nowMs) > 0 ? DRAIN_BYTES : this.#sizeBytes
   }
 
-  /** The link was idle, so the line may have become slower unseen. */
+  /**
+   * Shrinks the window after the link was idle, because the path may have become slower unnoticed.
+   */
   restart(): void {
     this.#sizeBytes = Math.min(this.#sizeBytes, FIRST_BYTES)
     this.#estimates.length = 0

@@ -6,7 +6,7 @@
  *
  * The latest deletions are kept one by one. Older ones are merged into *spans* of keys and
  * revisions, those with the longest common prefix first, so that one application's deletions rarely
- * cover another's keys. Example, if there were room for two spans:
+ * cover another's keys. Example, with a limit of two spans:
  *
  *   deletions   config/a@3, jobs/17@5, jobs/42@9
  *   spans       config/a at 3; jobs/17 to jobs/42 at 5 to 9
@@ -27,7 +27,7 @@ import { compareStored } from '../packed-item.ts'
  */
 const KEY_BYTES_MAX = 255
 const CHUNK_BYTES = 32 * 1024
-/** This is room for some 50,000 single deletions. */
+/** This many chunks hold some 50,000 single deletions. */
 const CHUNKS_MAX = 64
 const SPANS_MAX = 1024
 /** The first byte of a snapshot record. */

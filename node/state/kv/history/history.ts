@@ -337,7 +337,7 @@ export class History implements KnownEvents {
     }
   }
 
-  /** Seals the open block, and begins one that has room for at least `nextBytes`. */
+  /** Seals the open block, and begins one that can hold at least `nextBytes`. */
   #seal(nextBytes = 0): void {
     if (this.#open.length === 0) return
     this.#push(new EventBlock(this.#open.since(0), this.#lastRevision), this.#openDeletedBytes)
@@ -375,8 +375,8 @@ export class History implements KnownEvents {
   #retain(block: EventBlock): void {
     const { bytes } = block
     if (block.owner === this.#owner || this.#clones.isEmpty) block.owner = null
-    // Retention counts only the events, so a block with much unused room moves into an array of the
-    // exact size.
+    // Retention counts only the events, so a block with much unused space moves into an array of
+    // the exact size.
     if (!block.isFrozen && bytes.buffer.byteLength > bytes.length * SPARE_TIMES_MAX) {
       block.moveTo(bytes.slice())
       this.#spares.add(bytes)

@@ -38,8 +38,8 @@ export class SpareArrays {
   }
 
   /**
-   * Takes over the whole buffer of the view, if there is room and a block or a shared value fits
-   * into it.
+   * Takes over the whole buffer of the view, if the pool is not full and a block or a shared value
+   * fits into it.
    */
   add({ buffer }: Uint8Array): void {
     if (!this.hasRoom || buffer.byteLength < Math.min(this.#usualBytes, SHARED_BYTES_MIN)) return

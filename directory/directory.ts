@@ -24,7 +24,7 @@ import {
   SNAPSHOT_FOLDER,
   TOPIC_FILE,
 } from './file-names.ts'
-import { membershipIn } from './identity-file.ts'
+import { membershipIn, standingIn } from './identity-file.ts'
 import { acquireLock, type DirectoryLock, liveLockEntry } from './lock.ts'
 import { holderWrote } from './lock-holder.ts'
 import { StorageError } from './storage-error.ts'
@@ -136,7 +136,7 @@ export async function takeDirectory(
     return { path, lock, slot: null, archived: false, left: hasLeft(disk, path) }
   }
   const topicFolder = slotsFolder(wanted.dataRoot, wanted.discoveryKey)
-  for (let slot = 1; slot <= SLOTS_MAX; slot++) {
+  for (const slot of slotsToTry(disk, topicFolder)) {
     const path = `${topicFolder}/${slot}`
     makeDataDirectory(disk, path)
     // A retired slot is skipped. Example: n1 has left slot 1. After a reboot n2 and n3 must take
@@ -161,6 +161,23 @@ export async function takeDirectory(
       path: topicFolder,
     },
   )
+}
+
+/**
+ * Yields the slots from the lowest on, but lets those of members go before that of a removed node.
+ * A removed node never starts, and so never keeps its slot locked. Example: n1 in slot 1 was
+ * removed. After a reboot all three processes would take slot 1, and n2 and n3 would stay down.
+ */
+function* slotsToTry(disk: HostDisk, topicFolder: string): Generator<number> {
+  const isRemoved = (slot: number): boolean =>
+    standingIn(disk, `${topicFolder}/${slot}`) === 'removed'
+  for (let slot = 1; slot <= SLOTS_MAX; slot++) {
+    if (isRemoved(slot))
+      for (let later = slot + 1; later <= SLOTS_MAX; later++)
+        if (membershipIn(disk, `${topicFolder}/${later}`) === 'member' && !isRemoved(later))
+          yield later
+    yield slot
+  }
 }
 
 function makeDataDirectory(disk: HostDisk, path: string): void {

@@ -14,7 +14,10 @@ export async function withWorkFolder<T>(work: (folder: string) => Promise<T>): P
     return await work(folder)
   } catch (error) {
     const { message } = error as Error
-    if (!isDiskFull(error as Error) && !/^SQLite: .*disk (is full|I\/O)/.test(message)) throw error
+    // A member's full disk comes as a failed request, whose code is in lower case.
+    const isLocal = !/^[a-z]/.test(`${(error as NodeJS.ErrnoException).code ?? ''}`)
+    if (!(isLocal && isDiskFull(error as Error)) && !/^SQLite: .*disk (is full|I\/O)/.test(message))
+      throw error
     throw new CommandError(
       'io',
       `${dirname(folder)} must have room for three copies of the database, but a write failed: ${message}`,

@@ -854,6 +854,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       : undefined
     const discovery: NetworkDiscovery = discover(discoveryOptions(options, discoveryKey), punched)
     this.#discovery = discovery
+    const presentUrls = (): string[] => this.#urls()
     discovery.announce(
       {
         discoveryKey: this.#derived.discoveryKey,
@@ -861,7 +862,10 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         keyPair,
         port: this.#port,
         host: this.#host,
-        urls: this.#urls(),
+        // A node that starts before its network has only the loopback address at first.
+        get urls() {
+          return presentUrls()
+        },
       },
       {
         hint: (hint) => {

@@ -70,13 +70,16 @@ inLab('bridged containers on two hosts are told --peer and --advertise', async (
       echo 1 >/proc/sys/net/ipv4/ip_forward
       nft 'add table ip d; add chain ip d out { type nat hook postrouting priority 100; oif eth0 masquerade fully-random; }'`,
     )
+    containers.push(inner)
+  }
+  // The nodes start before their network, and must still announce its address.
+  const nodes = containers.map((inner) => start(inner, '--expect 2'))
+  for (const node of nodes) await node.url()
+  for (const inner of containers)
     await paste(
       inner,
       'ip addr add 172.17.0.2/16 dev eth0; ip link set eth0 up; ip route add default via 172.17.0.1',
     )
-    containers.push(inner)
-  }
-  const nodes = containers.map((inner) => start(inner, '--expect 2'))
   for (const node of nodes)
     await untilFindings(node, (all) => all.some(({ kind }) => kind === 'unreachable'))
   const inner = containers[0] as NatMachine

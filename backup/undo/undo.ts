@@ -58,11 +58,15 @@ export async function runUndo(
       undoFrom(job, pointSource(client, points, point, signal)),
     )
   const point = await persistently(() => choosePoint(access, points, wanted), { signal })
+  // Data that was written after the default restore point and then deleted exists only in the
+  // point that was taken before that delete.
+  const later = points.findLast((one) => one.id > point.id && isBeforeDeleteIn(one, wanted))
+  if (wanted.when !== null || later === undefined) return from(point)
+  frontEnd.warn(
+    advice`point ${later.id} is newer than point ${point.id}, and was taken before a delete of this data. To go back to that one: ${commandAt(wanted, later.id)}`,
+  )
   return from(point).catch((error) => {
-    // Data that was created after the default restore point and then deleted exists only in the
-    // point that was taken before that delete. Try that one.
-    const later = wanted.when === null && points.findLast((one) => isBeforeDeleteIn(one, wanted))
-    if (failureOf(error).code !== 'not-found' || !later || later.id <= point.id) throw error
+    if (failureOf(error).code !== 'not-found') throw error
     return from(later)
   })
 }

@@ -64,7 +64,8 @@ export async function whilePaused<T>(
         if (reason) warn(io, `${name} does not run on ${node}: ${reason}`)
     } catch (error) {
       const { code, message } = failureOf(error)
-      if (code !== 'compare-failed')
+      // Another command has changed the app, or `work` has removed it.
+      if (code !== 'compare-failed' && code !== 'not-found')
         warn(io, advice`${name} may still be stopped (${message}). Start it with: ${command}`)
     }
     forget()

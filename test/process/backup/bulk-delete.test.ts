@@ -159,6 +159,7 @@ test("an app's storage is named, set apart and undone, and strict access guards 
         acknowledged++
   })()
   const { stderr } = await n1.attempt(['functions', 'remove', 'shop'])
+  assert.not.match(stderr, 'may still be stopped')
   isRemoved = true
   await inserting
   await new Operator().run(`${/raft-p2p undo .*/.exec(stderr)}`)
@@ -174,7 +175,9 @@ test('without --at, the point of a delete hides no other, and has what no other 
   await said(`files put ${album} family/later/`)
   for (const name of [2023, 2024, 'later']) await said(`files rm --recursive family/${name}/`)
   assert.match(await said('undo keys cfg/'), '1 to change')
-  assert.match(await said('undo files family --missing-only'), '4 to bring back')
+  const { stdout, stderr } = await n1.attempt(['undo', 'files', 'family', '--missing-only'])
+  assert.match(stdout, '4 to bring back')
+  assert.match(stderr, /is newer than point .* undo files family --at \d+ --missing-only/)
   assert.match(await said('undo files family/later/'), '2 to bring back')
 })
 

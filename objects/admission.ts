@@ -139,9 +139,10 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
 }
 
 /**
- * Asks the catalog to keep the old version as a fallback if the new one may have only one copy. The
- * only voter of a cluster has every new version, so it need not keep the old one. If there are
- * several voters and two members store files, either may miss a write, so both keep it.
+ * Asks the catalog to keep the old version of a file if the new one may have only one copy. That
+ * old version is the *fallback* (node/state/catalog/fallbacks.ts). The only voter of a cluster has
+ * every new version, so it need not keep the old one. If there are several voters and two members
+ * store files, either may miss a write, so both keep the old version.
  */
 function fallbackFor(
   host: Host,
@@ -160,7 +161,8 @@ function fallbackFor(
 
 /**
  * Whether an app's small object should go into a chunk because the state is full. Apps then write
- * into a small reserve, and a chunk takes less of that than inline data does.
+ * into a small part of the state that is reserved for them, and a chunk takes less of that than
+ * inline data does.
  */
 function wastesReserve(host: Host, catalog: Catalog, change: Change<'putInline'>): boolean {
   const { size } = change.content

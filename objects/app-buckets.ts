@@ -1,4 +1,7 @@
-/** Marks the buckets of apps in listings, and protects them from writes under strict access. */
+/**
+ * Marks the buckets of apps in listings, and protects them from writes under strict access (the
+ * setting `access=strict`).
+ */
 import { advice, onMachine } from '../base/pure/advice.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'
 import type { Change } from '../node/state/catalog/changes.ts'

@@ -1,6 +1,7 @@
 /**
  * Writes a caller's change so that it cannot replace what the caller writes after giving it up
- * (rule 65). The state machine refuses a change that was overtaken (catalog/fences.ts). That also
+ * (rule 65). The state machine refuses a change that was *overtaken*: the same row was changed
+ * after the catalog version that the change carries, its *fence* (catalog/fences.ts). That also
  * hits a change that is merely concurrent, or whose node lags, so it is repeated while its caller
  * waits.
  *

@@ -19,7 +19,10 @@ export interface Member {
   /** Whether it is this node, or has a link to it. */
   readonly isReachable: boolean
   readonly isVoter?: boolean
-  /** Such a member gets no new copies, and neither its copies nor its zone count. */
+  /**
+   * Whether the operator has marked the member as often off, as for a laptop. Such a member gets no
+   * new copies, and neither its copies nor its zone count.
+   */
   readonly isOftenAway?: boolean
   /** The round-trip time of the link to it. */
   readonly rttMs?: number
@@ -101,7 +104,10 @@ export interface ChunkDisk {
   accept(): Promise<void>
 }
 
-/** How far scrubbing has come. `after` is the last chunk that was read, or null between rounds. */
+/**
+ * How far *scrubbing*, the periodic reading of all copies to find damage, has come. `after` is the
+ * last chunk that was read, or null between rounds.
+ */
 export interface ScrubPosition {
   readonly startedMs: number
   readonly after: string | null
@@ -146,7 +152,10 @@ export interface HostSettings {
   readonly goneMs: number
   /** The values of this node's flags. They count until the member has values in the catalog. */
   readonly initial: MemberSettings
-  /** The limit on the data of all inline objects. */
+  /**
+   * The limit on the data of all inline objects, the small ones that are stored in the replicated
+   * state.
+   */
   readonly shareBytes: number
   /** The setting `max-state`. */
   readonly stateBytesMax: number
@@ -165,7 +174,10 @@ export interface StateStream {
   readonly index: number
   /** The size of the keys and the catalog, or 0 with a custom state machine. */
   readonly estimatedBytes: number
-  /** The bytes of a span are valid only until the next span is read. */
+  /**
+   * The file as a series of *spans*, short runs of its bytes (segments/cutter.ts). The bytes of a
+   * span are valid only until the next span is read.
+   */
   readonly spans: AsyncIterable<Span>
   /** Releases the clone of the state. It is idempotent. */
   readonly close: () => void
@@ -241,7 +253,10 @@ export interface Caller {
   readonly enclose?: (operation: Uint8Array) => Uint8Array
   /** Whether the caller has given its request up, and may have gone on with others. */
   readonly hasGivenUp?: (() => boolean) | undefined
-  /** When its request arrived. Without it, a slow write that was overtaken is refused. */
+  /**
+   * When its request arrived. Without it, a slow write is refused if another write has changed the
+   * same object meanwhile (fenced-write.ts).
+   */
   readonly since?: Moment
 }
 

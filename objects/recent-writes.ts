@@ -15,7 +15,10 @@ export interface WriteReport {
   readonly version: number
   /** It has begun no write of these rows for at least this long. */
   readonly quietMs: number
-  /** It has replaced the whole first row, in an attempt that began at most this long ago. */
+  /**
+   * It has replaced the whole of the first row that was asked about, in an attempt that began at
+   * most this long ago.
+   */
   readonly replacedAgoMs?: number
 }
 

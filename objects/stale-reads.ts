@@ -1,6 +1,6 @@
 /**
- * Decides how current the catalog must be for the reads of one request. Only a front end makes one,
- * and only for a request that changes nothing (rule 71).
+ * Decides how current the catalog must be for the reads of one request. Only a front end makes a
+ * `StaleReads`, and only for a request that changes nothing (rule 71).
  */
 import { mark } from '../base/pure/marks.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'

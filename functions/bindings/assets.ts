@@ -47,8 +47,8 @@ export class StaticAssets {
   readonly #toApp: readonly Pattern[]
   readonly #labelsOf: LabelsOf
   /**
-   * Caches the ETag and type of each path, because computing workerd's takes longer than hashing a
-   * small file.
+   * Caches the ETag and type of each path, because computing an ETag as workerd does takes longer
+   * than hashing a small file.
    */
   readonly #labels = new Map<string, Labels>()
   readonly #heads = new WeakMap<Response, AssetFile>()

@@ -1,5 +1,7 @@
 /**
- * Builds the SQLite files of a Durable Object from its snapshot and its log, as a takeover does.
+ * Builds the SQLite files of a Durable Object from its snapshot and its log, as workerd does when
+ * another instance takes the object over. objects/databases/format.ts describes those files, and
+ * defines *session* and *batch*.
  */
 
 import {

@@ -17,6 +17,9 @@
  * The command holds no lock, because SQLite blocks its event loop for seconds. Instead it checks
  * the function's version before and after the commit. If another command has started the function
  * meanwhile, the database runs in a new session, which ignores the late snapshot.
+ *
+ * objects/databases/format.ts describes the stored files, and defines *session*, *batch* and the
+ * *end* of a file.
  */
 
 import { copyFileSync, createReadStream, createWriteStream, statSync } from 'node:fs'

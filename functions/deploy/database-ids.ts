@@ -17,7 +17,7 @@ export function haveOtherIds(one: Store, other: Store): boolean {
 
 /**
  * Warns of each shared database whose two functions may have meant separate databases. `own` may be
- * the owner or the user.
+ * the function that owns the database, or one that only uses it.
  */
 export function sharingWarnings(own: Version, others: readonly Version[]): string[] {
   const all = [own, ...others]

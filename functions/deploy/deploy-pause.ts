@@ -7,7 +7,10 @@ import type { FunctionRecord } from '../store/record.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf } from '../workerd/account.ts'
 
-/** A new version stores a smaller database again in about the time that a deploy takes anyway. */
+/**
+ * A new version uploads each database again. Below this size, that takes about as long as the
+ * deploy itself.
+ */
 const LARGE_BYTES_MIN = 16 * 2 ** 20
 /** An app with very many objects must not slow each deploy, so only the first pages count. */
 const PAGES_MAX = 5

@@ -54,7 +54,10 @@ export interface DeployPlan {
   readonly plan: Plan
   readonly present: FunctionRecord
   readonly losses: readonly Loss[]
-  /** Whether a new app would get all keys, as on the built-in engine without strict access. */
+  /**
+   * Whether a new app would get all keys, as on the built-in engine without the setting
+   * `access=strict`.
+   */
   readonly isUnconfined: boolean
   /** Whether its code routes by path, and so would not work below the prefix `/fn/NAME`. */
   readonly hasRoutes: boolean
@@ -127,8 +130,8 @@ export async function planDeploy(
     async apply(takesPoint) {
       const released = await release(access, project, choices, present.bindings, takesPoint)
       warn([...released.warnings, ...(unsigned === null ? [] : [unsigned])])
-      // A failure is harmless: the deployed version has the classes, and a removal saves them
-      // again.
+      // A failure is harmless: the deployed version lists the Durable Object classes too, and a
+      // removal of the app saves them again (kept-classes.ts).
       await keepClasses(client, released.record).catch(() => {})
       return released
     },

@@ -51,8 +51,8 @@ export async function withKeepers(situation: Situation, notes: Set<Text>): Promi
 }
 
 /**
- * Returns the other function's store that this binding should use, or null if the function owns the
- * store itself.
+ * A *store* is a database or a bucket. Returns the other function's store that this binding should
+ * use, or null if the function owns the store itself.
  */
 async function choose(
   store: Store,
@@ -143,7 +143,8 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   const { declared, kept, keeper } = offer
   if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
     return 'only a database_name or a real database_id is shared'
-  // 0.4.0 stored no id, and 0.5.0 no placeholder, so the owner's wrangler file may have another id.
+  // 0.4.0 stored no `database_id`, and 0.5.0 none that is only a placeholder, so the owner's
+  // wrangler file may have another id.
   if (givenIdOf(declared) !== undefined && !haveSameId(offer))
     return `the deployed version of ${keeper} does not tell its database_id`
   // The environments of a project are often copies of one section, with the same name and

@@ -79,7 +79,8 @@ export function outcomeOf(
   const status = functions[record.name]
   if (status === undefined) return null
   if ((status.version ?? 0) >= record.version) {
-    // A host of 0.2.0 reports success for the stub that it runs in place of the function.
+    // A host of 0.2.0 knows no workerd. It runs a stub that asks for an upgrade in place of the
+    // function, and reports success for that.
     if (engineOf(record) === 'workerd' && host.hasWorkerd === undefined) {
       return outcome([], 'it runs raft-p2p 0.2.0, which cannot use workerd: upgrade it')
     }

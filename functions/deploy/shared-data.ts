@@ -1,6 +1,6 @@
 /**
- * What functions share. A queue has one consumer. A D1 database or an R2 bucket is stored with one
- * owning function, its *keeper*, through which the others reach it.
+ * What functions share. A queue has one consumer. A *store*, which is a D1 database or an R2
+ * bucket, is kept by one owning function, its *keeper*, through which the others reach it.
  */
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
@@ -19,7 +19,10 @@ import {
 
 export type Version = Pick<FunctionRecord, 'name' | 'bindings'>
 
-/** Returns the other deployed functions, without the copies that have not been started. */
+/**
+ * Returns the other deployed functions, without the copies that `undo` has made and that have not
+ * been started.
+ */
 export async function othersOf(access: Access, name: string): Promise<FunctionRecord[]> {
   const names = (await functionNames(access)).filter((one) => one !== name)
   const records = await Promise.all(names.map((one) => recordAt(access, one)))

@@ -97,7 +97,10 @@ const IDLE_MS_DEFAULT = 30_000
  * twenty deploys must not leave twenty processes.
  */
 const UNUSED_MS_MAX = 3000
-/** A stateful function is slower to start, and so waits this many times as long. */
+/**
+ * A *stateful* function, one that keeps data in its bucket, is slower to start. So it must be idle
+ * for this many times `idleMs` before its process is stopped, which is called *sleep*.
+ */
 const SLEEP_FACTOR = 10
 const RESTART_MS_MIN = 500
 const RESTART_MS_MAX = 30_000
@@ -105,7 +108,10 @@ const RECOVERY_MS_MAX = 2000
 /** How long a replaced process may keep working. It equals the time limit of an event. */
 const REPLACED_MS_MAX = 15 * 60_000
 const REMOVED_MS_MAX = 30_000
-/** A restore waits for the processes, and requests wait for the restore. */
+/**
+ * How long the process of a stopped function may keep working. It is short, because a restore waits
+ * for that process, and requests wait for the restore.
+ */
 const STOPPED_MS_MAX = 7000
 /** Requests wait this long for the end of a restore. */
 const RESTORE_WAIT_MS = 30_000
@@ -195,7 +201,10 @@ export class DeployedFunction {
     return this.#served?.startCheck
   }
 
-  /** Whether work would have to wait for a process to start, or for a quiet one to wake. */
+  /**
+   * Whether work would have to wait for a process to start, or for one that is about to sleep to
+   * wake (../workerd/cluster/rest.ts).
+   */
   get isAsleep(): boolean {
     return this.running === null || this.running.rest?.isQuiet === true
   }

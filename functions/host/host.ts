@@ -63,7 +63,10 @@ export interface HostParts extends FunctionSettings {
    * whether they start.
    */
   readonly wasEmpty?: boolean
-  /** It is called whenever an object of a function cannot open because its log has a gap. */
+  /**
+   * It is called whenever a Durable Object of a function cannot open because its database's log has
+   * a gap.
+   */
   readonly mend?: (name: string, id: string) => void
 }
 
@@ -325,7 +328,8 @@ export class FunctionHost {
 
   async #loadAll(access: Access, signal: AbortSignal, reading: ReadOptions = {}): Promise<void> {
     const names = await functionNames(access, reading)
-    // A node that has just started knows whether it is in a drill only once it has served a read.
+    // A node that has just started knows whether it is in a drill (a test restore of a backup) only
+    // once it has served a read.
     this.#isDrill = (await access.client.status()).isDrill === true
     for (const name of new Set([...this.#functions.keys(), ...this.#unsigned, ...names])) {
       await this.#load(name, access, signal, reading)
@@ -341,7 +345,7 @@ export class FunctionHost {
   async #loadLastKnown(access: Access, why: string, signal: AbortSignal): Promise<void> {
     this.#parts.log('functions', `serving the last known versions, without state: ${why}`)
     if (this.#isLoaded) {
-      // The connection of the last round is closed.
+      // The host has reconnected, so give the functions the new connection.
       for (const one of this.#functions.values()) one.renew({ ...one.deployment, access })
       return
     }
@@ -363,8 +367,9 @@ export class FunctionHost {
   }
 
   /**
-   * Creates the function's user, because the function may have been deployed before strict access
-   * was turned on. The first attempt fails if another host has just added that user.
+   * Creates the function's user, because the function may have been deployed before `access=strict`
+   * was set, under which each function runs as a user of its own. The first attempt fails if
+   * another host has just added that user.
    */
   async #prepareUser({ client }: Access, record: FunctionRecord): Promise<void> {
     await prepareAccount(client, record)

@@ -26,8 +26,8 @@ export async function requireMajority(client: Client, name: string): Promise<voi
     if (error?.code === 'no-leader')
       throw new NoMajority(`the function ${name} has state, which is unavailable: ${error.message}`)
   })
-  // A sole voter with a full disk can read without being leader, but a stateful function must also
-  // write.
+  // A sole voter with a full disk can read without being leader, but a function that keeps data in
+  // its bucket must also write.
   const { leaderId, alarms } = await client.status()
   if (leaderId === null && alarms.some(({ kind }) => kind === 'disk-full'))
     throw new NoMajority(`the function ${name} has state, but the disk of this node is full`)

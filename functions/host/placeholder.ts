@@ -64,7 +64,8 @@ export class Placeholder {
   async #followAlways(): Promise<void> {
     while (!this.#retired.signal.aborted) {
       const round = linkedSignal(this.#retired.signal)
-      // A round ends with a rotation of the tokens, or with the lease. The next one publishes anew.
+      // `#follow` ends when the tokens are rotated, or when its lease ends. The next call publishes
+      // the key anew.
       await this.#follow(round.signal).catch(() => {})
       round.abort()
       await pause(RECONNECT_MS)
@@ -108,7 +109,8 @@ export class Placeholder {
     const { url, keepsServers } = this.#parts
     const presence = { node, url, hasWorkerd, keepsServers, functions: {} }
     const revision = await announce(access, presence, lease)
-    // The watch would miss a function that was stored between the first look and that revision.
+    // The watch would miss a function that was stored after the earlier listing and before that
+    // revision, so list the functions again.
     if ((await functionNames(access)).length > 0) return this.#parts.needed()
     await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
   }

@@ -1,4 +1,7 @@
-/** Decides whether the user behind a proxy may call an app, under strict access. */
+/**
+ * Decides whether the user behind `raft-p2p proxy` may call an app, under the setting
+ * `access=strict`.
+ */
 
 import type { Client } from '../../client/client.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'
@@ -19,8 +22,8 @@ export class ProxyCallers {
   }
 
   /**
-   * `mark` is the `domainMark` of the user's name. Without a majority the grants apply as last
-   * known.
+   * `mark` is a short hash (`domainMark`) of the user's name. Without a majority the grants apply
+   * as last known.
    */
   async mayCall(mark: string, app: string): Promise<boolean> {
     this.#users ??= usersOf(this.#admin())

@@ -32,7 +32,8 @@ export interface RouterParts {
   readonly changed: () => void
   readonly trustedProxies: readonly string[]
   /**
-   * Whether a user may call the function through a proxy. `user` is the `domainMark` of its name.
+   * Whether a user may call the function through a proxy. `user` is a short hash (`domainMark`) of
+   * the user's name.
    */
   readonly mayCall: (user: string, name: string) => Promise<boolean>
 }

@@ -27,7 +27,10 @@ export interface TriggerParts {
   readonly run: (event: FunctionEvent) => Promise<string | null>
   readonly log: (line: string) => void
   readonly failed: (error: unknown) => void
-  /** Tells whether the watch has had a gap that nobody has acknowledged. */
+  /**
+   * Tells whether the watch has had a *gap* that nobody has acknowledged: changes that the history
+   * dropped before they were delivered.
+   */
   readonly missed: (hasMissed: boolean) => void
   readonly clock?: Clock
   readonly signal: AbortSignal
@@ -102,8 +105,9 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
 }
 
 /**
- * Resumes from the stored cursor, `FROM SKIP PREFIX`, which points just past the finished work. If
- * the history has dropped changes from there on, it moves the cursor and returns. Hosts up to 0.6.0
+ * Resumes from the stored cursor, which points just past the finished work. It has the form
+ * `FROM SKIP PREFIX`: a revision, the number of its changes to skip, and the watched prefix. If the
+ * history has dropped changes from there on, it moves the cursor and returns. Hosts up to 0.6.0
  * store no prefix, and point at the last handled event even if its revision is finished.
  */
 async function deliverChanges(

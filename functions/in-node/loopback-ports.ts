@@ -126,7 +126,10 @@ function toLoopback([address = '']: string[]): Duplex | null {
   return host === undefined ? null : connect({ host, port: Number(port), noDelay: true })
 }
 
-/** Joins a connection to the one that `dial` opens for the words of its head. */
+/**
+ * Reads the header of TUNNEL_HEAD_BYTES from a connection, and passes its words to `dial`. Then it
+ * joins the connection to the one that `dial` has opened.
+ */
 async function relay(
   near: Duplex,
   dial: (words: string[]) => Duplex | null | Promise<Duplex | null>,

@@ -43,7 +43,10 @@ export function refuseAfter({ code = '' }: NodeJS.ErrnoException, outgoing: Serv
   refuse(outgoing, 502, code.endsWith('HEADER_OVERFLOW') ? tooLarge : ENDED)
 }
 
-/** Sends the head as soon as the gate is open, and returns the stream that takes the body. */
+/**
+ * Sends the head as soon as the gate is open, which means that the answer cannot be stale
+ * (gate.ts), and returns the stream that takes the body.
+ */
 export function passBack(head: Head, outgoing: ServerResponse, gate: Gate | undefined): Writable {
   if (gate === undefined) return beginStream(head, outgoing)
   const body = gated(gate).on('error', () => outgoing.writableEnded || outgoing.destroy())

@@ -18,7 +18,10 @@ export interface Running {
    * longer needed.
    */
   readonly ended: Promise<string>
-  /** A stateful instance that is about to sleep is *quiet*. Call `rouse` before giving it work. */
+  /**
+   * An instance with stored data is *quiet* while it is about to be stopped as idle
+   * (../workerd/cluster/rest.ts). Call `rouse` before giving it work.
+   */
   readonly rest?: { readonly isQuiet: boolean; rouse(): Promise<void> } | undefined
   /** Proxies a request. `entry` is given if it comes from another function's binding. */
   request(incoming: IncomingMessage, outgoing: ServerResponse, entry?: string): void

@@ -72,7 +72,8 @@ async function reuse(
   try {
     const found = await askRepeatedly(client, 'where', { bucket, key }, { signal })
     if (found.isUnreadable || found.etag !== hash('md5', bytes)) return false
-    // The file is private already, so this only gives it a new version.
+    // `closeObject` makes a file private. This one is private already, so the call only gives it a
+    // new version.
     await askRepeatedly(client, 'closeObject', { bucket, key }, { signal })
     return true
   } catch (error) {

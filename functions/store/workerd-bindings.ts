@@ -39,7 +39,7 @@ export type Store =
   | {
       readonly type: 'd1'
       readonly database: string
-      /** Its `database_id`, unless that is a placeholder. */
+      /** Its `database_id`, unless that is no real UUID. */
       readonly id?: string
       /**
        * A `database_id` that is no real UUID, from 0.6.0 on. Different ones mean different

@@ -124,7 +124,10 @@ export class WorkerdChild {
     output.started()
   }
 
-  /** Returns the path of an entry's socket, or null if the function has no such entry. */
+  /**
+   * Returns the path of an entry's socket, or null if the function has no such entry. An *entry* is
+   * something that the host can call, such as an exported entrypoint (config/config.ts).
+   */
   socketOf(entry: string): string | null {
     const name = this.#sockets.get(entry)
     return name === undefined ? null : join(this.folder.shortPath, name)
@@ -168,8 +171,8 @@ export class WorkerdChild {
   }
 
   /**
-   * Asks the process to release its objects to other instances. It keeps running while it has a
-   * connection.
+   * Asks the process to release its Durable Objects to other instances. It keeps running while it
+   * has a connection.
    */
   release(): void {
     this.#child?.kill('SIGTERM')

@@ -53,8 +53,9 @@ export class WorkerdEngine {
   }
 
   /**
-   * Starts the process, and returns its membership if it is stateful. After a failure the caller
-   * must kill the child, which frees all that was opened.
+   * Starts the process, and returns its place in the function's workerd cluster if the function
+   * keeps data in its bucket (cluster/membership.ts). After a failure the caller must kill the
+   * child, which frees all that was opened.
    */
   async start(
     child: WorkerdChild,
@@ -75,8 +76,9 @@ export class WorkerdEngine {
     const assetSettings =
       bindings.assets &&
       (await writeAssets(join(child.folder.path, FOLDERS.assets), bindings.assets, load, late))
-    // A restore drill has the real secrets of outside services, and an object that a request wakes
-    // may run its alarm. So nothing that a function does in a drill may leave the cluster.
+    // A drill (a test restore of a backup) has the real secrets of outside services, and an object
+    // that a request wakes may run its alarm. So nothing that a function does in a drill may leave
+    // the cluster.
     const { isDrill = false, featureLevel } = await link.admin().status()
     const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill, featureLevel })
     const membership = isStateful(bindings.workerd)

@@ -1,6 +1,11 @@
 /**
  * One version of a function on workerd, as the host sees it. workerd limits neither time nor
  * memory, so a hung or oversized process is killed here.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. In a
+ * *hand-over*, a stopping instance releases those objects to others (cluster/membership.ts). An
+ * idle stateful instance first becomes *quiet*, and is then stopped, so that its function *sleeps*
+ * (cluster/rest.ts).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { connect } from 'node:net'

@@ -1,6 +1,7 @@
 /**
- * Takes the cache out of the plan of a stateful function that does not use the Cache API. In a
- * cluster, workerd's cache wakes the process every 20 ms, which is most of an idle one's CPU time.
+ * Takes the cache out of workerd's configuration for a function that keeps data in its bucket and
+ * does not use the Cache API. The instances of such a function form a cluster. There, workerd's
+ * cache wakes the process every 20 ms, which is most of an idle one's CPU time.
  */
 import type { WorkerdSource } from '../store/source.ts'
 import type { Struct } from './config/capnp.ts'

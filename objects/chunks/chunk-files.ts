@@ -54,7 +54,7 @@ export class ChunkFiles {
 
   /** Replaces the file, and resolves when it is synced. */
   write(path: string, bytes: Uint8Array): Promise<void> {
-    // A program without types may pass text.
+    // A caller in plain JavaScript may pass a string.
     const pieces = [typeof bytes === 'string' ? Buffer.from(bytes) : bytes]
     return this.#writes.run(() => this.writeWithin(path, pieces, () => this.roomBytes()))
   }
@@ -118,7 +118,8 @@ export class ChunkFiles {
         throw error
       })
     for (const name of names) {
-      // A read-only disk must still list its packs, or none of their chunks could be read.
+      // A read-only disk must still list its packs (the files that hold many small chunks), or none
+      // of their chunks could be read.
       if (name.startsWith(TEMPORARY) && !name.startsWith(this.#ownTemporary))
         await this.remove(join(folder, name)).catch(() => {})
     }

@@ -42,7 +42,9 @@ const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
 const RTT_STEP_MS = 10
 /** How many blobs this node remembers having sent to other members. */
 const SENT_BLOBS_MAX = 4096
-/** The key of a row has a bucket's name and an object's key, which are far shorter. */
+/**
+ * The key of a row of the catalog has a bucket's name and an object's key, which are far shorter.
+ */
 const ROW_CHARS_MAX = 4096
 const SENT_ALREADY = 'this member has sent that chunk once already'
 
@@ -62,8 +64,9 @@ const isRead = objectOf({
   end: isOffset,
   isImpatient: optional(flag),
   /**
-   * Whether repair is asking a distant member for a chunk that has other holders too. That member
-   * refuses if it has uploaded the chunk before, to spare its uplink.
+   * Whether repair is asking a distant member for a chunk that has other holders too. A member is
+   * *distant* if its round trip is too long for a LAN. To spare its uplink, it refuses such a read
+   * if it has already sent copies of that blob during the upload.
    */
   isSpreading: optional(flag),
 })
@@ -80,7 +83,10 @@ export class Copies {
   readonly own: OwnCopies
   readonly pins = new Pins()
   readonly recent: RecentWrites
-  /** When the leader last asked which garbage blobs are pinned. It frees the others right after. */
+  /**
+   * When the leader last asked which garbage blobs are *pinned*, that is, still read by a download
+   * (pins.ts). It frees the others right after.
+   */
   collectedMs = 0
   readonly #host: Host
   readonly #writes = new Map<string, Semaphore>()
@@ -205,7 +211,10 @@ export class Copies {
     )
   }
 
-  /** Answers another member's request. Its first piece contains the whole head of the message. */
+  /**
+   * Answers another member's request. The message comes in several byte arrays, and the first
+   * contains its whole header.
+   */
   answer([first = new Uint8Array(0), ...others]: Pieces): Promise<Uint8Array> {
     const { head, body } = decodeMessage(first)
     return this.#serve(head, [body, ...others])

@@ -1,6 +1,10 @@
 /**
  * Reads and writes this node's copies of chunks, and records which ones repair must look at. Every
  * read is checked against the chunk's CRC.
+ *
+ * A large chunk has a file of its own. A small one is usually a record in a *pack*, a file that
+ * holds many. *Compaction* erases the deleted records of packs, and frees their space
+ * (docs/internals/packs.md).
  */
 import { crc32 } from 'node:zlib'
 import { isDiskFull } from '../../base/files/disk-full.ts'
@@ -22,8 +26,8 @@ const SHARDS = 256
 const FREEING = { pollMs: 250, waitMsMax: 5000 }
 
 /**
- * A chunk with the id of its store. A request to another member carries all these fields, because
- * that member's catalog may lag.
+ * A chunk with the id of its cluster's object store, which names the folder of the chunks. A
+ * request to another member carries all these fields, because that member's catalog may lag.
  */
 export interface ChunkFile extends Pick<Chunk, 'name' | 'size' | 'crc'> {
   readonly store: string
@@ -56,7 +60,10 @@ export class OwnCopies {
   readonly found = new Set<string>()
   /** The chunks whose file or row has changed since repair last looked at them. */
   readonly changed = new Set<string>()
-  /** The generation of the disk whose files repair has compared with the catalog. */
+  /**
+   * The `WatchedDisk.generation` at which repair last compared the disk's files with the catalog.
+   * That number rises when the disk fails or is replaced.
+   */
   comparedGeneration = -1
   /**
    * Whether repair has completed one pass over all chunks, and so has reported the files that it

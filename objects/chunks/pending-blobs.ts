@@ -1,6 +1,7 @@
 /**
- * Registers the blobs of this node's uploads in the catalog as pending. A busy node registers
- * *spare* ones in advance, so that many uploads share one log operation and need not wait for it.
+ * Registers the blobs of this node's uploads in the catalog as *pending*: being written, and not
+ * yet part of a file. A busy node registers *spare* ones in advance, so that many uploads share one
+ * log operation and need not wait for it.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { SPARE_BLOBS_LEVEL } from '../../node/state/catalog/changes.ts'

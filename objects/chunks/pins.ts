@@ -1,4 +1,8 @@
-/** Keeps the blobs that this node's downloads read from being freed. */
+/**
+ * Keeps a blob from being freed while a download of this node reads it, which *pins* the blob. The
+ * blobs of deleted files are *garbage*, and the leader asks the members for their pins before it
+ * frees any.
+ */
 import { invariant } from '../../base/pure/assert.ts'
 
 export class Pins {

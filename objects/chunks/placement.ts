@@ -1,6 +1,9 @@
 /**
  * Decides which members should hold a chunk, its *targets*. All nodes agree, because that depends
  * only on the replicated state. Pure.
+ *
+ * A member is *away* if the leader has not reached it for the time `replace-after`. It is *often
+ * away* if the operator has marked it so, as for a laptop (`join --away`, `members away`).
  */
 
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
@@ -28,7 +31,8 @@ export type PlacedMember = Member & MemberRecord
 export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>): Layout {
   const { self, members } = host.view()
   const store = catalog.store ?? NO_STORE
-  // In a cluster with members of 0.3.0, copies are replaced as soon as their holder is away.
+  // In a cluster with members of version 0.3.0, copies are replaced as soon as their holder is
+  // away.
   const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
   const recordOf = (id: number): MemberRecord =>
     isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
@@ -277,7 +281,10 @@ export class Layout {
     return Math.ceil(this.members.filter(({ isVoter }) => isVoter).length / 2)
   }
 
-  /** Returns the members' odds for `ranked`. A member of unknown size counts as the smallest. */
+  /**
+   * Returns the members' weights for `ranked`, as odds (ranking.ts). A member of unknown size
+   * counts as the smallest.
+   */
   #weigh(): Map<number, number> {
     const known = this.storingMembers.flatMap((one) => this.capacityOf(one) ?? [])
     const assumed = known.length === 0 ? 1 : Math.min(...known)

@@ -47,8 +47,8 @@ const SECOND_COPY_MS = 1000
 const SMALL_BYTES = 32 * 1024
 
 /**
- * A write is suspected of hanging after `ms`. For a distant member, the time to send all open
- * chunks at the rate of a slow link is added.
+ * A write is suspected of hanging after `ms`. For a distant member (one whose round trip is too
+ * long for a LAN), the time to send all open chunks at the rate of a slow link is added.
  */
 const HANGING = { ms: 1500, bytesPerMs: 200 }
 

@@ -25,6 +25,7 @@ export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 
 /**
  * How many further chunks one transfer may have in flight, and all transfers of a pool together.
+ * Anonymous callers, users and the state of apps each have a pool (shares.ts).
  */
 const AHEAD_MAX = 3
 const ALL_AHEAD_MAX = 8
@@ -97,7 +98,8 @@ export class Transfers {
           }
           const startMs = host.nowMs()
           const spread = await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })
-          // With a distant member, a long time is due to the link and is no sign of load.
+          // If a member is beyond the LAN, slow copies are due to its link, and are no sign of
+          // load.
           if (!layout.members.some((one) => one.isDistant)) spreadMs = host.nowMs() - startMs
           return { crc: file.crc, ...spread }
         },
@@ -120,7 +122,10 @@ export class Transfers {
     }
   }
 
-  /** Yields a range of the concatenated extents. The caller must have pinned their blobs. */
+  /**
+   * Yields a range of the concatenated extents, which are the blobs that make up an object. The
+   * caller must have pinned those blobs, so that they are not freed meanwhile (pins.ts).
+   */
   read(extents: readonly Extent[], range: ByteRange, share: Share): AsyncGenerator<Uint8Array> {
     const isCrowded = (): boolean =>
       this.shares.countOf(share.pool) > (this.#host.transfersMax ?? Number.POSITIVE_INFINITY)

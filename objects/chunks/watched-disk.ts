@@ -1,6 +1,7 @@
 /**
  * Watches this node's disk for chunks, which may fail or hang while the node keeps running. A disk
- * has *failed* while a call hangs, or from a failed examination until one succeeds. A failed disk
+ * has *failed* while a call hangs, or from a failed examination until one succeeds. An
+ * *examination* runs `ChunkDisk.check`, and after a failed call also tries a write. A failed disk
  * is only read.
  *
  * The calls that run at a time, hanging ones included, always leave the log an I/O thread:
@@ -29,7 +30,10 @@ const IDLE_CHECK_TICKS = 5
  */
 const SMALL_BYTES_MAX = 256 * 1024
 const PROBE = [new Uint8Array(1)]
-/** The message with which an impatient read is refused. */
+/**
+ * The message with which an *impatient* read is refused: one that must not wait for a slow disk,
+ * because another member may serve it.
+ */
 export const SLOW_DISK = 'the disk is slow to answer'
 /** These errors are the process's, and say nothing about the disk or the file. */
 export const EXHAUSTED = /\b(EMFILE|ENFILE|ENOMEM|Too many open files)\b/

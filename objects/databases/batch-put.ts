@@ -1,6 +1,10 @@
 /**
  * Stores a batch of workerd's database log so that it never replaces a merged batch (rule 65). A
- * merged batch takes the key of the last batch in it, and workerd may send that one a second time.
+ * merged batch takes the key of the last batch in it, and workerd may send that last batch a second
+ * time.
+ *
+ * A *batch* is one file of that log, and a *session* is the time in which one workerd instance owns
+ * the database (format.ts). log-merger.ts merges small batches.
  */
 import { listObjects } from '../../node/state/catalog/listing.ts'
 import type { Content } from '../../node/state/catalog/records.ts'

@@ -13,6 +13,9 @@
  *   host asks for these deletes stays registered until they have ended.
  *
  * This needs feature level 6.
+ *
+ * format.ts describes an object's files: the *record* that names its owner, and the snapshots and
+ * log *batches* of each *session*.
  */
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'

@@ -28,7 +28,10 @@ export {
   snapshotKeyOf,
 } from '../../node/state/catalog/database-files.ts'
 
-/** A lane is one database: the object's own, which is named `db`, or that of a facet. */
+/**
+ * A lane is one database: the object's own, which is named `db`, or that of a facet, which is a
+ * child object of a Durable Object.
+ */
 export interface Lane {
   readonly name: string
   readonly size: number

@@ -1,7 +1,8 @@
 /**
- * Commits the deletes of database files in groups. After a snapshot workerd deletes each batch of
- * the log with a request of its own, which would double the log operations of a durable write. A
- * request is still answered only after its commit, and no write waits for that answer.
+ * Commits the deletes of database files in groups. After a snapshot workerd deletes each file of
+ * the database's log with a request of its own, which would double the Raft log operations that a
+ * write to the database costs. A request is still answered only after its commit, and no write
+ * waits for that answer.
  */
 
 import type { Change, Outcome } from '../../node/state/catalog/changes.ts'

@@ -9,7 +9,7 @@
  * That change is refused if one of the batches has changed. The node of the database's owner
  * merges, from feature level 5, and merges the result again until that exceeds SMALL_BYTES_MAX.
  *
- * Others may see a merge at a bad moment:
+ * Three other activities may overlap with a merge:
  *
  * - workerd may send a merged batch's key again, which batch-put.ts handles. A late batch whose key
  *   was deleted by the merge is stored, and a takeover skips it.
@@ -17,6 +17,9 @@
  *   it.
  * - A merge may outlast its instance, so `undo app` compares the bucket again until a pass changes
  *   no database.
+ *
+ * format.ts defines *batch*, *frame* and *lane*. A database's *owner* is the workerd instance that
+ * runs it, and in a *takeover* another instance becomes the owner.
  */
 import { hash } from 'node:crypto'
 import { promisify } from 'node:util'

@@ -1,6 +1,7 @@
 /**
  * Stores workerd's snapshots of large databases in pieces, so that only the changed pieces cross a
- * slow link. workerd uploads the whole database, as gzip, after each deploy and takeover.
+ * slow link. workerd uploads the whole database, as gzip, after each deploy, and whenever another
+ * instance takes the database over.
  *
  * The content is cut at fixed offsets, and each piece is compressed alone, into a blob of its own.
  * The object is one ordinary gzip stream of the same content, which every release can serve:

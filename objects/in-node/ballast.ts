@@ -1,7 +1,8 @@
 /**
- * A file that reserves some space on the disk for chunks. Compaction must write a record before it
- * can free one. So when another program has filled the disk, this file is deleted to let compaction
- * begin.
+ * A file that reserves some space on the disk for chunks. Compaction frees space in *packs*, the
+ * files that hold many small chunks as records (docs/internals/packs.md). It must write a record
+ * before it can free one. So when another program has filled the disk, this file is deleted to let
+ * compaction begin.
  */
 import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'

@@ -17,10 +17,10 @@ import { nodeDisk } from '../../directory/node-disk.ts'
 import type { Notes, ScrubPosition } from '../host.ts'
 
 const isKnownDisk = objectOf({
-  /** The end of the name of its marker file. */
+  /** The end of the name of the empty file that marks the disk as this node's (marked-disk.ts). */
   id: hex(32),
   path: text(4096),
-  /** Whether it was anything but a plain folder in the data directory. */
+  /** Whether the place of the chunks was anything but a plain folder in the data directory. */
   isApart: flag,
 })
 export type KnownDisk = Checked<typeof isKnownDisk>

@@ -8,10 +8,11 @@ import type { LogRoom } from '../host.ts'
 
 const MIB = 1024 * 1024
 /**
- * An empty state needs the log until its first snapshot, and four segments for its tail and head.
+ * Even an empty state needs space for the log up to its first snapshot, and for four more of the
+ * log's 16 MiB files, at its tail and head.
  */
 const EMPTY_BYTES = LIMITS.snapshotLogBytes + 64 * MIB
-/** The longest log, and the sixteen segments that are kept for reuse. */
+/** The longest log, and the sixteen log files that are kept for reuse. */
 const LOG_BYTES_MAX = LIMITS.snapshotLargeLogBytesMax + 256 * MIB
 /** Space for the state to grow to `max-state` is reserved, up to this share of the disk. */
 const GROWTH_SHARE = 0.1

@@ -158,7 +158,7 @@ export class MarkedDisk implements ChunkDisk {
     if (!this.#isDefault) await stat(this.#marker)
   }
 
-  /** Calls `write` with the free space that a write with this claim may use. */
+  /** Calls `write` with the free space that a write with this `RoomClaim` (../host.ts) may use. */
   async #claiming(
     path: string,
     claim: RoomClaim,

@@ -32,7 +32,7 @@ import { Freshness } from './freshness.ts'
 import { streamState } from './state-stream.ts'
 
 export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
-/** Inline objects may take `max-state` divided by this. */
+/** The small objects that are stored inside the state may take `max-state` divided by this. */
 const INLINE_SHARE = 4
 /** The default of `repair-after` outlasts a night or a power cut. */
 const GONE_MS = 24 * 3_600_000

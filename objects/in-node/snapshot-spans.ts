@@ -2,9 +2,12 @@
  * Produces the bytes of a snapshot file, separated into *framing* and *content*. Only the content
  * is cut into segments (objects/segments/cutter.ts), and the framing is stored in their index.
  *
+ * The state is written as *records*, which are packed into *pieces* of up to 64 KiB
+ * (node/state/pieces.ts). A *record of items* holds a run of keys, or of the catalog's rows.
  * Framing is what depends on a position in the file: the header and the two type bytes of each
  * piece, the length and type of a record of items, and the length of any other large record. So the
- * content is the same on each member, wherever that member's blocks and pieces end.
+ * content is the same on each member, even if the members end their records of items and their
+ * pieces at different places.
  */
 
 import { MACHINE } from '../../node/state/applied-state.ts'
@@ -26,7 +29,10 @@ import type { Span } from '../segments/cutter.ts'
  */
 const LARGE_RECORD_BYTES = 4096
 const LENGTH_BYTES = 4
-/** A piece begins with its part of the state, and its kind (pieces.ts). */
+/**
+ * A piece begins with two bytes. One names the part of the state that it belongs to, and the other
+ * tells whether it has whole records or a part of one (pieces.ts).
+ */
 const TYPE_BYTES = 2
 
 export async function* snapshotSpans(

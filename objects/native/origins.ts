@@ -15,7 +15,10 @@ const RULE = {
   maxAgeSeconds: 600,
 }
 
-/** Returns the origins of all rules afterwards. A removed origin leaves every rule. */
+/**
+ * Returns the origins of all rules afterwards. An origin that is removed is taken out of every rule
+ * that has it.
+ */
 export async function changeOrigins(
   store: ObjectStore,
   caller: Caller,

@@ -1,7 +1,11 @@
 /**
  * Finds the newest complete version of a file or database that has lost a chunk, and stores it
- * again. That version is the fallback (catalog/fallbacks.ts), or a database's log up to the damage.
- * The file or database is called the *unit*.
+ * again. That version is the *fallback*, an earlier version that the catalog has kept
+ * (catalog/fallbacks.ts), or a database's log up to the damage. The file or database is called the
+ * *unit*.
+ *
+ * ../databases/format.ts describes a database's files: the *record* that names its owner, and the
+ * snapshots and log *batches* of each *session*.
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'

@@ -1,4 +1,9 @@
-/** The bytes of a pack file (docs/internals/packs.md). */
+/**
+ * The bytes of a pack file (docs/internals/packs.md).
+ *
+ * A *pack* holds many small chunks, each as one *record*. It consists of *blocks* of 4,096 bytes,
+ * and its first blocks are an *index* of its records.
+ */
 import { crc32 } from 'node:zlib'
 import { blobOf, type Chunk, chunkName } from '../../node/state/catalog/records.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'

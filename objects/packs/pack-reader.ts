@@ -1,4 +1,10 @@
-/** Reads the packs of one store, and builds their table (docs/internals/packs.md, "Recovery"). */
+/**
+ * Reads the packs of one store, and builds their table (docs/internals/packs.md, "Recovery").
+ *
+ * A *pack* is a file that holds many small chunks, each as one *record* (docs/internals/packs.md).
+ * *Debris* is a block that belongs to no record and is not zeros. A pack is *doubted* if its file
+ * may have records that the table lacks, or that are not synced.
+ */
 import { mark } from '../../base/pure/marks.ts'
 import { isId } from '../../protocol/object-names.ts'
 import { EXHAUSTED, type WatchedDisk } from '../chunks/watched-disk.ts'

@@ -1,6 +1,10 @@
 /**
  * What a node knows of its packs, and where each record is. It is a chained hash table in typed
  * arrays, because a Map of a million names would take a small machine's memory. Pure.
+ *
+ * A *pack* is a file that holds many small chunks, each as one *record* (docs/internals/packs.md).
+ * It consists of *blocks* of 4,096 bytes. The table is split into *shards* by the first two digits
+ * of the chunks' names.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { chunkName } from '../../node/state/catalog/records.ts'

@@ -1,4 +1,9 @@
-/** Makes all changes to the packs of one store: appends, erasures, indexes and deletions. */
+/**
+ * Makes all changes to the packs of one store: appends, erasures, indexes and deletions.
+ *
+ * A *pack* is a file that holds many small chunks, each as one *record* (docs/internals/packs.md).
+ * The *table* lists the live records in memory (pack-table.ts).
+ */
 import { invariant } from '../../base/pure/assert.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import type { WatchedDisk } from '../chunks/watched-disk.ts'

@@ -1,4 +1,9 @@
-/** Keeps the table of one store's packs current while its disk fails, returns or is replaced. */
+/**
+ * Keeps the table of one store's packs current while its disk fails, returns or is replaced.
+ *
+ * A *pack* is a file that holds many small chunks, each as one *record* (docs/internals/packs.md).
+ * The *table* says where each record is (pack-table.ts).
+ */
 import { SLOW_DISK, type WatchedDisk } from '../chunks/watched-disk.ts'
 import type { Host, RoomClaim } from '../host.ts'
 import type { PackedChunk } from './format.ts'
@@ -6,13 +11,19 @@ import { PackReader } from './pack-reader.ts'
 import type { PackTable } from './pack-table.ts'
 import { PackWriter } from './pack-writer.ts'
 
-/** An impatient read waits for the table until it has been loading for this long. */
+/**
+ * An *impatient* read, which another member may serve instead, waits for the table until it has
+ * been loading for this long.
+ */
 const PATIENCE_MS = 2000
 /** A failed disk is searched for further packs at most this often. */
 const SEARCH_MS = 1000
 
 interface Load {
-  /** The generation of the disk, or -1 if that had failed. */
+  /**
+   * The `WatchedDisk.generation` at this load, which rises when the disk fails or is replaced. It
+   * is -1 if the disk had failed.
+   */
   readonly generation: number
   readonly startMs: number
   readonly ended: Promise<PackWriter>

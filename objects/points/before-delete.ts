@@ -22,16 +22,16 @@ interface Budget {
 
 /**
  * How often deletes may cause a restore point. Taking one reads the whole state, and only the
- * newest 50 of a kind are kept. So after a burst, scripts get one every half hour, and each of
- * those lasts for at least 12 hours.
+ * newest 50 of each kind are kept: before a confirmed delete, or before that of a script. So after
+ * a burst, scripts get one every half hour, and each of those lasts for at least 12 hours.
  */
 const BUDGETS: Readonly<Record<DeleteKind, Budget>> = {
   confirmed: { burst: 30, everyMs: 5000 },
   script: { burst: 25, everyMs: 1_800_000 },
 }
 /**
- * The deletes in one bucket, or under one first segment of a key, get only a part of the budget, so
- * that one script cannot use it all.
+ * The deletes in one bucket, or of keys that are equal up to their first slash, get only a part of
+ * the budget, so that one script cannot use it all.
  */
 const SCOPE_BUDGET: Budget = { ...BUDGETS.script, burst: 10 }
 

@@ -8,8 +8,8 @@ import { kindOfPoint } from '../../protocol/points.ts'
 import type { Host } from '../host.ts'
 
 /**
- * The least bytes of state that a row takes: that of a chunk, and that of a kept blob or a restore
- * point.
+ * The least bytes of state that a row takes: that of a chunk, and that of a restore point or of a
+ * deleted blob that one keeps.
  */
 const ROW_BYTES = { chunk: 82, blob: 68 }
 

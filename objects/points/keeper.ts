@@ -44,9 +44,15 @@ export class PointKeeper {
   readonly #host: Host
   readonly #copies: Pick<Copies, 'roomOn'>
   readonly #ages: PointAges
-  /** For each point, when this node last saw its renewals change. */
+  /**
+   * For each point, when this node last saw its `renewals` change. A backup or undo that uses the
+   * point raises that number periodically, so that the point does not expire.
+   */
   #seen = new Map<string, { readonly renewals: number; readonly atMs: number }>()
-  /** The era and the restore points at the time when `#releaseBlobs` last ran. */
+  /**
+   * The restore points and the catalog's *era*, a counter that rises when a point is taken, at the
+   * time when `#releaseBlobs` last ran.
+   */
   #released = ''
   #calmMs = 0
   #evictedMs = Number.NEGATIVE_INFINITY

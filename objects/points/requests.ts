@@ -40,7 +40,7 @@ export class PointSession {
   readonly #store: ObjectStore
   readonly #caller: Caller
   readonly #chunks: ChunkReader
-  /** The pieces so far of the chunk that is being refilled. */
+  /** The pieces so far of a lost chunk that the client is sending from a backup. */
   #refill = Buffer.alloc(0)
 
   constructor(store: ObjectStore, caller: Caller) {
@@ -189,7 +189,8 @@ export class PointSession {
       if (present !== null && (isMissingOnly || described(present) === described(old)))
         return 'same'
       const put = putOf({ bucket, key }, old, isMissingOnly ? 0 : versions?.[at])
-      // A client that sends no versions does not know the answer `kept`.
+      // `kept` means that the file has changed since the client saw it, and stays. A client that
+      // sends no versions does not know that answer.
       if (!isDryRun && !(await this.#revive(put, old)) && versions) return 'kept'
       return present === null ? 'added' : 'changed'
     }

@@ -2,8 +2,8 @@
  * Decides which restore points the settings keep. None expires by the wall clock.
  *
  * - For scheduled points, the retention counts the periods that have a point, and not their age. So
- *   a point that was taken while the clock was wrong takes the place of only one other in each part
- *   of the setting.
+ *   a point that was taken while the clock was wrong takes the place of only one other in each pair
+ *   of the setting, such as `1h:1d`.
  * - For the other points, each member counts on its monotonic clock how long it has known them
  *   (`PointAges`). Downtime and new members can therefore only make them stay longer.
  */

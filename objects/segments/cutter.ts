@@ -18,13 +18,19 @@ import type { Cutting } from '../../protocol/points.ts'
 import { insertsOf, type Segment, writeFraming } from './segment-index.ts'
 
 export const UNIT_BYTES = { min: 16 * 1024, max: 512 * 1024 }
-/** Each segment costs a file and two rows, so a larger state gets larger ones instead of more. */
+/**
+ * Each segment costs a file and two rows of the catalog, so a larger state gets larger ones instead
+ * of more.
+ */
 const UNITS_PER_STATE = 2000
 const SEGMENT_UNITS_MAX = 8
 const BATCH_BYTES = 2 * 1024 * 1024
 const MULTIPLIER = 0x2c92_77b5
 
-/** The next bytes of a stream: up to 255 of framing, and then content. */
+/**
+ * The next bytes of a stream: up to 255 of *framing*, which goes into the index and not into a
+ * segment (../in-node/snapshot-spans.ts), and then content.
+ */
 export interface Span {
   readonly framing?: Uint8Array
   readonly content: Uint8Array

@@ -1,6 +1,8 @@
 /**
- * Finds rows in a stored snapshot without reading it from the start. The index has the length and
- * type of each record of items as framing, so it tells where the records lie in the content.
+ * Finds rows in a stored snapshot without reading it from the start. The snapshot holds the rows,
+ * or *items*, in sorted *records*. The index of its segments (segment-index.ts) stores the length
+ * and type of each such record apart from the content, as *framing*. So the index tells where the
+ * records lie in the content.
  *
  * A binary search of the records by their first keys then reads only a few segments.
  */

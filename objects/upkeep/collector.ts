@@ -1,6 +1,9 @@
 /**
- * Makes the catalog forget blobs that nothing can use any more. The sweeper then deletes their
+ * Makes the catalog forget blobs that nothing can use any more. sweeper.ts then deletes their
  * files.
+ *
+ * A blob is *pending* while it is uploaded, and *garbage* once no file uses it. A member is marked
+ * as *away* when it has been out of reach for the time `replace-after`.
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'

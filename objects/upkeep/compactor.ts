@@ -1,4 +1,9 @@
-/** Erases the deleted records of packs, and frees their space (docs/internals/packs.md). */
+/**
+ * Erases the deleted records of packs, and frees their space (docs/internals/packs.md).
+ *
+ * A *pack* is a file that holds many small chunks, each as one *record*. To *erase* a record is to
+ * overwrite it with zeros. To *compact* a pack is to move its live records to another.
+ */
 import { InvariantError } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { StoreRecord } from '../../node/state/catalog/records.ts'
@@ -57,7 +62,7 @@ export class Compactor {
     const { table } = writer.reader
     this.#judgeRoom(writer)
     const due = (): Pack[] => table.packs.filter((pack) => this.#isDue(writer, pack))
-    // Each refused write leaves a pack without rows, which has no file.
+    // Each refused write leaves an empty pack in the table, which has no file.
     const freeing = this.#isShort ? due().filter(({ rowCount }) => rowCount > 0) : []
     own.freeingBytes =
       BLOCK_BYTES * freeing.reduce((sum, one) => sum + one.blocks - one.liveBlocks, 0)

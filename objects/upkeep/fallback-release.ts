@@ -1,6 +1,7 @@
 /**
- * On the leader, deletes a fallback (catalog/fallbacks.ts) once the version that replaced it has
- * enough copies.
+ * On the leader, deletes a *fallback* once the version that replaced it has enough copies. A
+ * fallback is the earlier version of a file or database, kept while the newer one has only one copy
+ * (catalog/fallbacks.ts).
  */
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { isBefore, newestFiles } from '../../node/state/catalog/database-files.ts'

@@ -1,6 +1,9 @@
 /**
  * Keeps the members' marks and records in the catalog up to date. Each node reports its own flags
  * and disks, and the leader the rest.
+ *
+ * The *marks* are `away` (out of reach for the time `replace-after`), `full` (no free space) and
+ * `leaving` (being removed).
  */
 
 import {
@@ -21,8 +24,9 @@ import { type Host, propose } from '../host.ts'
  */
 const LEAVING_MS_MAX = 60_000
 /**
- * Garbage collection waits only this long for a member that is often away. Until then the garbage
- * takes space, its copies can count as missing, and it can keep another member from leaving.
+ * Garbage collection waits only this long for a member that the operator has declared as often
+ * away, such as a laptop. Until then the garbage takes space, its copies can count as missing, and
+ * it can keep another member from leaving.
  */
 const OFTEN_AWAY_MS = 5000
 

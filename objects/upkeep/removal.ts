@@ -16,8 +16,9 @@ const POLL_MS = 250
 const CONFIRM_MS = 2000
 
 /**
- * Runs `remove` once every chunk of the member has a copy elsewhere. The mark in the catalog keeps
- * two removals from relying on each other.
+ * Runs `remove` once every chunk of the member has a copy elsewhere. The member is marked as
+ * `leaving` in the catalog, so that two concurrent removals do not each rely on the other member's
+ * copy.
  */
 export async function removeSafely<T>(
   store: ObjectStore,

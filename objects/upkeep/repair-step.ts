@@ -2,7 +2,8 @@
  * Takes one step of repair for a chunk: it reports a lost copy, fetches one that belongs here, or
  * gives up one that belongs elsewhere. A node only ever adds or removes itself as a holder.
  *
- * Example: n4 joins, and a chunk's targets change from n1 n2 n3 to n1 n2 n4.
+ * Example: n4 joins, and a chunk's *targets*, the members that should hold it, change from n1 n2 n3
+ * to n1 n2 n4.
  *
  *   step                                          holders        version
  *   n4 fetches the chunk, syncs it, adds itself   n1 n2 n3 n4    1

@@ -1,6 +1,7 @@
 /**
  * Reads all of this node's copies in one burst every `--scrub-interval`, so that the disk can sleep
- * in between. A restart continues the burst. A copy that fails becomes a suspect for repair.
+ * in between. A restart continues the burst. A copy that fails is reported to repair as possibly
+ * damaged.
  */
 import type { StoreRecord } from '../../node/state/catalog/records.ts'
 import type { Copies } from '../chunks/copies.ts'

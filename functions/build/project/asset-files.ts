@@ -58,7 +58,9 @@ export interface AssetFiles {
   readonly warnings: readonly string[]
 }
 
-/** The rules of a site on which files to leave out. They replace NEVER_SERVED. */
+/**
+ * The rules by which a static site or a Pages project leaves files out. They replace NEVER_SERVED.
+ */
 export interface SiteRules {
   /** Whether a file is left out by convention, so that no warning is needed. */
   readonly isExpected: (name: string) => boolean

@@ -27,8 +27,8 @@ export function redirectRules(
   const rules: RedirectRule[] = []
   for (const line of linesOf(text, file)) {
     const rule = line.text.replace(/\s#.*/, '').trimEnd()
-    // A rewrite may be the only way to reach its target, so a role on the rule protects the target
-    // too.
+    // A rewrite may be the only way to reach its target, so a role on the rule (Netlify's `Role=`)
+    // protects the target too.
     const guards = (): boolean =>
       rule.split(/\s+/, 2).some((one, at) => (at === 0 || one[0] === '/') && mayCover(one, paths))
     if (ROLE.test(rule) ? guards() : REFUSAL.test(rule) && hiddenBy(rule, paths))

@@ -15,7 +15,8 @@ const INJECTED_BY_TYPE =
   /@Controller\([^)]*\)[^{]*\{(?:(?!\bclass\b)[\s\S])*?\bconstructor\(\s*[\w ]+:\s*\w+\s*[,)]/
 
 export function needsMetadata(root: string, main: string, { code, imports }: Outline): boolean {
-  // The outline does not follow every import that an alias names.
+  // The outline (the program's own code, see outline.ts) may lack modules that are imported through
+  // a path alias, so an import of Nest counts too.
   const isDecorated = code.includes('__decorateClass(') || imports.includes('@nestjs/core')
   return (
     needsTranspiling(main) && isDecorated && compilerOptionsIn(root).emitDecoratorMetadata === true

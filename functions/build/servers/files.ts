@@ -19,7 +19,10 @@ interface Search {
   readonly touch: Touch
 }
 
-/** A search may visit a file once for each package, and reads it only the first time. */
+/**
+ * A search may visit a file once for each package. `secrets` remembers which secret each file
+ * holds, so that it is read only the first time.
+ */
 interface Reading extends Search {
   readonly secrets: Map<string, Secret | null>
 }

@@ -98,8 +98,8 @@ export class Sources {
             .replace(OWN_REQUIRE, '')
             .replace(AMD_REQUIRE, (name) => (text.includes('amdefine') ? '_unused' : name))
             .replace(PARENT, '__meta.parent')
-          // The prefix goes before the file's own 'use strict', so that must be repeated at the
-          // top.
+          // The code of `prefixOf` goes before the file's own 'use strict', so that directive must
+          // be repeated at the top.
           const directive = /^\s*['"]use strict/.test(withoutComments(code)) ? "'use strict';" : ''
           return {
             contents:

@@ -30,7 +30,7 @@ export interface BindingsParts {
   readonly functions: Functions
   /**
    * A call may carry data that the process has read, so like an answer it is held back while that
-   * may be stale.
+   * data may be stale (../../serving/gate.ts).
    */
   readonly gate: Gate | undefined
   readonly openClient: () => Client
@@ -110,7 +110,8 @@ async function reach(
     const consumers = [...functions.values()].filter(({ record }) =>
       record.bindings.workerd?.consumers.some((one) => one.queue === queue),
     )
-    // A copy of a function names the same queues, and must not get their messages.
+    // A copy that `undo` has made of a function names the same queues, and must not get their
+    // messages.
     const consumer =
       consumers.find(({ record }) => !record.stopped) ??
       consumers.find(({ record }) => record.stopped?.is === 'restoring')

@@ -1,6 +1,10 @@
 /**
  * The S3 endpoint of one instance. It passes the signed requests to the node unchanged, and
  * corrects what workerd would wrongly trust (docs/internals/workerd.md).
+ *
+ * Each instance announces itself by a *record* in the bucket (node-records.ts). Each Durable Object
+ * has an *owner record* there, which names the instance that runs it. In a *takeover*, another
+ * instance becomes the owner.
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
@@ -64,8 +68,8 @@ export async function serveBucket({
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (claim) claimed?.()
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
-    // Hold writes back while the lease may have expired. A restore brings back the epoch of a
-    // former owner, so workerd's own fencing would then accept this instance's late write.
+    // Hold writes back while the lease may have expired. A restore brings back the owner record of
+    // a former owner, so workerd's own fencing would then accept this instance's late write.
     if (method !== 'GET' && !gate.isOpen && !key.startsWith(RECORDS_PREFIX)) await gate.opened()
     child.failed.throwIfAborted()
     return 'pass'

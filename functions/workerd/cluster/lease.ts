@@ -7,6 +7,9 @@
  * *gate*: n1 lets an answer out only while the lease cannot have expired. Its age counts from when
  * the last successful renewal was sent. During a slow election the answers only wait, because a
  * renewal that succeeds proves that nobody has taken over.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. An
+ * *object* here is a Durable Object, as D1 databases, queues and Workflows are too.
  */
 import type { Client } from '../../../client/client.ts'
 import type { Clock } from '../../../client/coordination/clock.ts'

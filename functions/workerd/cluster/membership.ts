@@ -5,6 +5,10 @@
  * An RPC call to an object that is moving fails. So for a deploy all hosts start the new version,
  * hold new requests, let the open ones end, stop the old version, and continue when all objects are
  * released. Each wait is bounded, so that a slow host cannot stop the others.
+ *
+ * An *object* here is a Durable Object, as D1 databases, queues and Workflows are too. Each
+ * instance announces itself by a *record* in the bucket (node-records.ts), and by a key in the
+ * registry, which has its *stage* (registry.ts).
  */
 import { connect, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -121,8 +125,9 @@ export class Membership {
 
   /**
    * The expiry that the instance is shown in the live records of its peers. Normally they never
-   * expire. But once it is stopping, it no longer lists its peers. So version 1 would not find
-   * version 3 unless the record of version 2 expired.
+   * expire. But once it is stopping, it no longer lists its peers. Example: this instance runs
+   * version 1 and is stopping, and a further deploy replaces version 2 by version 3. It would not
+   * find the instance of version 3 unless the record of version 2 expired.
    */
   get expiryMs(): number {
     return this.#isStopping ? Date.now() + TRUST_MS : Number.MAX_SAFE_INTEGER

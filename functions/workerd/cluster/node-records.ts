@@ -1,6 +1,6 @@
 /**
  * The records in which workerd's instances announce themselves. The others take an instance's
- * objects over only when its record is marked as expired (bucket-proxy.ts).
+ * Durable Objects over only when its record is marked as expired (bucket-proxy.ts).
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject } from '../../../base/json.ts'

@@ -1,6 +1,10 @@
 /**
  * Follows the instances of all hosts, while this host has a stateful one. It keeps a tunnel to
  * each, and expires the records of those that are gone.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. The hosts
+ * list its instances in the *registry* (registry.ts), and each instance writes a *record* into that
+ * bucket (node-records.ts).
  */
 import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -58,7 +62,7 @@ export class Peers {
     void this.#follow()
   }
 
-  /** Counts an instance of this host. Each call needs one of `leave`. */
+  /** Counts an instance of this host. Each call must be matched by a call of `leave`. */
   enter(name: string): NodeRecords {
     const known = this.#functions.get(name) ?? {
       records: new NodeRecords(this.#link.admin, bucketOf(name)),

@@ -1,6 +1,9 @@
 /**
  * The list of the running instances of stateful functions. Each is a key under its host's lease,
  * and its address is unique in the cluster.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. An
+ * *object* here is a Durable Object, as D1 databases, queues and Workflows are too.
  */
 
 import type { Client } from '../../../client/client.ts'
@@ -63,7 +66,10 @@ export class Registry {
     return outcome.succeeded ? outcome.revision : null
   }
 
-  /** Marks a function's instances as asleep: all at once, and only if each is still quiet. */
+  /**
+   * Marks a function's instances as asleep: all at once, and only if each is still *quiet*, that
+   * is, has announced that it has no work (rest.ts).
+   */
   async putToSleep(name: string): Promise<void> {
     const { instances, revision: listed } = await this.list()
     const steps = []

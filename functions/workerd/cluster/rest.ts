@@ -7,6 +7,9 @@
  *   quiet -> asleep   all are quiet. Each host then kills its instance
  *
  * Each step is a compare-and-swap of the instance's key, so only one of the last two can succeed.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. An
+ * *object* here is a Durable Object, as D1 databases, queues and Workflows are too.
  */
 import { type Instance, STAGES } from './registry.ts'
 

@@ -1,4 +1,7 @@
-/** When a stateful function may sleep, and when it must wake without a request. */
+/**
+ * When a stateful function (one that keeps data in its bucket) may *sleep*, which stops all its
+ * instances (rest.ts), and when it must wake without a request.
+ */
 
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'

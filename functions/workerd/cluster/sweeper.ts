@@ -1,6 +1,6 @@
 /**
- * Has the node delete the empty objects that earlier instances of a function have left in its
- * bucket (objects/databases/empty-databases.ts).
+ * Has the node delete the empty Durable Objects that earlier instances of a function have left in
+ * its bucket (objects/databases/empty-databases.ts).
  *
  * An object of a running instance cannot be deleted. So a busy function, which never sleeps, gets
  * new instances before its empty objects fill the state.
@@ -25,8 +25,8 @@ const OBJECT_BYTES = 1200
  */
 const OWNED_SHARE_MAX = 0.1
 /**
- * Several hosts create objects. So each counts the empty ones again after it has itself claimed
- * this share of the allowed number.
+ * Several hosts create objects. So each counts the empty ones again after its own instance has
+ * *claimed* (become the owner of) this share of the allowed number.
  */
 const RECOUNT_SHARE = 0.25
 

@@ -1,6 +1,9 @@
 /**
  * Frees the disk space of the Cache API. workerd removes an expired entry only when it is asked for
  * that entry. Each is a file, whose first line is its expiry in ms since the Unix epoch.
+ *
+ * An instance is *stateful* if its function keeps data in its bucket, as with Durable Objects or
+ * D1.
  */
 import { lstat, open, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'

@@ -1,7 +1,7 @@
 /**
  * Notices when another program deletes or overwrites a working file of workerd, which never checks
- * for that. It closes the database of an idle object, opens a missing one as empty, and stores that
- * in its bucket.
+ * for that. workerd closes the database of an idle Durable Object, opens a missing one as empty,
+ * and stores that in its bucket.
  *
  * workerd also deletes databases itself. These are the cases for the file `ID.sqlite`:
  *
@@ -10,8 +10,9 @@
  *   `deleteAll()`  `ID.sqlite-wal` has gone a moment before, and a new database follows at once
  *   anything else  the file is lost
  *
- * The databases of facets, `ID.N.sqlite`, and their index, `ID.facets`, go without such a sign. So
- * the instance announces each call that deletes some (`deletesFacets`).
+ * The databases of an object's *facets* (its child objects), `ID.N.sqlite`, and their index,
+ * `ID.facets`, go without such a sign. So the instance announces each call that deletes some
+ * (`deletesFacets`).
  */
 import { existsSync, type FSWatcher, readdirSync, statSync, watch } from 'node:fs'
 import { join } from 'node:path'

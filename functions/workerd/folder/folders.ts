@@ -1,4 +1,8 @@
-/** Gives each workerd process of a host its folder, and ends the process if that folder fails. */
+/**
+ * Gives each workerd process of a host its folder, and ends the process if that folder fails.
+ *
+ * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1.
+ */
 
 import { accessSync, constants, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'

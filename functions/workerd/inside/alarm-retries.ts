@@ -1,7 +1,7 @@
 /**
- * Runs inside workerd, and retries the failed alarms of a function's objects. workerd's own count
- * starts again whenever a cluster opens the object, as it does after 10 s of backoff. So here each
- * retry is a new alarm, and its number is stored beside it.
+ * Runs inside workerd, and retries the failed alarms of a function's Durable Objects. workerd's own
+ * count starts again whenever a cluster opens the object, as it does after 10 s of backoff. So here
+ * each retry is a new alarm, and its number is stored beside it.
  */
 import { fullStackOf } from './causes.ts'
 
@@ -118,8 +118,9 @@ class Retries {
       this.#place === 'table'
         ? this.#loadRow()
         : (unstored.get(this.#id) ?? (await this.#storage.get(KEY)))
-    // After a takeover, workerd gives an overdue alarm the time of an earlier one. So the stored
-    // attempt also belongs to this alarm if its time is later, but has passed.
+    // After another instance has taken the object over, workerd gives an overdue alarm the time of
+    // an earlier one. So the stored attempt also belongs to this alarm if its time is later, but
+    // has passed.
     const isStored =
       stored !== undefined && atMs <= stored.atMs && stored.atMs <= Math.max(atMs, Date.now())
     const attempt = isStored ? stored : { atMs, retryCount: 0, scheduledTime: atMs }

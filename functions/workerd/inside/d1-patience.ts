@@ -1,7 +1,7 @@
 /**
  * Runs inside workerd, and lets the queries to a database wait while it moves to another instance.
- * A write whose connection breaks may have run, so it is never repeated. Instead, while the owner
- * is in doubt, a harmless query goes first.
+ * A write whose connection breaks may have run, so it is never repeated. Instead, while it is
+ * unclear which instance owns the database, a harmless query goes first.
  */
 import type { Env, Queries, Stub } from 'workerd-d1'
 

@@ -1,6 +1,7 @@
 /**
  * Runs inside workerd, and tells the host before a call that may delete or overwrite the files of
- * facets. The host takes any other change of such a file for its loss (folder/file-guard.ts).
+ * *facets*, the child objects of a Durable Object. The host takes any other change of such a file
+ * for its loss (folder/file-guard.ts).
  */
 import { FACETS_LINE } from '../facets-line.ts'
 

@@ -1,6 +1,7 @@
 /**
- * Runs inside workerd around a server's object, whichever release has built its adapter. It counts
- * the ends of the program, and for a server that is kept running it also starts and fences it.
+ * Runs inside workerd around the Durable Object in which a server's program runs
+ * (server/server.ts), whichever release has built the server's bundle. It counts the ends of the
+ * program, and for a server that is kept running it also starts and fences it.
  *
  * Example: n1 runs the server, and is cut off, or its host freezes. Its lease expires, and n2
  * starts the server. workerd on n1 lives for some more seconds, and its timers would run too. So
@@ -59,7 +60,7 @@ export async function untilLeased(): Promise<void> {
 export async function startServer({ exports }: Context): Promise<boolean> {
   if (!delay.isOver(now())) return false
   const send = (): Promise<Response> => exports[SERVER_CLASS].getByName('server').fetch(START_URL)
-  // The first call after the object has lost its node can fail.
+  // The first call can fail after the instance that ran the object was lost.
   const answer = await send()
     .catch((error) => (error.retryable ? send() : null))
     .catch(() => null)

@@ -62,8 +62,9 @@ function nextCheck(): Promise<void> {
 }
 
 /**
- * Closes all Workflows, and lets none run here again. The host asks for that before a hand-over,
- * which would wait for each run, and would not notice a Workflow that closes during it.
+ * Closes all Workflows, and lets none run here again. The host asks for that before it hands its
+ * objects over to another instance. That hand-over would wait for each run, and would not notice a
+ * Workflow that closes during it.
  */
 export const Leave = {
   async fetch(): Promise<Response> {
@@ -191,7 +192,9 @@ export class Engine extends DurableObject {
     )
   }
 
-  /** A finished Workflow calls this on the object that holds its list. */
+  /**
+   * A finished Workflow calls this on the object that holds its expiry list (workflow/expiry.ts).
+   */
   expireAt(id: string, atMs: number): Promise<void> {
     return this.#using(() => new ExpiryList(this.#ctx.storage).add(id, atMs))
   }

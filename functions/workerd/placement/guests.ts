@@ -11,7 +11,10 @@ import type { WorkerdChild } from '../child.ts'
 
 export interface Greeting {
   readonly head: string
-  /** The owner's host answers with this. No request is sent before. */
+  /**
+   * The receiving host answers with this, to prove that it has the key too. No request is sent
+   * before.
+   */
   readonly proof: string
 }
 

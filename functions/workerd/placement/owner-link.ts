@@ -16,7 +16,10 @@ export interface OwnerLinkParts {
   readonly member: number
   readonly dial: () => Promise<Socket>
   readonly greeting: Greeting
-  /** This host's own output gate. The answers have already passed the gate of the owner's host. */
+  /**
+   * This host's own gate, which holds back answers that may be stale (../../serving/gate.ts). The
+   * answers have already passed the gate of the other instance, the database's *owner*.
+   */
   readonly gate: Gate
 }
 

@@ -1,7 +1,8 @@
 /**
- * Runs a request at the owner of its D1 database, if that is distant and the request is expected to
- * make several queries. Any instance answers any request correctly, so a wrong guess costs only
- * time. A guest is never sent on, and a request that may have run is never repeated.
+ * Runs a request at the *owner* of its D1 database, the instance that runs that database, if the
+ * owner is distant and the request is expected to make several queries. Any instance answers any
+ * request correctly, so a wrong guess costs only time. A *guest*, a request that another host has
+ * sent here, is never sent on, and a request that may have run is never repeated.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { buffer } from 'node:stream/consumers'
@@ -38,8 +39,8 @@ const ROUND_TRIP_BYTES = 64 * 1024
 /** A longer request is a stream or a poll, which should not depend on a second machine. */
 const REQUEST_MS_MAX = 10_000
 /**
- * A streamed answer may make queries after its head, which carries the report. So its report of too
- * few queries costs the URL at most this much credit (routes.ts).
+ * A streamed answer may make queries after its head, which carries the report of its queries. So
+ * its report of too few queries costs the URL at most this much credit (routes.ts).
  */
 const STREAM_LOSS_MAX = 0.1
 const DISTANCES_MS = 5000

@@ -1,8 +1,9 @@
 /**
- * Learns which requests of a function are faster at the owner of a database. A URL has a *credit*:
- * the round trips that its last requests have saved there, or would have. A new URL follows the
- * last new ones of its shape. For `/posts/7?full` the shapes are `/posts/NUMBER`, and then any
- * path of two segments below `/posts`.
+ * Learns which requests of a function are faster at the *owner* of a database, the instance that
+ * runs it. A URL has a *credit*: the round trips that its last requests have saved there, or would
+ * have. A URL that is seen for the first time is treated like the last new URLs of the same
+ * *shape*. For `/posts/7?full` the shapes are `/posts/NUMBER`, and then any path of two segments
+ * below `/posts`.
  */
 import { crc32 } from 'node:zlib'
 

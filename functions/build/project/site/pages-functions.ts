@@ -135,7 +135,8 @@ function routeOf({ file, segments, method, isMiddleware }: Handler): Route {
         )
       }
       params.push({ name, isList: isList && at === 1 })
-      // A later parameter excludes the text before it, which keeps backtracking linear.
+      // A further parameter in one segment cannot contain the literal text that precedes it, which
+      // keeps backtracking linear.
       if (at > 1) return `((?:(?!${spellingsOf(parts[at - 1] as string)})[^/])+?)`
       return isList ? `(?:${slash}([^/]+(?:/[^/]+)*))?` : '([^/]+?)'
     })

@@ -104,7 +104,10 @@ function permanentRedirects({ files, redirects }: Manifest): RedirectRule[] {
   return rules
 }
 
-/** The defaults join the project's rule for `/*`, because workerd keeps one rule for a pattern. */
+/**
+ * Adds the headers that Pages sends by default to the project's rule for `/*`, because workerd
+ * keeps one rule for a pattern.
+ */
 function withDefaults(given: readonly HeaderRule[]): readonly HeaderRule[] {
   const isForAll = ({ pattern }: HeaderRule): boolean => pattern === '/*'
   const rules = given.some(isForAll) ? given : [{ pattern: '/*', set: [], unset: [] }, ...given]

@@ -40,7 +40,7 @@ Object.defineProperties(globalThis, Object.getOwnPropertyDescriptors(NATIVE))
 export default {
   async fetch(request: Request, _env: unknown, context: Context): Promise<Response> {
     const send = (): Promise<Response> => stubOf(context).fetch(request)
-    // The first call after the loss of the object's node can fail.
+    // The first call can fail after the instance that ran the object was lost.
     const isRepeatable = request.body === null && ['GET', 'HEAD'].includes(request.method)
     return send().catch((error) => (isRepeatable && error.retryable ? send() : failure(error)))
   },

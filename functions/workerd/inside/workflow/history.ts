@@ -76,7 +76,7 @@ export interface Meta {
   readonly thrown?: StoredError
   /** Only a finished Workflow has it. */
   readonly expires?: number
-  /** An expiry list has the Workflow, so it needs no alarm of its own. */
+  /** An expiry list (expiry.ts) has the Workflow, so it needs no alarm of its own. */
   readonly isListed?: boolean
   /** The field in which the bundled engine stores its equivalent of a `Rest`. */
   readonly dormant?: undefined

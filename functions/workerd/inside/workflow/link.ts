@@ -10,7 +10,7 @@ export const STOPPED = 'raft-p2p has stopped this run'
 export interface Turn {
   /** The calls whose outcomes the code has got since the last report. */
   readonly seen: readonly number[]
-  /** The waits for events that have lost their races. */
+  /** The waits for events that have lost a `Promise.race` or the like (awaited.ts). */
   readonly lost: readonly number[]
   /**
    * The waits that have lost too, but whose event would still reach code between them and the race.

@@ -1,10 +1,10 @@
 /**
  * One run of a Workflow's code, from its start (rule 70).
  *
- * The code gets one outcome at a time, and reports when it has reacted to it. Each outcome is
- * stored with its position first, and a replay hands them out in that order, so each race has the
- * same winner again. A sleep or a wait ends only when the code has all earlier outcomes, because
- * only then is it known which waits have lost.
+ * The code gets one *outcome*, the result or error of a step, at a time, and reports when it has
+ * reacted to it. Each outcome is stored with its position first, and a replay hands them out in
+ * that order, so each race has the same winner again. A sleep or a wait ends only when the code has
+ * all earlier outcomes, because only then is it known which waits have lost.
  *
  * After a deploy, the code may no longer reach a stored step. A replay waits for that step only for
  * a while (GAP_MS), and then hands out the earliest stored outcome that the code has asked for. It

@@ -207,8 +207,8 @@ export class Workflow {
   }
 
   /**
-   * Deletes the alarm of a finished Workflow, once an expiry list is responsible for deleting the
-   * Workflow.
+   * Deletes the alarm of a finished Workflow, once an expiry list (expiry.ts) is responsible for
+   * deleting the Workflow.
    */
   dropAlarm(): Promise<void> {
     this.history.update({ isListed: true })
@@ -321,7 +321,7 @@ export class Workflow {
     this.#hasCodeEnded = false
     const ended = (result: { output: unknown } | { error: unknown }): void => {
       if (this.#run !== run) return
-      // The link has failed, and the next alarm begins another run.
+      // The code could not reach this engine (link.ts), and the next alarm begins another run.
       if ('output' in result && result.output === STOPPED) return this.#endRun()
       this.#hasCodeEnded = true
       if (this.#meta.status === 'waitingForPause') this.#pause()

@@ -1,4 +1,9 @@
-/** Removes old backups, and then the files that no remaining backup names. */
+/**
+ * Removes old backups, and then the files that no remaining backup names.
+ *
+ * A backup consists of a *manifest*, which is written last, a *state* (its snapshot), and chunks.
+ * Each file but a chunk has a *second copy* (repository.ts).
+ */
 import { CommandError } from '../base/command-error.ts'
 import { inParallel } from '../base/in-parallel.ts'
 import type { Tier } from '../base/retention.ts'
@@ -51,7 +56,10 @@ interface Planning {
    * executed.
    */
   readonly client?: Client
-  /** On a full target, a recent backup stays only if it is the last of its period. */
+  /**
+   * On a full target, a recent backup stays only if it is the last of its period in the retention,
+   * such as the last of its day (retention.ts).
+   */
   readonly isFull?: boolean
   /** The paths of files that were found damaged earlier. Each is checked again. */
   readonly damaged?: readonly string[] | undefined
@@ -185,7 +193,10 @@ async function sparedFiles(
   )
 }
 
-/** Executes a plan, which must have been made under the same hold of the lock (`exclusively`). */
+/**
+ * Executes a plan, which must have been made under the target's lock (`exclusively`), without
+ * releasing it in between.
+ */
 export async function prune(
   { target }: Repository,
   { removed, manifests, unused }: PrunePlan,

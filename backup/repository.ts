@@ -2,6 +2,9 @@
  * The files of all backups on one target (docs/internals/backups.md). A backup exists once its
  * manifest does, which is written last and removed first. Every file except a chunk has a second
  * copy, which is read if the first is damaged (rule 67).
+ *
+ * In *format 1* a backup has a whole snapshot of its own. In *format 2* the snapshot is cut into
+ * segments, which backups share.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -49,7 +52,10 @@ const PADDING_BYTES = 4096
 /** A listing may be reused for this long, which is about what listing a large target takes. */
 const LISTING_MS_MAX = 600_000
 export const MISSING_LISTED_MAX = 1000
-/** The `reason` of the configuration that a salvage creates if the original one is lost. */
+/**
+ * The `reason` of the cluster configuration that salvage/salvage.ts makes up if a backup's own is
+ * lost.
+ */
 export const SALVAGED = 'salvaged'
 const isManifest = objectOf({
   atMs: integer(0),
@@ -127,8 +133,8 @@ export function otherCopyOf(path: string): string | null {
 }
 
 /**
- * Whether the path is a second copy that may be dropped to free space. The copy of an index may
- * not, because format 2 has always had it.
+ * Whether the path is a second copy that may be dropped to free space. The copy of a backup's index
+ * of segments may not, because format 2 has always had it.
  */
 export function isOptionalCopy(path: string): boolean {
   return /\.(copy|manifest)$/.test(path) && otherCopyOf(path) !== null

@@ -2,6 +2,10 @@
  * Copies the cluster to a repository, as a client of the cluster. During the run, a *hold* (a
  * temporary restore point) keeps the cluster from deleting chunks. Only the chunks that the target
  * lacks are sent, so the next run continues an interrupted one.
+ *
+ * A target stores each file but a chunk twice, as a first and a *second copy* (repository.ts). In
+ * *format 1* a backup has a whole snapshot of its own. In *format 2* the snapshot is cut into
+ * segments, which backups share.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -192,8 +196,8 @@ export class BackupRun {
         if (tickMs !== undefined && last?.tickMs === tickMs) return last
         this.previousMs = last?.atMs
         const id = Number.parseInt(newest[0] ?? '0', 10) + 1
-        // A segment may go unread only if it has two copies, and the last backup may lack second
-        // ones.
+        // The run may reuse a segment without reading it back only if that has two copies. If the
+        // last backup may lack second copies, read all segments.
         if (last && !last.hasTwins) this.#readsAll = true
         copied = await persistently(() => this.#copyState(id, last, turn.signal), turn).catch(
           (error) => this.#giveUp(error, turn.signal),

@@ -117,7 +117,7 @@ export const isOutcome = objectOf({
   failure: optional(text(FAILURE_CHARS_MAX)),
   pruneFailure: optional(text(FAILURE_CHARS_MAX)),
   readFailure: optional(text(FAILURE_CHARS_MAX)),
-  /** Whether the target was too full for all second copies. */
+  /** Whether the target was too full for the second copy that each file but a chunk should have. */
   lacksRoom: optional(flag),
   /** Whether the deletes of the last prune freed no space, as in a versioned bucket. */
   isVersioned: optional(flag),

@@ -1,4 +1,10 @@
-/** Copies the cluster's state, and the list of the blobs that it names, to a repository. */
+/**
+ * Copies the cluster's state, and the list of the blobs that it names, to a repository.
+ *
+ * In *format 1* a backup has a whole snapshot of its own. In *format 2* the snapshot is cut into
+ * segments, which backups share. A target stores each file but a chunk twice, as a first and a
+ * *second copy* (repository.ts).
+ */
 import { randomBytes } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { CommandError } from '../base/command-error.ts'
@@ -221,7 +227,8 @@ async function storeSegments<Offered extends Segment>(
   await inParallel(batch.entries(), PARALLEL_SEGMENTS, async ([at, segment]) => {
     const { hash, size, framing } = segment
     const [id, content] = await store(segment)
-    // Copy the framing, because a view of it would keep a whole network buffer alive.
+    // Copy the framing (the headers that the index stores for a segment), because a view of it
+    // would keep a whole network buffer alive.
     stored[at] = [{ id, hash, size, framing: new Uint8Array(framing) }, content]
   })
   return stored

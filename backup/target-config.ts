@@ -9,7 +9,7 @@ import { damageIn, readFrom } from './damage.ts'
 import { masterKeyOf, unseal } from './sealing.ts'
 import type { Target } from './target.ts'
 
-/** A target has format 1 until it gets a backup with segments. */
+/** A target has format 1 until it gets a backup whose snapshot is stored as segments. */
 export const FORMAT = { first: 1, segmented: 2 }
 
 /**

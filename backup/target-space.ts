@@ -1,7 +1,8 @@
 /**
- * Frees space on a full target by skipping or removing second copies. A second copy guards against
- * damage that may never happen, so it must not prevent a new backup. It is removed only if that
- * really frees space. `repairListed` adds the missing copies when there is space again.
+ * Frees space on a full target by skipping or removing second copies. Each file but a chunk is
+ * stored twice (repository.ts). The second copy guards against damage that may never happen, so it
+ * must not prevent a new backup. It is removed only if that really frees space. `repairListed` adds
+ * the missing copies when there is space again.
  */
 import { CommandError } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'

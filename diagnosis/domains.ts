@@ -38,10 +38,11 @@ export function domainFindings({
   leaderId,
   isDrill,
 }: NodeStatus): Finding[] {
-  // A drill gets no findings, because the domains point to the production cluster, which also
-  // renews their certificates.
+  // A drill (a test restore of a backup) gets no findings, because the domains point to the
+  // production cluster, which also renews their certificates.
   if (isDrill) return []
-  // A named user gets no reports, so it cannot tell which flags the members have.
+  // The status of a named user lacks the members' reports, so it cannot tell which flags the
+  // members have.
   const isUnknown = leaderId === null || reports.length === 0
   const findings = [
     ...domains.flatMap((one) => orphanFindings(one, reports)),

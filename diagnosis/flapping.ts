@@ -1,6 +1,7 @@
 /**
- * The text of the alarm `link-flapping`. It includes the commands to run, so that they appear in
- * the log too. The finding parses its steps out of that text.
+ * The text of the alarm `link-flapping`, for a link that keeps going down and coming back. It
+ * includes the commands to run, so that they appear in the log too. The finding parses its steps
+ * out of that text.
  */
 import type { NodeStatus } from '../protocol/status.ts'
 import { type Finding, listed, shellWord, step } from './finding.ts'
@@ -14,7 +15,9 @@ const NAMES_SHOWN_MAX = 3
 const COMMANDS =
   /^(.*) Test: `(ping -c 3 (?:-M do|-D) -s \d+ (?:[\da-f.:]+|<address>))`\. Fix: `(sudo (?:ip link set dev|ifconfig) (?:[\w.@:+-]+|<interface>) mtu \d+)`\.$/
 
-/** The network path to the first of the peers. A field is null if it is unknown. */
+/**
+ * The network path to the first of the peers whose links flap. A field is null if it is unknown.
+ */
 export interface FlappingPath {
   readonly address: string | null
   readonly interfaceName: string | null

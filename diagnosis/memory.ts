@@ -53,8 +53,9 @@ export function raiseStateStep({ state, members }: NodeStatus, first: string): S
 }
 
 /**
- * Whether the automatic limit is higher than the limiting member's memory allows. That happens if
- * the state was already that large when the limit was set.
+ * Whether the automatic `max-state` is higher than what fits into the memory of the member from
+ * which it is derived (`limitedBy`). That happens if the state was already that large when the
+ * limit was set.
  */
 function exceedsMemory({ state, members }: NodeStatus): boolean {
   return members.some(

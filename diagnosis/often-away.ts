@@ -1,4 +1,7 @@
-/** Members that are marked as often away. Their absence is no fault. */
+/**
+ * Members that are marked as *often away*, such as laptops (`join --away`, `members away`). Their
+ * absence is no fault.
+ */
 import { onCluster } from '../base/pure/advice.ts'
 import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
 import { type Finding, idOf, step } from './finding.ts'

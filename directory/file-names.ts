@@ -28,7 +28,7 @@ export const FUNCTIONS_FOLDER = 'functions.d'
  * puts one into its archive.
  */
 export const INVITATION_FILE = 'cluster.invitation'
-/** Marks the directory that `backup restore --drill` has made. */
+/** Marks the directory of a test restore, which `backup restore --drill` has made. */
 export const DRILL_FILE = 'drill.txt'
 /** How the node was last run. It is never archived, since the next node is run the same way. */
 export const LAUNCH_FILE = 'launch.json'

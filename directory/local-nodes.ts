@@ -1,8 +1,8 @@
 /**
- * Lists the data directories of all nodes that this user runs: slots, and those that `--data DIR`
- * has named, which can be anywhere. A node records such a directory in the user's data folder, so
- * that every command finds it. A record holds no secret: address and token are in the data
- * directory itself.
+ * Lists the data directories of all nodes that this user runs: the *slots*, which are the numbered
+ * default directories of a topic, and those that `--data DIR` has named, which can be anywhere. A
+ * node records such a directory in the user's data folder, so that every command finds it. A record
+ * holds no secret: address and token are in the data directory itself.
  */
 import { createHash } from 'node:crypto'
 import { join, resolve } from 'node:path'

@@ -125,8 +125,8 @@ const OPTIONS = {
     default: 'auto',
   },
   /**
-   * Marks the member as often away. The mark stays when a later start omits the flag. `members
-   * away` overrules it.
+   * Marks the member as often away, so that it gets no vote and no files. The mark stays when a
+   * later start omits the flag. `members away` overrules it.
    */
   away: {
     flag: 'away',

@@ -87,8 +87,8 @@ export class CopyCheck {
         if (!isSingle()) this.failure ??= error.message
       })
       ;[first, second] = await damagesOf()
-      // A first copy that is still missing is the manifest of a half-pruned backup, which is
-      // deliberately not restored (repair.ts).
+      // A first copy that is still missing is the manifest of a backup whose prune was interrupted,
+      // which is deliberately not restored (repair.ts).
       if (isRepaired && first?.fault === 'missing') return
     }
     const damage = first ?? second

@@ -40,8 +40,8 @@ export async function plannedPrune(
     planPrune(repository, tiersOf(keep), { ...turn, damaged }),
   )
   const warnings: string[] = []
-  // A shorter `--keep` applies only to this prune. A longer one is stored on the target, so that a
-  // later prune without the flag does not remove what this one has kept.
+  // A shorter `--keep` applies only to this prune. A longer retention is stored on the target, so
+  // that a later prune without the flag does not remove what this one has kept.
   const remember = async (): Promise<void> => {
     const longer = joinedRetention(stored.keep, keep)
     if (longer === joinedRetention(stored.keep, '')) return

@@ -31,7 +31,10 @@ const hasClasses = objectOf({
   classes: listOf(objectOf({ className: text(1024), storageKey: text(1024) }), Infinity),
 })
 
-/** Returns a function that yields the parts, so that they need not all be in memory. */
+/**
+ * Returns a function that yields the parts of the export (part.ts), so that they need not all be in
+ * memory.
+ */
 export async function appBucketParts(
   files: StoredFiles,
   bucket: string,

@@ -22,8 +22,8 @@ import type { Spool } from './spool.ts'
 import type { StoredFiles } from './stored-files.ts'
 
 /**
- * Matches the keys that `deploy` and the hosts write for an app, after the app's own key is
- * stripped from their start.
+ * Matches the keys that `deploy` and the hosts write for an app, without the prefix that they all
+ * share, which is the key of the app's record.
  */
 const APP_KEY_END = /^(\/(pending|started|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
 const SEALED = /^[\da-f]{64}\n\{/

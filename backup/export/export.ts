@@ -6,6 +6,8 @@
  *   1 copy the keys and the catalog to .unfinished/   begins anew, with a later instant
  *   2 write the parts, with chunks from the source    keeps the instant, and the finished parts
  *   3 write the manifest, and remove .unfinished/     is refused once .unfinished/ is gone
+ *
+ * A *part* is a file, a folder, or the files of one Durable Object (part.ts).
  */
 
 import { setMaxListeners } from 'node:events'

@@ -1,7 +1,8 @@
 /**
- * Writes the parts of an export, and then its manifest. Each part gets a line in a journal. A
- * resumed export skips the parts that the journal lists as complete, if their files still have the
- * listed hashes. A lost line only costs a second download, so the journal is not synced.
+ * Writes the *parts* of an export, such as a file or a database (part.ts), and then its manifest.
+ * Each part gets a line in a journal. A resumed export skips the parts that the journal lists as
+ * complete, if their files still have the listed hashes. A lost line only costs a second download,
+ * so the journal is not synced.
  */
 
 import { appendFileSync, createReadStream } from 'node:fs'

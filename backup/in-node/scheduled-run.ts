@@ -72,7 +72,8 @@ export async function runScheduled(
     const repository = await opened(schedule, stop)
     const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
       exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
-    // If damage is known, read all shared segments back, because it may have hit other files too.
+    // If damage is known, read back all segments that the new backup shares with the previous one,
+    // because it may have hit other files too.
     const readsShare = !before.readBack?.damaged.length && !before.readFailure
     const options = { stop, bytesPerSecond, isAppendOnly, tickMs: before.nextMs, readsShare }
     const running = new BackupRun(client, repository, options)

@@ -1,4 +1,9 @@
-/** Finds the intact records and items in a snapshot of which some bytes are lost. */
+/**
+ * Finds the intact records and items in a snapshot of which some bytes are lost.
+ *
+ * A snapshot consists of *pieces*, which hold *records* (node/state/pieces.ts). A record of *items*
+ * has a sorted run of keys, or of the catalog's rows.
+ */
 import { viewOf } from '../../base/pure/data-view.ts'
 import { MACHINE } from '../../node/state/applied-state.ts'
 import { ITEMS, OBJECTS } from '../../node/state/kv/snapshot-codec.ts'

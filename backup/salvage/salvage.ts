@@ -1,6 +1,6 @@
 /**
- * Builds a valid snapshot from the intact parts of a backup that has lost both copies of a segment
- * or a piece, and reports what is missing (docs/internals/backups.md).
+ * Builds a valid snapshot from the intact parts of a backup that has lost both copies of a part of
+ * its snapshot, and reports what is missing (docs/internals/backups.md).
  */
 
 import { CommandError } from '../../base/command-error.ts'
@@ -202,7 +202,7 @@ async function headFor(
   const member = { nodeKey: '0'.repeat(64), storageId: '0'.repeat(32), name: 'lost', urls: [] }
   const payload = encodeConfigurationRecord({
     ...{ clusterId, foundingSet: [member.nodeKey], featureLevel: FEATURE_LEVEL },
-    // The lost configuration may have had strict access, so choose the safe setting.
+    // The lost configuration may have had the setting `access=strict`, so choose the safe setting.
     settings: { access: 'strict' },
     reason: SALVAGED,
     configuration: {

@@ -1,6 +1,7 @@
 /**
- * Restores an app with its data. The app's record says `restoring` from before the first write
- * until after the last, so the app never runs on half-restored data, even if this command dies.
+ * Restores an app with its data from a *source*, which is a restore point or a backup. The app's
+ * record says `restoring` from before the first write until after the last, so the app never runs
+ * on half-restored data, even if this command dies.
  *
  * Hosts do not run such a record, and refuse the writes of its instances to the bucket.
  */

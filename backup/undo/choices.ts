@@ -1,7 +1,7 @@
 /**
- * Checks whether the default source of an undo without `--at` is a sensible choice. A user often
- * notices a delete only after the next scheduled restore point. An undo to that point would bring
- * nothing back, and only destroy newer work.
+ * Checks whether the default *source* (the restore point or backup) of an undo without `--at` is a
+ * sensible choice. A user often notices a delete only after the next scheduled restore point. An
+ * undo to that point would bring nothing back, and only destroy newer work.
  */
 
 import { failureOf } from '../../base/command-error.ts'

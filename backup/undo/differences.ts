@@ -61,7 +61,8 @@ export class Tally {
 
   /**
    * Whether the file is newer than what `databases` has for its database. That is so after a write
-   * or a restart of the database, but not after a merge of its log.
+   * or a restart of the database, but not after a node has only merged its log files
+   * (objects/databases/log-merger.ts).
    */
   lacks(file: DatabaseFile): boolean {
     const newest = this.databases.get(file.folder)

@@ -37,8 +37,8 @@ export interface AppFiles {
 }
 
 /**
- * Makes the objects at `to` equal to the source's objects at `from`. A bucket that was removed is
- * recreated with its settings.
+ * Makes the objects at `to` equal to those at `from` in the *source*, a restore point or a backup.
+ * A bucket that was removed is recreated with its settings.
  */
 export async function restoreFiles(
   pass: Pass,
@@ -138,8 +138,8 @@ class Batch {
     const { tally, planned } = this.#pass
     const name = `${this.#bucket}/${key}`
     const isInternal = this.#app?.isInternal(key) === true
-    // If an internal file was kept, a late merge has changed it. The next pass restores it
-    // (app.ts).
+    // `kept` means that the file has changed since the plan. For an internal file, a node has then
+    // merged a database's log files late, and the next pass restores it (app.ts).
     if (kind === 'kept' && !isInternal) return planned?.keep(name)
     const found = kind === 'kept' ? 'changed' : kind
     if (this.#app) this.#app.note(found, key, version)

@@ -13,7 +13,8 @@ export interface FrontEnd {
   readonly openTarget?: (() => Promise<Repository>) | undefined
   readonly signal?: AbortSignal | undefined
   /**
-   * Whether to compare earlier sources when nothing differs. That is slow, and only yields advice.
+   * Whether to compare earlier restore points or backups when nothing differs. That is slow, and
+   * only yields advice.
    */
   readonly wantsAdvice: boolean
   /** The undo is refused unless its plan has this id. */

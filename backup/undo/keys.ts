@@ -13,9 +13,9 @@ import { ABSENT } from './planned.ts'
 const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
 
 /**
- * Makes the keys under `to` equal to the source's keys under `from`. Keys that are attached to a
- * client's lease are left alone. So are the keys of jobs and apps, unless `to` lies within their
- * prefix.
+ * Makes the keys under `to` equal to those under `from` in the *source*, a restore point or a
+ * backup. Keys that are attached to a client's lease are left alone. So are the keys of jobs
+ * (`once` and schedules) and of apps, unless `to` lies within their prefix.
  */
 export async function restoreKeys(pass: Pass, from: string, to: string): Promise<void> {
   const { client, source, tally, planned, isMissingOnly, signal } = pass

@@ -80,8 +80,8 @@ export class Restoration {
   get planId(): string {
     const { kind, from, to } = this.#job.wanted
     const { noun, id, atMs } = this.#source
-    // Identify a database by the position of its last write, and not by its file names, which a
-    // merge of its log changes.
+    // Identify a database by the position of its last write, and not by its file names, which
+    // change when a node merges its log files.
     const databases = Array.from(this.plan.databases.values(), ({ folder, session, end }) => [
       folder,
       session,

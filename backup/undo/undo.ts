@@ -87,7 +87,8 @@ async function chooseBackup(
   { kind, when }: Wanted,
   openTarget: () => Promise<Repository>,
 ): Promise<Source> {
-  // Probe with `holds`, which changes nothing, and came in the same release as `importFile`.
+  // Restoring files from a backup needs the request `importFile`. Test for it with the request
+  // `holds`, which changes nothing, and came in the same release.
   if (kind !== 'keys' && (await ifKnown(insist(client, 'holds', {}))) === null)
     throw new CommandError(
       'unsupported',

@@ -14,7 +14,7 @@ import type { Pass } from './differences.ts'
 export interface OldFile {
   /** The key that the object gets. */
   readonly key: string
-  /** Its row in the source. */
+  /** Its row in the backup's catalog. */
   readonly row: Uint8Array
   /** The version that it replaces. */
   readonly version: number

@@ -17,7 +17,8 @@ export interface AtomicFileOptions {
   /**
    * True if the user named this file as an output: an existing file keeps its mode and owner, and a
    * new one gets mode 0600 and this process's user. If false, the file always gets mode 0600. Its
-   * owner is the one that `heirOf` returns, or else that of the replaced file, where permitted.
+   * owner is the one that `heirOf` (owner.ts) returns, or else that of the replaced file, where
+   * permitted.
    */
   readonly isOutput?: boolean
   /** Never replaces an existing file: `commit` throws EEXIST instead. */

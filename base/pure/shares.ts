@@ -2,8 +2,8 @@
  * Counts connections by their origin (IP address), to share a connection limit fairly. Until the
  * limit is reached, one origin may have any number of them.
  *
- * Example: the limit is 256, and A holds all. One more from B closes A's newest, and so on until
- * both hold 128. One more from A is refused.
+ * Example: the limit is 256, and the origin A has all 256 connections. One more from B closes A's
+ * newest, and so on until both hold 128. One more from A is refused.
  */
 
 export class Shares<T> {

@@ -1,5 +1,7 @@
 /**
  * Writes the chunks of a backup or a snapshot file into the folder of a node that does not run yet.
+ *
+ * Small chunks go into *packs*, files that hold many of them (docs/internals/packs.md).
  */
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -76,7 +78,8 @@ class ChunkFolder {
   }
 
   async edit(path: string, edit: FileEdit): Promise<void> {
-    // Only an append has a `claim` and takes more disk space, so other edits skip that check.
+    // Only an append takes more disk space, and only an append has a `claim` on it. So other edits
+    // skip the check of the free space.
     await this.files.editWithin(path, edit, edit.claim ? await this.files.roomBytes() : Infinity)
   }
 

@@ -1,4 +1,8 @@
-/** What `backup restore` says about a backup, and what `--take-over` and `--drill` change in it. */
+/**
+ * What `backup restore` says about a backup, and what `--take-over` and `--drill` change in the
+ * restored state. With `--take-over` the new cluster replaces the old one, whereas a drill is only
+ * a test.
+ */
 
 import { nullIfDamaged } from '../../backup/damage.ts'
 import { withNotes } from '../../backup/new-cluster/inheritance.ts'
@@ -97,7 +101,8 @@ export async function withBackups(
   const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
   const { location } = repository
   // Find out whether the restored schedule is for this target. A schedule of 0.4.0 has no
-  // repository id, but a backup with `tickMs` was made by the schedule, which also proves it.
+  // repository id, but a backup with `tickMs` was made by the schedule, which shows too that the
+  // schedule uses this target.
   const isOfTarget =
     schedule !== null &&
     (schedule.repository === repository.id ||

@@ -12,8 +12,8 @@ export async function sharedFlagsOf(client: Client): Promise<readonly string[] |
 
 /**
  * Returns a function that builds the `context add` command for another machine. That command saves
- * a roaming token, and makes this cluster the default. If `token` is null, the command has a
- * placeholder.
+ * a *roaming token*, a user's token that also finds the nodes from other networks, and makes this
+ * cluster the default. If `token` is null, the command has a placeholder.
  */
 export async function contextCommandOf(client: Client): Promise<(token: string | null) => Text> {
   const shared = (await sharedFlagsOf(client)) ?? []

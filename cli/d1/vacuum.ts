@@ -85,8 +85,9 @@ async function vacuum(
     withProgress(invocation, { label: name, unit: 'bytes', total: null }, async (advance) => {
       const place = { stallMs: stallMsOf(invocation), client, folder, advance }
       const open = (key: string): StoredObject => new StoredObject(place, { bucket, key })
-      // To shorten the pause, download the first database while the app still runs. That copy is
-      // used only if the app's version changes by the pause alone, and not by an `undo` too.
+      // The app is paused for the vacuum. To shorten that pause, download the first database while
+      // the app still runs. That copy is used only if the app's version changes by the pause alone,
+      // and not by an `undo` too.
       const { version } = await presentOf(access, name)
       const [first = ''] = folders
       const early = open(first)
@@ -112,7 +113,7 @@ async function vacuum(
   ])
 }
 
-/** Returns the folders of the objects that were opened since their last vacuum. */
+/** Returns the folders of the Durable Objects that were opened since their last vacuum. */
 async function changedIn(
   { client }: Access,
   path: ObjectPath,

@@ -58,7 +58,10 @@ export interface Destination {
   /** Null if the topic is not known until the node's first start. */
   readonly topic: string | null
   readonly isDrill: boolean
-  /** Whether the restore stores the topic and writes an invitation: for a take-over and a drill. */
+  /**
+   * Whether the restore stores the topic and writes an invitation: for `--take-over`, and for a
+   * drill (a test restore of a backup, `--drill`).
+   */
   readonly invites: boolean
 }
 

@@ -115,11 +115,12 @@ export async function restoreFrom(
     const { old, file } = await load(invocation, source, folder)
     const { offer } = file
     await confirmOnTerminal(invocation, planFor(offer))
-    // `backup restore` has `complete`, which writes all chunks, including those of the assets.
+    // `backup restore` passes the function `complete`, which writes all chunks, including those of
+    // the assets.
     const assets = complete ? [] : await restoreAssets(invocation, file, old, destination)
     removeCopies()
-    // A drill gets an id that is unrelated to the old one, so that an invitation of the production
-    // cluster can never lead to the drill.
+    // A drill (a test restore of a backup) gets an id that is unrelated to the old one, so that an
+    // invitation of the production cluster can never lead to the drill.
     const next = isDrill ? randomId() : successorId(offer.clusterId, randomId())
     const clusterId = destination.invites ? next : copyId(next)
     const completed = await complete?.(old, { path, clusterId })
@@ -141,7 +142,8 @@ export async function restoreFrom(
       urls: [],
       reason: `restored from cluster ${offer.clusterId} at index ${offer.index}`,
       floor: floor(),
-      // Clear `evictedMs`, because that eviction was caused by the disks of the old cluster.
+      // Clear `evictedMs`, the time at which a restore point was last removed for lack of space,
+      // because the disks of the old cluster caused that.
       amend: () =>
         catalog &&
         updateStore(catalog, { isHeld, keepsFound: !isHeld, evictedMs: undefined as never }),

@@ -109,7 +109,8 @@ function onName(action: Action): Run {
 
 /**
  * Runs `work` with admin access to the apps. The client does not follow the leader, because a file
- * transfer, such as that of an app's retained classes, ends with its connection.
+ * transfer, such as that of the list of an app's Durable Object classes
+ * (functions/deploy/kept-classes.ts), ends with its connection.
  */
 export function withAccess<T>(
   invocation: Invocation,

@@ -83,8 +83,8 @@ export class JoinProgress {
 
   /** Returns false for an event that has no sentence of its own, and is not hidden. */
   #tell(event: string, isInfo: boolean, fields: LogFields, name: string): boolean {
-    // Every node with the default flags logs this warning as its first event. It is held back, and
-    // printed as a plain note after the node's address.
+    // Every node with the default flags logs this warning, that clients connect without TLS, as its
+    // first event. It is held back, and printed as a plain note after the node's address.
     if (event === 'gateway.clear-text') {
       this.#isClearText = true
       return true

@@ -54,7 +54,8 @@ export function serveFlags(options: NodeOptions): string[] {
 export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
   const { listen, keepsServers, log } = beside
   const host = new HostProcess(node.directory, beside)
-  // The hook is set before the first `await`, because `--stay-left` wraps it right after this call.
+  // `beforeStop` is set before the first `await`, because `--stay-left` wraps it right after this
+  // call.
   let stop = (): Promise<void> => host.stop()
   node.beforeStop = () => stop()
   // Bun and Deno cannot pass sockets to a child process.

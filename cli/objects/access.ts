@@ -1,7 +1,8 @@
 /**
  * `bucket access`: grants a user a bucket or a prefix, and prints a configuration for an S3 client.
- * Only the configuration goes to stdout, so that it can be redirected. A caller with a roaming
- * token gets the S3 keys of its own user.
+ * Only the configuration goes to stdout, so that it can be redirected. A caller with a *roaming
+ * token*, a user's token that also finds the nodes from other networks, gets the S3 keys of its own
+ * user.
  */
 
 import { createHash } from 'node:crypto'

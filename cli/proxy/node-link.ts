@@ -12,8 +12,8 @@ export interface LinkEnd {
 }
 
 /**
- * After `suspect` ticks without a received byte, a link gets no new connections. After `gone` ticks
- * it is closed.
+ * A *tick* is one call of `tick`, once a second. After `suspect` ticks without a received byte, a
+ * link gets no new connections. After `gone` ticks it is closed.
  */
 const SILENT_TICKS = { suspect: 2, gone: 8 }
 const CLOSE = { malformed: 1002, unauthorised: 4401 }

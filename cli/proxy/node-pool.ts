@@ -1,4 +1,8 @@
-/** Keeps a link to each reachable node, and opens each new connection over the best link. */
+/**
+ * Keeps a link to each reachable node, and opens each new connection over the best link.
+ *
+ * It counts time in *ticks* of one second.
+ */
 
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -58,8 +62,8 @@ export class NodePool {
 
   constructor(target: Target, credentials: Pick<TopicAccess, 'capability' | 'user'>) {
     this.#target = target
-    // The array `keys` is shared by all searches, so the keys that are learned after a rotation of
-    // the secret survive a restart of discovery.
+    // The array `keys` is shared by all searches for nodes, so the keys that are learned after a
+    // rotation of the secret survive a restart of discovery.
     this.#access = { ...credentials, role: 'read', isProxy: true, keys: [] }
   }
 

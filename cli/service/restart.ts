@@ -29,8 +29,8 @@ const ASK_MS = 5000
 const REPORT_MS = 2000
 const POLL_MS = 500
 /**
- * A member claims its turn to restart in a replicated note. Another member's claim counts as
- * abandoned once the cluster could have spared this node for this long.
+ * Members restart one at a time, and each claims its turn in a replicated note. Another member's
+ * claim counts as abandoned once nothing else has kept this node from restarting for this long.
  */
 const CLAIM_MS_MAX = 30_000
 

@@ -84,7 +84,8 @@ async function perform(
       const isShown = view.isTerminal && invocation.io.stderr.isTTY
       const mayHint =
         (action === 'add' || action === 'token') && !view.json && (isShown || kind.admin)
-      // Prepare the hint first. An administrator who renews their own token is refused afterwards.
+      // Prepare the hint before the request. An administrator who renews their own token is refused
+      // afterwards.
       const contextCommand = mayHint ? await contextCommandOf(client) : null
       const result = await callAdmin(client, `users.${action}`, args).catch((error) => {
         // A node of 0.5.0 does not know the field `admin`, and quotes it in its error.

@@ -17,8 +17,8 @@ interface Listing {
 }
 
 /**
- * The proxy's port for apps. A node does not know it, so `raft-p2p dashboard` puts it into the URL
- * that it opens.
+ * The port at which `raft-p2p proxy` serves apps. A node does not know it, so `raft-p2p dashboard`
+ * puts it into the URL that it opens.
  */
 const proxyPort = signal(
   Number(new URLSearchParams(location.search).get('apps')) || PROXY_PORTS.apps,

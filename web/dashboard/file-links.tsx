@@ -32,7 +32,8 @@ export async function download(cluster: LiveCluster, file: Path): Promise<void> 
   // The browser ignores `download` for a link to another node. With a new tab as the target, an
   // error cannot replace this page.
   Object.assign(document.createElement('a'), { href, download: '', target: '_blank' }).click()
-  // The browser does not say why a download has failed, so the page asks for the first byte too.
+  // The browser does not say why a download has failed, so the page also requests the first byte
+  // itself, to see any error.
   const answer = await fetch(href, { headers: { range: 'bytes=0-0' } }).catch(() => null)
   if (answer === null || answer.ok) return answer?.body?.cancel()
   throw new Error((await answer.json()).detail)

@@ -55,6 +55,6 @@ export async function* historyOf(
       from = left
     }
   }
-  // Even the key's last change is gone, so its present value is shown instead.
+  // The history no longer has even the key's last change, so its present value is shown instead.
   yield* client.watch({ key }, { initial: true, signal })
 }

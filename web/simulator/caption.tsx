@@ -1,6 +1,6 @@
 /**
- * The text above the cluster: the current scene while a story (a scripted, narrated run) plays, or
- * else the state of the cluster in a sentence.
+ * The text above the cluster: the narration of the current moment while a story (a scripted,
+ * narrated run) plays, or else the state of the cluster in a sentence.
  */
 import { FAULTS } from '../../node/testing/scenario/faults.ts'
 import type { Stage } from '../../node/testing/scenario/stage.ts'

@@ -149,8 +149,9 @@ function requireFits(bytes: number, maxStateBytes: number): void {
 }
 
 /**
- * Returns one line for each kind of finding. A line lists its largest item first, because the limit
- * must be raised to that size.
+ * Returns one line for each kind of finding, which is a problem with a key, a user or a role
+ * (imported-state.ts). A line lists its largest item first, because the limit must be raised to
+ * that size.
  */
 function linesOf(findings: readonly Finding[]): string[] {
   return Object.entries(FINDINGS).flatMap(([kind, text]) => {

@@ -1,6 +1,6 @@
 /**
  * Builds a key-value state from etcd's data. It must never omit anything, or change its meaning,
- * without a finding that names it.
+ * without a *finding* that names it. Here that is a line in the report of `snapshot from-etcd`.
  */
 import { Keyspace } from '../../../node/state/kv/keyspace.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'

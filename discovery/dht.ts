@@ -3,7 +3,8 @@
  * Hyperswarm, and a second key, whose records carry WebSocket
  * endpoints. The DHT is private, where each member runs a storage node that holds records, or it is
  * the public network, if that was asked for and RAFT_P2P_DHT does not forbid it. A record is never
- * trusted and may outlive its node by 20 minutes.
+ * trusted and may outlive its node by 20 minutes. The *holders* of a record are the DHT nodes that
+ * store it. A node's *relays* are the DHT nodes that pass incoming handshakes on to it.
  */
 import { createHash, randomInt } from 'node:crypto'
 import type { Duplex } from 'node:stream'
@@ -166,7 +167,8 @@ export class DhtDiscovery implements Discovery {
     const expectsOutside =
       nodes?.store === null || nodes?.bootstrap.some(({ host }) => !isLoopback(host)) === true
     const isOffline = nat?.isOffline(expectsOutside) ?? false
-    // A client dials in this order, and a node whose relays it knows needs no search.
+    // A client dials the nodes in this order. Those whose relays are in the cache come first,
+    // because they can be dialled without a search of the DHT.
     const isKnown = ({ nodeKey }: SeenNode): number => Number(this.#recalled.has(nodeKey))
     const seen = this.#seen.all.sort((a, b) => isKnown(b) - isKnown(a))
     return { nat: { kind, address }, seen, ...(isOffline && { isOffline }) }
@@ -259,8 +261,10 @@ export class DhtDiscovery implements Discovery {
     // this one differs.
     const clear = this.#stored !== formatRecord(record)
     this.#stored = formatRecord(record)
-    // Only nodes that do not punch read Hyperswarm's record, and Hyperswarm renews it by itself. In
-    // a small DHT the holders change with each node that comes, and a query costs little.
+    // Hyperswarm renews its record by itself, and only nodes without hole punching read it. So it
+    // is refreshed here only if this node's record has changed, this node does not punch, or the
+    // DHT is small. In a small DHT the holders change with each node that joins, and a query costs
+    // little.
     if (clear || punches === null || !watch.hasAllHolders) swarm?.refresh()
     // A query that starts at the holders takes one round trip instead of several.
     const start = { nodes: watch.hasAllHolders ? watch.holders : this.#sources }
@@ -375,8 +379,9 @@ export class DhtDiscovery implements Discovery {
         nat: () => nat.finding,
         answered: (nodeKey) => this.#seen.answered(nodeKey),
       })
-    // The firewall is probed in the public DHT, or if streams have a DHT node of their own.
-    // Otherwise a private DHT's node only claims to be reachable.
+    // dht-rpc probes for a firewall in the public DHT, and for the separate DHT node that hole
+    // punching may have in a private one (dht-nodes.ts). Only then is there a result to monitor:
+    // the `client` of a private DHT is declared reachable without a probe.
     const isProbed = nodes.store === null || nodes.streams !== nodes.client
     const firewall =
       isProbed && punches !== null
@@ -494,7 +499,8 @@ async function closeSession(
   watch.close()
   punches?.close()
   if (self !== null && self.port !== 0) {
-    // In a large DHT there is no time to search for the holders again.
+    // In the public DHT there is no time to search for the holders again, so the known ones are
+    // asked.
     const start =
       nodes.store === null ? { nodes: watch.holders, concurrency: watch.holders.length } : {}
     const withdrawn = nodes.client.unannounce(wsTopicOf(self.discoveryKey), keyPairOf(self), start)

@@ -1,7 +1,7 @@
 /**
- * Notices a firewall that appears in front of a reachable machine. dht-rpc probes only at its
- * start. If that probe passes, HyperDHT tells every peer to connect without a punch, and refuses to
- * punch.
+ * Notices a firewall that appears in front of a reachable machine. dht-rpc, the library under
+ * HyperDHT, probes for one only at its start. If that probe passes, HyperDHT tells every peer to
+ * connect without a punch, and refuses to punch.
  *
  * A firewall lets in what comes from a DHT node that the same socket has just written to. So the
  * probe asks DHT nodes to answer to a new socket, which has never sent anything.
@@ -20,11 +20,14 @@ const PING_NAT = 1
 export interface FirewallMonitorOptions {
   readonly node: HyperDhtNode
   /**
-   * Whether the user chose the node's port, and so may have opened only that one. A probe that
-   * fails then counts only after one that passed.
+   * Whether the user chose the node's port, and so may have opened only that one. The probe uses
+   * another port, so its failure then counts only if an earlier probe has passed.
    */
   readonly hasChosenPort: boolean
-  /** The node punches from now on, and uses another socket. So it must be announced again. */
+  /**
+   * Called when a firewall has appeared. The DHT node punches holes from now on, and uses another
+   * socket, so this node must be announced again.
+   */
   appeared(): void
 }
 

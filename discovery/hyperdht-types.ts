@@ -91,7 +91,10 @@ export interface HyperDhtNode extends EventEmitter {
   /** Takes a packet that has arrived on a socket that the node does not own. */
   onmessage(socket: unknown, bytes: Uint8Array, from: Endpoint): void
   _randomPunchLimit: number
-  /** By node key: the relays of a node to which `connect` has succeeded. */
+  /**
+   * For each node to which `connect` has succeeded, by its key: the DHT nodes that relay handshakes
+   * to it.
+   */
   readonly _relayAddressesCache: {
     get(nodeKey: string): readonly Endpoint[] | null
   }

@@ -1,8 +1,9 @@
 /**
  * The messages on the LAN: DNS-SD records under a name made of the discovery key (never of the
  * topic). A node asks for the PTR of the service; members answer PTR, SRV (the WebSocket port) and
- * TXT (key, DHT port, proof, and over IPv6 the address). Every machine on the network can send
- * packets: what is not exactly of this form is dropped. No I/O here.
+ * TXT (the node's key, its DHT port, a proof that it knows the topic as in lan-proof.ts, and over
+ * IPv6 its address). Every machine on the network can send packets: what is not exactly of this
+ * form is dropped. No I/O here.
  */
 import { isIPv6 } from 'node:net'
 import b4a from 'b4a'

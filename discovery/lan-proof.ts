@@ -2,7 +2,8 @@
  * Lets an mDNS answer show that its node knows the topic. A stranger on the LAN can copy the
  * service name from a question, but cannot make a proof, and a replayed one expires within half an
  * hour.
- * Only the founding rule F11 uses it: a link needs its own proof.
+ * Only the founding rule F11 uses the proof: a blank node waits longer for a node that has given
+ * one. A link still proves the topic in its own handshake.
  */
 import { createHmac } from 'node:crypto'
 

@@ -89,7 +89,8 @@ export class LanDiscovery implements Discovery {
 
   announce(self: Announcement, events: DiscoveryEvents): void {
     this.#self = self
-    // Only the IP version of the node's best address warns, because the other one is an extra.
+    // There is one instance of this class for each IP version. Only the one for the version of the
+    // node's best address passes warnings on, because the node does not depend on the other.
     const warning: DiscoveryEvents['warning'] = (code, detail) => {
       const isSix = reachableHosts(self.host)[0]?.includes(':')
       if (isSix === (this.#options.family === 6)) events.warning(code, detail)

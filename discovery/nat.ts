@@ -74,9 +74,10 @@ export function judgeNat(
   const seenAs = (isOwnAddress: boolean): readonly NatSample[] =>
     foreign.filter(({ to }) => isOwn(to) === isOwnAddress)
   const translated = largestGroup(seenAs(false), ({ to }) => to.host)
-  // A DHT node behind the same router sees no address translation, so its reply is no evidence
-  // against one. A node that has a public address, or is in the network of a node that reports a
-  // translation, is not behind that router.
+  // `dissent` holds the replies that speak against a NAT, because they show this machine's own
+  // address. A DHT node behind the same router sees that address even with a NAT. So a reply counts
+  // only if its sender cannot be behind that router: it has a public address, or shares its network
+  // with a DHT node that reports a translated address.
   const dissent = seenAs(true).filter(
     ({ from }) =>
       !isInternal(from.host) || translated.some((one) => networkOf(one.from) === networkOf(from)),

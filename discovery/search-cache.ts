@@ -14,8 +14,10 @@ import { makeOwnedDirectory } from '../base/files/owner.ts'
 import { type Endpoint, isHostIPv4, isPort } from './addresses.ts'
 
 /**
- * A query asks ten nodes at once, and adds the three bootstrap nodes if it is given fewer than 20.
- * So this many holders delay nothing, even if all are dead.
+ * The most DHT nodes that are kept in each list. A query asks ten DHT nodes at once, and adds the
+ * three bootstrap nodes if it is given fewer than 20 to start from. So with this many cached ones
+ * the bootstrap nodes are still asked at once, and nothing is delayed even if all cached ones are
+ * dead.
  */
 const ENDPOINTS_MAX = 6
 const NODES_MAX = 16

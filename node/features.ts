@@ -40,7 +40,7 @@ export interface Feature {
   drain?(): void
   /**
    * Closes the feature's ports at once. The node awaits the result only after consensus has
-   * stopped, so the rest of the work may depend on that.
+   * stopped, so the promise may wait for work that ends only then.
    */
   close?(): void | Promise<void>
 }

@@ -66,7 +66,8 @@ export interface Service {
   isReadable?(resume: () => void): boolean
   /**
    * Begins a long read on the current state, for a query that answered `long` (too large for one
-   * turn). Returns null if the state cannot be read.
+   * turn). Such a read runs in slices, on a frozen copy of the state. Returns null if the state
+   * cannot be read.
    */
   beginLongRead?(query: Uint8Array): LongRead | null
   /**

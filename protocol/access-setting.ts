@@ -24,7 +24,10 @@ export const GAPS = {
 } as const
 export type Gap = keyof typeof GAPS
 
-/** A user that may read this prefix may call the app through a proxy. No key is stored there. */
+/**
+ * A user that may read this prefix may call the app through `raft-p2p proxy`, even if the setting
+ * is `strict`. No key is stored there.
+ */
 export const CALLERS_PREFIX = 'functions/.callers/'
 
 /** Returns the prefix whose readers may call this app. The app `*` stands for all apps. */

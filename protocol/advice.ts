@@ -1,6 +1,7 @@
 /**
- * Advice on the wire. A message stays plain text, and the field `commands` beside it says which
- * parts of it are commands, and where each runs.
+ * How *advice*, a message that names commands for the user to run (base/pure/advice.ts), is sent. A
+ * message stays plain text, and the field `commands` beside it says which parts of it are commands,
+ * and where each runs.
  */
 import {
   adviceOf,
@@ -66,7 +67,10 @@ export function receivedText(text: string, commands: unknown = olderCommands(tex
   return done === 0 ? text : adviceOf([...parts, text.slice(done)])
 }
 
-/** Rebuilds a command for the cluster that is stored as plain text. */
+/**
+ * Turns a command that was stored as plain text back into advice. It counts as a command for the
+ * cluster, and not for one machine.
+ */
 export function storedCommand(text: string): Text {
   return receivedText(text, [{ start: 0, end: text.length, on: 'cluster' }])
 }

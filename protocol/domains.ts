@@ -27,8 +27,9 @@ export const isDomain = objectOf({
   challenge: optional(oneOf(['dns'])),
   email: optional(text(254)),
   /**
-   * `epoch` is that of the cluster's secret when the key was made. `acme` names the issuer, and
-   * `renewAtMs` is the time that was drawn from its renewal window.
+   * `epoch` is that of the cluster's secret when the key was made. `acme` names the CA that has
+   * issued the certificate, and `renewAtMs` is a random time within the window in which that CA
+   * suggests renewing it (RFC 9773).
    */
   certificate: optional(
     objectOf({

@@ -23,9 +23,10 @@ export const TUNNEL_HEAD_BYTES = 128
 
 /**
  * A connection to a host's `Entrance` port begins with `SECRET FUNCTION ADDRESS MARK...`, padded to
- * this size. For a proxy, ADDRESS has the port at which that proxy serves S3, and a MARK identifies
- * a user whose grants limit which apps it may call. A host of 0.5.0 ignores the port, and refuses
- * all requests with a MARK.
+ * this size. ADDRESS is the caller's, and each MARK stands for a domain that its requests may name.
+ * For a caller of `raft-p2p proxy`, ADDRESS has the port at which that proxy serves S3, and a MARK
+ * identifies a user whose grants limit which apps it may call. A host of 0.5.0 ignores that port,
+ * and refuses all of a proxy's requests that have a MARK.
  */
 export const VISITOR_HEAD_BYTES = 192
 
@@ -40,7 +41,8 @@ export function domainMark(name: string): string {
 const isEntrance = objectOf({ port: integer(1, 65_535), secret: text(36), proof: text(36) })
 /**
  * The port on 127.0.0.1 at which a host accepts the connections that the node forwards from
- * `--https`. The host answers with `proof`.
+ * `--https`. The node begins each with `secret`, and the host answers with the random value
+ * `proof`, which shows that no other program has taken the port.
  */
 export type Entrance = Checked<typeof isEntrance>
 
@@ -89,7 +91,10 @@ export function logPathOf(folder: string, name: string): string {
 
 export const APP_TOKEN_PREFIX = 'app.'
 
-/** With strict access, a function on the built-in engine has this token of its user. */
+/**
+ * Returns the token of a function's own user. A function on the built-in engine gets it if the
+ * setting `access` is `strict` (access-setting.ts).
+ */
 export function appTokenOf(name: string, adminToken: string): string {
   const signature = createHmac('sha256', adminToken).update(`raft-p2p app ${name}`)
   return `${APP_TOKEN_PREFIX}${name}.${signature.digest('base64url')}`

@@ -7,7 +7,7 @@
  *
  *   api    a second port of the gateway on loopback, where only a token gives rights
  *   s3     an S3 port on loopback
- *   apps   the host of the apps, which routes the requests as on its shared port
+ *   apps   the host of the apps, which routes the requests as on the port that all apps share
  *
  * Each of these refuses requests from foreign web pages (`isFromForeignPage`).
  */
@@ -27,7 +27,7 @@ export const PROXY_PORTS: Readonly<Record<ProxyService, number>> = {
  * that none takes the caller for a local one.
  */
 export const PROXY_ADDRESS = '192.0.0.8'
-/** A connection that gives this as the app's name is routed as on the shared port. */
+/** A connection that gives this as the app's name is routed as on the port that all apps share. */
 export const ANY_APP = '*'
 
 export const FOREIGN_PAGE =

@@ -286,7 +286,10 @@ export interface BackupStatus extends FolderRisks {
   readonly failure?: string
   /** True with `--prune off`. */
   readonly isAppendOnly?: boolean
-  /** True if the schedule is from before a restore or recovery, and waits for `--take-over`. */
+  /**
+   * True if the schedule is from before a restore or recovery, and waits until an operator
+   * continues it with `--take-over`.
+   */
   readonly isInherited?: boolean
   /** Why old backups could not be removed after the last run, if so. */
   readonly pruneFailure?: string
@@ -637,7 +640,9 @@ export interface MemberStatus {
   readonly url: string | null
   /** Whether it votes. A learner replicates the log, and has no vote. */
   readonly role: 'voter' | 'learner'
-  /** Whether it is marked as often away. Absent if it never was. */
+  /**
+   * Whether it is marked as often away, as a laptop is, and so never votes. Absent if it never was.
+   */
   readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean

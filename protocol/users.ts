@@ -87,7 +87,7 @@ export const USER_CHANGE = record({
   roles: [3, optional(list(isName, ROLES_PER_USER_MAX))],
   /** The SHA-256 of the token. */
   tokenHash: [3, optional(hex(64))],
-  /** Whether that token is a roaming one. */
+  /** Whether that token is a roaming one (secure/roaming-token.ts). */
   roaming: [ROAMING_LEVEL, optional(flag)],
   /** The method, salt and hash of the password, as the gateway has written them. */
   passwordHash: [3, optional(text(256))],

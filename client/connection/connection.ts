@@ -61,8 +61,8 @@ export interface Socket {
  */
 const DIAL_MS = 5_000
 /**
- * A WebSocket does not show when its look-up has ended. So the dial of a name is *overdue* after
- * this time: it counts as failed and is repeated, but may still succeed until LOOK_UP_MS_MAX.
+ * A WebSocket does not show when its DNS look-up has ended. So the dial of a host name is *overdue*
+ * after this time: it counts as failed and is repeated, but may still succeed until LOOK_UP_MS_MAX.
  */
 const NAMED_DIAL_MS = NAME_SERVER_MS + DIAL_MS / 2
 /** After this much silence with answers outstanding, the client sends a liveness probe. */
@@ -79,8 +79,9 @@ const SUSPECT_MS = 250
 const BYTES_PER_ROUND_TRIP = 16 * 1024
 /**
  * While a connection carries files, a probe may take this long. Transfers fill the link's buffer,
- * the pieces of all connections queue ahead of the probe, and a move would start the file over.
- * Between files the time is shorter, so that a call can still move within its timeout.
+ * the file data of all connections queues ahead of the probe, and moving to another node would
+ * start the file over. Between files the time is shorter, so that a call can still move within its
+ * timeout.
  */
 const TRANSFER_MS = { inFile: 20_000, betweenFiles: 5_000 }
 /** After this much further silence, the client ends the connection. */
@@ -173,7 +174,7 @@ export class Connection {
   clients = 0
   /**
    * Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0
-   * would close the connection at one.
+   * would close the connection at such a request.
    */
   hasStreams = false
   /** When the last message came, by performance.now(). */

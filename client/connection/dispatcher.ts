@@ -467,8 +467,9 @@ export class Dispatcher implements ConnectorEvents {
     const connection = this.#connector.sendable
     if (this.#closed || connection === null || this.#pauseTimer !== null) return
     const nowMs = performance.now()
-    // A blank node can form or join any cluster of its topic at any moment. So it is asked again,
-    // and a client that has a cluster holds its calls back until the node names that one.
+    // A blank node can form or join any cluster of its topic at any moment. So it is asked for its
+    // status again, and a client that already knows its cluster's id holds its calls back until the
+    // node reports the same id.
     if (connection.isBlank) connection.ask(askStatus)
     const wanted = connection.isBlank ? this.#connector.clusterId : null
     const held: ClientCall[] = []

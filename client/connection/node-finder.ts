@@ -21,7 +21,10 @@ export interface NodeFinder extends AddressSource {
    * eagerly, because nodes may have appeared or moved.
    */
   connected(isUp: boolean): void
-  /** Tells the finder that a node, perhaps of another cluster, does not know the roaming token. */
+  /**
+   * Tells the finder that a node, perhaps of another cluster, does not know the client's roaming
+   * token (protocol/secure/roaming-token.ts).
+   */
   tokenRefused(): void
   /** Tells the finder that the handshake of this socket has taken a step. */
   advanced(socket: object): void

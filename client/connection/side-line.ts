@@ -1,9 +1,9 @@
 /**
  * A second connection, for renewals of leases. Nothing overtakes the bytes in a socket, so on a
  * slow link a renewal may wait for many seconds behind the client's own writes, or its answer
- * behind those to large reads and watches. Such a renewal is sent here too, which is harmless, and
- * the first answer counts. A renewal that is late for another reason opens no connection, so an
- * election does not double the clients of a node.
+ * behind those to large reads and watches. Such a renewal is also sent on the second connection.
+ * Renewing twice is harmless, and the first answer counts. A renewal that is late for another
+ * reason opens no connection, or each election would double the connections to a node.
  */
 import type { CallOptions, CallRequest, CallResult } from './call.ts'
 import type { Dispatcher } from './dispatcher.ts'

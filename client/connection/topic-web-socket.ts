@@ -31,7 +31,10 @@ import type { NodeFinder } from './node-finder.ts'
 export interface TopicAccess {
   /** The link capability: the 32-byte key, derived from the topic, that both ends prove to know. */
   readonly capability: Uint8Array
-  /** Set if the capability is that of this roaming token. */
+  /**
+   * Set if the client has a user's roaming token in place of the topic
+   * (protocol/secure/roaming-token.ts). The capability is then derived from that token.
+   */
   readonly user?: { readonly name: string; readonly token: string }
   readonly isProxy?: boolean
   /**

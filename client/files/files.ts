@@ -41,7 +41,11 @@ const TRANSFERS_MAX = 8
  * connection's 33rd, which would pause all its calls.
  */
 const REQUESTS_MAX = 16
-/** From this feature level every node obeys `keepsExisting`, although 0.5.0 does not confirm it. */
+/**
+ * From this feature level every node obeys `keepsExisting`, the field of an upload that carries the
+ * option `ifAbsent`. The level is needed because a node of 0.5.0 obeys the field without confirming
+ * that in its answer.
+ */
 const KEEPING_LEVEL = 5
 
 const BYTES: Kind = {

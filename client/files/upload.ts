@@ -54,8 +54,8 @@ async function sendPieces(connection: FileConnection, given: Upload): Promise<st
   const pieces = piecesOf(content.chunks)
   const pipeline = new Pipeline(connection, given)
   try {
-    // Only an object whose size is known at the start can be stored inline, so a stream is read
-    // ahead to see whether it is short.
+    // Only an object whose size is known at the start can be stored inline (in the replicated
+    // state, without chunks), so a stream is read ahead to see whether it is short.
     let piece = await nextPiece(pieces, signal)
     const firstBytes = piece?.length ?? 0
     const size = content.size ?? (firstBytes < FILE_PIECE_BYTES ? firstBytes : null)

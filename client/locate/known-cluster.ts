@@ -52,7 +52,9 @@ export interface Target {
   readonly urls: readonly string[]
   /**
    * Null for discovered addresses: a token is sent only to addresses that the user named or a local
-   * node recorded. The exception is a roaming token, which a node must first prove to know.
+   * node recorded. The exception is a roaming token, a user's token that also finds its cluster
+   * (protocol/secure/roaming-token.ts). A node must first prove that it knows the hash of that
+   * token.
    */
   readonly token: string | null
   /**
@@ -183,7 +185,9 @@ export async function hasOnlyRoamingToken(wanted: Wanted): Promise<boolean> {
   return (await nodesOfUser(wanted.io.env, toHex(roaming.discoveryKey))).length === 0
 }
 
-/** Whether the nodes may be in another network, so that only a proxy leads to their ports. */
+/**
+ * Whether the nodes may be in another network, so that only `raft-p2p proxy` leads to their ports.
+ */
 export function isAway({ finder, token }: Target): boolean {
   return finder !== undefined || roamingTokenOf(token) !== null
 }

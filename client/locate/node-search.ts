@@ -16,9 +16,9 @@ import type { NodeFinder } from '../connection/node-finder.ts'
 
 /**
  * `settled` resolves MORE_MS after the first address is found, because the other nodes answer soon
- * after it, or after SEARCH_MS_MAX if none is found. One reply of a DHT names all nodes, so nothing
- * is awaited after that. Discovery itself continues until the search is
- * released.
+ * after it, or after SEARCH_MS_MAX if none is found. If that address comes from a DHT on other
+ * machines, it resolves at once, because one reply of the DHT names all nodes. Discovery itself
+ * continues until the search is released.
  */
 const SEARCH_MS_MAX = 8000
 const MORE_MS = 500

@@ -60,8 +60,10 @@ export class Hold {
   }
 
   /**
-   * Whether the step must wait. A pledge waits only for a node that answers. The proposer has
-   * already waited for the same DHT, but may be on another LAN.
+   * Whether the step must wait. A pledge waits only for a node that answers now. It need not wait
+   * for the search of the DHT or for a mere record there, because the node that made the offer has
+   * waited for those. But that node may be on another LAN, and may not have heard the one that
+   * answers here.
    */
   delays(step: 'offer' | 'pledge'): boolean {
     if (step === 'pledge') return this.#awaited.some(({ sign }) => sign !== 'named')

@@ -1,7 +1,8 @@
 /**
- * A cluster that `recover` or a take-over makes is the *successor* of the old one, and its id shows
- * that: the first half is random, and the second is the old one's plus a constant. So invitations
- * in units and scripts stay usable, also on a machine that has no data. An id grants no access.
+ * A cluster that `recover` or a restore with `--take-over` makes is the *successor* of the old one,
+ * and its id shows that: the first half is random, and the second is the old one's plus a constant.
+ * So invitations that are written into systemd units and scripts stay usable, also on a machine
+ * that has no data. An id grants no access.
  */
 
 const HALF = 16
@@ -19,9 +20,9 @@ export function successorId(clusterId: string, randomId: string): string {
 }
 
 /**
- * A restore that is not a take-over may run as a copy beside the original cluster, and the
- * original's invitations must not lead to the copy. So the copy's id is a successor's id with the
- * last bit flipped. This function converts in both directions.
+ * A cluster that is restored without `--take-over` may run as a copy beside the original cluster,
+ * and the original's invitations must not lead to the copy. So the copy's id is a successor's id
+ * with the last bit flipped. This function converts in both directions.
  */
 export function copyId(id: string): string {
   return id.slice(0, -1) + (Number(`0x${id.slice(-1)}`) ^ 1).toString(16)

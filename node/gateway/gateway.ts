@@ -303,7 +303,10 @@ export class Gateway {
     })
   }
 
-  /** Opens a port on loopback for the callers of proxies, without TLS. They all need a token. */
+  /**
+   * Opens a port on loopback for the callers that come through `raft-p2p proxy`
+   * (protocol/proxy.ts), without TLS. They all need a token.
+   */
   async listenForProxies(): Promise<number> {
     const server = this.#createServer(null)
     this.#forProxies = { server, port: await listenOnLoopback(server) }
@@ -325,7 +328,10 @@ export class Gateway {
     return this.#isProxied(socket) && isFromForeignPage(method, headers)
   }
 
-  /** Returns what a client with a roaming token of this user must prove. */
+  /**
+   * Returns what a client with a roaming token of this user must prove in place of the topic
+   * (protocol/secure/roaming-token.ts).
+   */
   capabilityOf(user: string): Uint8Array | null {
     return this.#userAccess.capabilityOf(user)
   }

@@ -20,7 +20,8 @@ import { StartError } from './start-error.ts'
 /**
  * Checks that the directory belongs to this topic. It may take another topic while it holds no
  * node, as after `rejoin`. So may a restored directory before its first start: a restore, unless it
- * is a drill, lists the old topic in former-topics.json.
+ * is a *drill* (a trial copy made by `backup restore --drill`), lists the old topic in
+ * former-topics.json.
  */
 export function checkTopic(path: string, topic: string): void {
   const known = readTopic(nodeDisk, path)

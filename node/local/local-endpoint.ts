@@ -42,7 +42,8 @@ export function leaveEndpoint({ path, slot, lock }: DataDirectory, left: LocalEn
     ...endpoint,
   }
   sideFiles.write('endpoint.json', () => writeEndpoint(nodeDisk, path, own))
-  // Commands without --data must go on finding the real cluster, and never a drill beside it.
+  // Commands without --data must go on finding the real cluster, and never a trial copy beside it
+  // that `backup restore --drill` has made.
   if (slot !== null || holdsDrill(nodeDisk, path)) return
   const record = (): void => {
     try {

@@ -1,4 +1,7 @@
-/** Who may use this node beyond the holders of tokens: the setting `access`, and revoked links. */
+/**
+ * Who may use this node beyond the holders of tokens: the setting `access`, and the revoked links
+ * to files.
+ */
 
 import type { NodeOptions } from '../../options/config.ts'
 import {
@@ -44,8 +47,8 @@ export function accessStatusOf(
 }
 
 /**
- * Caches whether any user has a roaming token, because the status is built often and the users
- * change rarely.
+ * Caches whether any user has a roaming token (protocol/secure/roaming-token.ts), because the
+ * status is built often and the users change rarely.
  */
 const KNOWN = new WeakMap<UserDirectory, { readonly serial: number; readonly has: boolean }>()
 

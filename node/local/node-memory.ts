@@ -48,7 +48,7 @@ export function storedSize(directory: string): {
   readonly bytes: number
   readonly logBytes: number
 } {
-  // The last segment in use is left out, because it may be nearly empty.
+  // The log's last segment file in use is left out, because it may be nearly empty.
   const segments = sizesIn(join(directory, 'wal'), holdsEntries).slice(0, -1)
   const logBytes = segments.reduce((sum, bytes) => sum + bytes, 0)
   const snapshots = sizesIn(join(directory, 'snapshots'), (path) => path.endsWith('.snapshot'))
@@ -66,7 +66,8 @@ export function checkStoredData(
   log: Log,
 ): void {
   const { bytes, logBytes } = storedSize(directory)
-  // Replaying the log may add its size to the state, and blocks have some slack.
+  // Replaying the log may add its size to the state, and the byte arrays that hold the keys
+  // (state/kv/block.ts) are not completely full.
   const peakBytes = 1.25 * (bytes + logBytes)
   const text = `${shortageText('its snapshot and log', bytes, memory, memoryToHold(peakBytes))} ${WAY_OUT}.`
   if (level >= REFUSED_FROM_LEVEL && !mayHold(memory, bytes))

@@ -142,7 +142,8 @@ export class NodeNetwork implements Feature, Surroundings {
   #warnIfShutIn(): void {
     const { name, founding, network } = this.#parts.status()
     if (founding === null || founding.have > 1 || network?.unreached.length !== 0) return
-    // An invited node does not count itself, and knows that there are others.
+    // A node that was started with an invitation cannot found a cluster, so `have`, the number of
+    // founders present, is 0. Its invitation shows that other nodes exist.
     const isInvited = founding.have === 0 && network.lan !== undefined
     if (!isInvited && !network.lan?.isContainer && !network.lan?.firewall?.isActive) return
     const detail = advice`${name} has met no other node yet. If they run nearby: ${lanAdvice({ name, network })}`
@@ -150,8 +151,8 @@ export class NodeNetwork implements Feature, Surroundings {
   }
 
   #flappingText(): string | null {
-    // A member that is often away raises no alert, and its peers raise none about their links to
-    // it.
+    // A member that is marked as often away (members/often-away.ts) raises no alert, and its peers
+    // raise none about their links to it.
     const isAway = ({ nodeKey }: FlappingLink): boolean =>
       this.#parts.status().members.some((one) => one.nodeId === nodeKey && one.isOftenAway)
     const links = this.#parts.flapping().filter((link) => !isAway(link))

@@ -1,6 +1,7 @@
 /**
  * What a node does because its cluster was restored or recovered: it takes the zone and capacity of
- * the former member with its name, and in a drill it refuses what would reach outside.
+ * the former member with its name, and in a trial copy (`backup restore --drill`) it refuses the
+ * operations that would reach outside the copy.
  */
 import { isObject, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import type { NodeOptions } from '../../options/config.ts'

@@ -67,7 +67,7 @@ export interface AutopilotInput {
   readonly sights: readonly MemberSight[]
   readonly applicants: readonly Applicant[]
   readonly settings: AutopilotSettings
-  /** The members that run with `--away`, and have no mark yet. */
+  /** The members that run with `--away`, and are not marked as often away yet (often-away.ts). */
   readonly askingAway?: readonly MemberId[]
   /** Returns the name that a member gives itself, if the leader knows it. */
   readonly nameOf?: (member: Member) => string | null | undefined

@@ -99,7 +99,7 @@ const isRequest = objectOf({
   id: optional(text(ID_CHARS_MAX)),
   /** For `replace`: the learner that becomes a voter instead. */
   with: optional(text(ID_CHARS_MAX)),
-  /** For `away`: removes the member's mark as often away. */
+  /** For `away`: removes the member's mark as often away (often-away.ts). */
   off: optional(flag),
   settings: optional(settingsOf({ charsMax: ID_CHARS_MAX })),
   /** For `access`: a rotation of the cluster's secret, its completion, an invitation or a note. */
@@ -179,7 +179,8 @@ export function decodeChangeAnswer(bytes: Uint8Array): ChangeAnswer {
   const value = bytes.length > BYTES_MAX ? undefined : decodeAsciiJson(bytes)
   const { ok, report, error: reason } = isObject(value) ? value : {}
   if (ok === true && isReport(report)) return { ok, report: isReport.pick(report) }
-  // `errorBodyIn` keeps the commands that the leader advises, but knows no later code.
+  // `errorBodyIn` keeps the commands that the leader's message advises. It returns null for an
+  // error code of a later version, and then only the basic fields are kept.
   if (ok === false && isError(reason))
     return { ok, error: errorBodyIn(reason) ?? isError.pick(reason) }
   const error = errorBody(

@@ -24,7 +24,10 @@ import {
   peerIdOf,
 } from './types.ts'
 
-/** The feature level from which a member can be marked as often away. */
+/**
+ * The feature level from which a member can be marked as often away, as a laptop is. Such a member
+ * never votes (members/often-away.ts).
+ */
 export const AWAY_LEVEL = 5
 
 export type ConfChange =

@@ -101,8 +101,8 @@ export const isMember = objectOf({
   ...futureMember,
   memberId,
   /**
-   * From feature level 5. Whether the member is marked as often away, and so never votes. While it
-   * is absent, the node's own `--away` may set it.
+   * From feature level 5. Whether the member is marked as often away, as a laptop is, and so never
+   * votes (members/often-away.ts). While this field is absent, the node's own `--away` may set it.
    */
   isOftenAway: optional(flag),
 })

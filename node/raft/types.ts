@@ -93,8 +93,9 @@ export interface Newcomer extends Omit<Member, 'memberId'> {
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /**
- * Forwards (../frames.ts) with an id from here on carry only renewals of leases. They and their
- * replies go ahead of bulk data. An earlier release takes these ids for those of another process of
- * the sender, which is harmless.
+ * `forward` frames (../frames.ts) whose request id is at least this number carry only renewals of
+ * leases. They and their replies go ahead of bulk data. Each process numbers its forwards in a
+ * range of its own (replica/forwards.ts), so an earlier release merely takes these ids for those of
+ * another process of the sender.
  */
 export const URGENT_IDS = 2 ** 52

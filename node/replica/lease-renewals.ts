@@ -69,7 +69,10 @@ interface Leading {
    * member that has just started learns the time and the renewals from it.
    */
   hasNewLink: boolean
-  /** The tables that were collected from the followers lack no renewal after this uptime. */
+  /**
+   * The renewals that the followers have reported are complete from this moment on, given as this
+   * node's uptime. Earlier ones may be missing.
+   */
   completeFromMs: number
 }
 
@@ -110,8 +113,8 @@ export class LeaseRenewals {
     const { raft, applied, clock } = this.#parts
     const { log, term } = raft
     const leading = this.#lead()
-    // Wait until the first time entry of this term is applied, because it may remove a lease's mark
-    // as kept.
+    // Wait until the first time entry of this term is applied, because it may clear a lease's
+    // `isKept`, without which a renewal must go through the log (state/kv/leases.ts).
     if (leading === null || this.#lastTimeEntry.term !== term) return false
     if (log.appliedIndex < log.commitIndex) return false
     if (this.#table.size >= UNLOGGED_MAX || this.#waiting.length >= WAITING_MAX) return false

@@ -11,7 +11,10 @@
 /** The limit begins a quarter above the present state, or 32 MiB above it if that is less. */
 const HEADROOM_SHARE = 1 / 4
 const HEADROOM_BYTES_MAX = 32 * 1024 * 1024
-/** Uploads need this much free space for each byte of the catalog (objects/admission.ts). */
+/**
+ * Uploads need this much free space below the state's limit for each byte of the catalog
+ * (objects/admission.ts).
+ */
 const FREE_PER_CATALOG_BYTE = 1 / 3
 
 export interface AutomaticLimit {

@@ -16,8 +16,9 @@
  * linearizable reads) did not need, while rounds come in quick succession. Only the newest
  * heartbeat is sent: its answer confirms all earlier rounds.
  *
- * A client that reads after each write makes both kinds of round, and neither comes in quick
- * succession. The spare follower then gets both in one message, after the longest wait.
+ * With a client that reads after each write, entries and read rounds alternate, so neither comes in
+ * quick succession. The spare follower then gets the entries and the heartbeat together, after the
+ * longest hold that WAITS_MAX allows.
  *
  * Before any other frame is sent, the held ones are sent: that frame may answer a read which needs
  * the held Append.
@@ -70,7 +71,10 @@ export class HeldAppends {
   #commitMs = Number.NEGATIVE_INFINITY
   #isBusy = false
   #wasReadBack = false
-  /** If the last entries followed a write that was read back: whether this peer was spare then. */
+  /**
+   * Set while a client reads after each write: whether this peer was spare when the last entries
+   * were sent. Otherwise null.
+   */
   #isSpareInCycle: boolean | null = null
 
   constructor(timers: Timers, send: (frames: readonly PeerFrame[]) => void) {

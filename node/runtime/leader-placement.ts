@@ -14,8 +14,9 @@ import type { Replica } from '../replica/replica.ts'
 import type { PeerBook } from './peer-book.ts'
 
 /**
- * Leadership is moved only from this feature level on. Below it, a former leader may not report
- * that an operator has chosen its successor.
+ * Leadership is moved only from this feature level on. Below it, a former leader may be of a
+ * release that does not report an operator's `leader transfer`, and this file could undo the
+ * operator's choice.
  */
 const PLACING_LEVEL = 5
 /** A smaller gain is not worth an election, and may be the noise of a LAN. */

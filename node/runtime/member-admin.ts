@@ -37,8 +37,9 @@ const MEMBER = 'a member id, a name or a key prefix'
 const PERIOD = `an integer from 0 to ${ACCESS_MS_MAX}`
 const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a short string'
 /**
- * The leader's limits are narrower than the types in an operation's row, and an error names them.
- * An operation that is not listed takes a member as "id".
+ * What each operation requires of its arguments, for the error message. The leader's limits are
+ * narrower than the types that protocol/admin/ declares. An operation that is not listed takes a
+ * member as "id".
  */
 const REQUIREMENTS: Readonly<Record<string, string>> = {
   'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,

@@ -1,8 +1,8 @@
 /**
- * Derives from the members' memory how far the state may grow, and who is too small to vote. The
- * leader copies the memory of small members from their reports into a note, so that the limit
- * outlasts their absence and its own leadership. Only admission of writes and the choice of voters
- * depend on it, never the result of applying an entry.
+ * Derives from the members' memory how far the state may grow, and who is too small to vote.
+ * Members report their memory size. The leader stores the sizes of those with little memory in a
+ * note, so that the limit still holds while they are down, and under the next leader. Only
+ * admission of writes and the choice of voters depend on it, never the result of applying an entry.
  */
 import { integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { stateRoomOf } from '../../options/memory.ts'

@@ -6,8 +6,8 @@
  */
 
 /**
- * The floor counts from this date. A recent one keeps the numbers at 15 digits until 2051, the most
- * that 0.1.0 reads in a query string.
+ * The floor counts from this date. Version 0.1.0 reads at most 15 digits of a number in a query
+ * string, and a date this recent keeps the numbers that short until 2051.
  */
 const EPOCH_MS = Date.UTC(2020, 0, 1)
 const NUMBERS_PER_MS = 1000
@@ -18,8 +18,9 @@ const NUMBERS_PER_MS = 1000
 const PLAUSIBLE_MS = { min: Date.UTC(2026, 0, 1), max: Date.UTC(2200, 0, 1) }
 
 /**
- * The highest floor that is accepted. It allows 2,000 jumps of REVISION_GAP (reseed.ts) below the
- * lease ids reserved from 8e15 on.
+ * The highest floor that is accepted. A restore that cannot use the floor, as with a wrong clock,
+ * raises the numbers by REVISION_GAP instead (reseed.ts). This limit leaves space for 2,000 such
+ * restores below 8e15, where the lease ids of etcd's clients begin.
  */
 export const FLOOR_MAX = 6e15
 

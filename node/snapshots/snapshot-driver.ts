@@ -61,7 +61,10 @@ export interface SnapshotDriverParts {
   readonly fatal: (code: string, message: Text) => void
 }
 
-/** What a purge waits for: a further entry in the log, work that is under way, or nothing. */
+/**
+ * What a purge (`snapshot purge`, see `SnapshotDriver.purge`) waits for: a further entry in the
+ * log, work that is under way, or nothing.
+ */
 export type PurgeNeed = 'entry' | 'time' | null
 
 /** What a replica starts with. */
@@ -190,8 +193,8 @@ export class SnapshotDriver {
   }
 
   /**
-   * A low estimate of the state's memory. The quota's size alone would be too high, because it
-   * counts more for small keys than they take.
+   * A low estimate of the state's memory. The size that `max-state` counts would be too high by
+   * itself, because it counts more for small keys than they take.
    */
   get heldBytes(): number {
     const storedBytes = (this.#newest?.sizeBytes ?? 0) + this.#appliedLogBytes
@@ -318,8 +321,9 @@ export class SnapshotDriver {
       const left = retired?.() ?? null
       if (left === 'save') return 'entry'
       const index = Math.max(commitIndex, left ?? 0)
-      // The log must first grow past the last retired segment. That segment may end with entries
-      // that a later leader has replaced by fewer.
+      // The log must first grow past the last segment file that the purge has retired
+      // (`LogStorage.retire`). That segment may end with entries that a later leader has replaced
+      // by fewer.
       if (index > log.lastIndex) return 'entry'
       if (index > log.appliedIndex || this.#isClosed) return 'time'
       this.#unwantedIndex = Math.max(this.#unwantedIndex, index)

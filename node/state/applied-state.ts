@@ -239,7 +239,10 @@ export class AppliedState {
     return this.#machine.growth?.(operation) ?? operation.length
   }
 
-  /** Returns the share of a full state's reserve that the command may fill. */
+  /**
+   * Returns the share of the reserve that the command may fill. The reserve is a little space
+   * beyond the state's limit (state-quota.ts).
+   */
   reserveShareOf(command: Command): number {
     const operation = operationOf(command)
     return operation === null ? 0 : (this.#machine.reserveShare?.(operation) ?? 0)
@@ -406,7 +409,10 @@ export class AppliedState {
     return this.#machine.query(query, logTimeMs)
   }
 
-  /** Returns null if the machine has no long reads. */
+  /**
+   * Begins a query that takes many turns (`LongRead` in machine.ts). Returns null if the machine
+   * supports none.
+   */
   beginLongRead(query: Uint8Array, logTimeMs: number): LongRead | null {
     return this.#machine.beginLongRead?.(query, logTimeMs) ?? null
   }

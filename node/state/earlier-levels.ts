@@ -25,8 +25,9 @@ interface StepDown {
  * stored forms of a released level are frozen, so a step may name them literally.
  */
 const STEPS: Readonly<Record<number, StepDown>> = {
-  // The fences and fallbacks of the catalog concern only this cluster's requests and disks.
-  // Without `staleReads` a bucket's reads are linearizable, which loses no data.
+  // The catalog's fences and fallbacks (catalog/fences.ts, catalog/fallbacks.ts) may be dropped,
+  // because they concern only this cluster's requests and disks. Without `staleReads` a bucket's
+  // reads are linearizable, which loses no data.
   6: {
     keyspace({ objects }) {
       for (const prefix of ['l', 'F', 'O', 'R'])
@@ -51,7 +52,8 @@ const STEPS: Readonly<Record<number, StepDown>> = {
           throw new LevelError(`the DNS challenge of the ${name}`)
       }
       if (record.access?.notes === undefined) return record
-      // 0.4.0 lets the state outgrow this limit, which would apply again after the next upgrade.
+      // The note with the state's automatic limit is dropped. 0.4.0 would let the state outgrow
+      // that limit, which would then apply again after the next upgrade.
       const { 'state limit': _, ...notes } = record.access.notes
       return { ...record, access: { ...record.access, notes } }
     },

@@ -136,7 +136,8 @@ export interface StateMachine {
    */
   growth?(operation: Uint8Array): number
   /**
-   * @internal The share of a full state's reserve that the operation may fill. The default is 0.
+   * @internal The share of the reserve, a little space beyond the state's limit (state-quota.ts),
+   * that the operation may fill. The default is 0.
    */
   reserveShare?(operation: Uint8Array): number
   /**

@@ -76,9 +76,10 @@ export interface LogStorage {
    */
   compact(to: Index): void
   /**
-   * Retires all files that the log has now, for a purge: further saves go to new files, and
-   * `compact` deletes the retired ones instead of reusing them. The returned function says what
-   * must happen before the last of them can go: a save, or a compaction up to the returned index.
+   * Retires all files that the log has now, for `snapshot purge`, which removes deleted data from
+   * the disk: further saves go to new files, and `compact` deletes the retired ones instead of
+   * reusing them. The returned function says what must happen before the last of them can go: a
+   * save, or a compaction up to the returned index.
    * It returns null once all are gone. A log in memory lacks this method.
    */
   retire?(): () => 'save' | Index | null

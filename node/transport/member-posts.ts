@@ -129,7 +129,9 @@ export class MemberPosts {
     const answer = (failure: string): void =>
       this.#say(line, id, 'receipt', 0, Buffer.from(failure.slice(0, REASON_CHARS_MAX)))
     const size = body.length + leftBytes
-    // A sequel must never begin a post, because the handler would take a user's data for its head.
+    // The first piece of a post has the event `post`, and each further one `sequel`. A sequel must
+    // never begin a post, because the handler would take a user's data for the first piece, which
+    // is its header.
     const post = event === 'post' ? this.#begin(line, size) : line.arriving.get(id)
     line.arriving.delete(id)
     if (typeof post === 'string') return answer(post)

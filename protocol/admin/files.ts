@@ -150,9 +150,10 @@ export const FILE_OPERATIONS = {
     args: { bucket: BUCKET, after: KEY_PART, listsSingle: optional(FLAG) },
     result: unchecked<CheckedPage>(),
   },
-  // The first call finds the version. A second call with the `version` from that answer stores it
-  // again, and answers null. Without `saysComplete`, and on 0.6.0, the answer is also null if the
-  // newest version is complete.
+  // The first call finds the newest version of a damaged file that has lost no chunk. A second
+  // call, with the `version` from that answer, makes that version the present one, and answers
+  // null. Without `saysComplete`, and on 0.6.0, the answer is also null if the newest version is
+  // complete.
   'files.salvage': {
     ...ADMIN_WRITE,
     summary: 'find the newest complete version of a damaged file, or of its database',
@@ -161,8 +162,8 @@ export const FILE_OPERATIONS = {
     args: { ...PATH, version: optional(WHOLE), saysComplete: optional(FLAG) },
     result: unchecked<EarlierVersion | 'complete' | null>(),
   },
-  // `owned` counts the empty Durable Objects that stay because their owner is running. Below
-  // feature level 6 the answer is null.
+  // `owned` counts the empty Durable Objects that stay because the workerd instance that owns them
+  // is running. Below feature level 6 the answer is null.
   'files.sweep': {
     ...ADMIN_WRITE,
     summary: "delete the empty Durable Objects in one page of a function's bucket",

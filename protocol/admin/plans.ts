@@ -184,7 +184,7 @@ export function dutyLosses(status: NodeStatus, staying: readonly number[]): Loss
   const { members, backup, zones = [], reports = [], domains = [] } = status
   const leaves = (id: number | undefined): boolean =>
     members.some(({ memberId }) => memberId === id && !staying.includes(memberId))
-  // A member that is down reports nothing, so only the others can be asked for HTTPS.
+  // A member that is down sends no report, so it does not count as one that serves HTTPS.
   const hasHttps = reports.some(({ memberId, servesHttps }) => servesHttps && !leaves(memberId))
   const names = domains.map(({ name }) => name).join(', ')
   return [

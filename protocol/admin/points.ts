@@ -207,10 +207,11 @@ const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } a
  * lacks them.
  */
 export const STATE_OPERATIONS = {
-  // `cutting` says how the state was last cut into segments, and the node keeps it if it still
-  // fits. The answer null asks the client to use a snapshot file. `readsLevel` is the highest
-  // feature level that the client reads, which a client of 0.5.0 omits. With `wantsLowest` the node
-  // sends an earlier level if that holds the whole state.
+  // `cutting` says how the state was last cut into segments, (`Cutting` in protocol/points.ts), and
+  // the node cuts it the same way if that still fits. The answer null asks the client to use a
+  // snapshot file. `readsLevel` is the highest feature level that the client reads, which a client
+  // of 0.5.0 omits. With `wantsLowest` the node sends an earlier level if that holds the whole
+  // state.
   'state.open': {
     ...ADMIN_READ,
     summary: 'clone the state',

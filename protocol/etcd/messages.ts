@@ -115,7 +115,10 @@ export interface TxnResult extends Revised {
 
 export type KvResponse = RangeResult | PutResult | DeleteRangeResult | TxnResult
 
-/** A result whose lists of keys, key-values or lease ids may be LongLists. */
+/**
+ * A result whose lists of keys, key-values or lease ids may be LongLists, whose elements are made
+ * lazily (base/pure/long-list.ts).
+ */
 export type Long<Result> = {
   readonly [Field in keyof Result]: Field extends 'responses'
     ? readonly Long<KvResponse>[]

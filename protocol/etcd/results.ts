@@ -52,8 +52,8 @@ export type EtcdResult =
  * one sent as an operation (through the log) only reads, and is too expensive for the log: it is
  * more than plain gets with a small answer. The request must be sent again as the other kind.
  *
- * `long` means that a query is too large for one turn, and must run as a long read. This failure
- * never leaves the node.
+ * `long` means that a query is too large for one turn, and must run as a *long read*, in slices
+ * over many turns. This failure never leaves the node.
  */
 export type EtcdFailure = EtcdReason | 'misrouted' | 'long'
 

@@ -13,8 +13,8 @@ const DIGEST_BYTES = 32
 export const TRAILER_BYTES = FOOTER_BYTES + DIGEST_BYTES
 
 /**
- * Returns the bytes between `writtenBytes`, which begin with a backup of this size, and the
- * SHA-256.
+ * Returns the zeros and the footer that precede the SHA-256. `writtenBytes` is the size of the file
+ * so far, which begins with a backup of `sizeBytes`.
  */
 export function paddingAfter(sizeBytes: number, writtenBytes = sizeBytes): Uint8Array {
   const length =

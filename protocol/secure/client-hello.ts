@@ -34,11 +34,14 @@ export interface ClientHello {
    */
   readonly operator?: boolean | undefined
   /**
-   * A roaming token. A client that has one proves the token's hash in place of the topic, and then
-   * sends the token here.
+   * A roaming token, which a named user can connect with (roaming-token.ts). A client that has one
+   * proves the token's hash in place of the topic, and then sends the token here.
    */
   readonly token?: string | undefined
-  /** Whether the link carries the streams of a proxy in place of the client protocol. */
+  /**
+   * Whether the link carries the streams of `raft-p2p proxy` (protocol/proxy.ts) in place of the
+   * client protocol.
+   */
   readonly isProxy?: boolean | undefined
 }
 

@@ -34,7 +34,8 @@ export class WebSocketByteStream extends EventEmitter implements ByteStream {
   #drainTimer: NodeJS.Timeout | null = null
   #destroyed = false
   /**
-   * Whether the consumer has paused the stream. The socket also pauses while `#reading` is spent.
+   * Whether the consumer has paused the stream. The socket also pauses while `#reading`, its budget
+   * of bytes for one event-loop turn, is spent.
    */
   #isPaused = false
   readonly #reading = new TurnBudget(() => this.#isPaused || this.resume())

@@ -1,7 +1,7 @@
 /**
  * Decides which alerts are due. It must work without a quorum, so it does not use the log: members
- * count the messages about each finding, and merge their counts by the maximum. An odd count means
- * that the start of the finding was reported, and its end not yet.
+ * count the messages about each finding, and merge their counts by the maximum. These counts are
+ * the *ledger*. An odd count means that the start of the finding was reported, and its end not yet.
  */
 import { type Checked, integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { diagnose, type Finding } from '../../diagnosis/diagnosis.ts'
@@ -27,8 +27,8 @@ export interface Due {
 
 /**
  * Whether this member is the one that sends alerts. Normally that is the leader. Without a leader,
- * it is the member with the lowest id among those that have links. A member that is often away
- * never sends: it would report its own absence as an outage.
+ * it is the member with the lowest id among those that have links. A member that is marked as often
+ * away (node/members/often-away.ts) never sends: it would report its own absence as an outage.
  */
 export function isSender({ memberId, leaderId, members, reports = [] }: NodeStatus): boolean {
   if (memberId === null || leaderId !== null) return memberId !== null && leaderId === memberId

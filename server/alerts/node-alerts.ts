@@ -1,4 +1,7 @@
-/** Sends the due alerts to the webhook, and shares the ledger with the other members. */
+/**
+ * Sends the due alerts to the webhook, and shares the record of what was sent (ledger.ts) with the
+ * other members.
+ */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { decodeJson, encodeJson } from '../../base/json.ts'

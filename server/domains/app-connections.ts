@@ -35,7 +35,10 @@ interface Slot {
 
 /** After this time without an answer, the next member is tried. */
 const ANSWER_MS_MAX = 3000
-/** The space that is left in the head after the entrance's secret and a blank. */
+/**
+ * A forwarded connection begins with a *head* of fixed size (protocol/host-ports.ts). This much of
+ * it is left after the host's secret and a space.
+ */
 const WORDS_CHARS_MAX = VISITOR_HEAD_BYTES - 37
 const ACCEPTED = '+'
 const HOST_START_MS_MAX = 10_000
@@ -103,8 +106,9 @@ export class AppConnections {
   }
 
   async #toOwnHost(head: string): Promise<Duplex | null> {
-    // A host answers a proxy's visitors even while there is no app, so it is started for them. It
-    // would refuse a domain's visitors anyway.
+    // Until there is an app, the host is not started. It is started for a visitor of
+    // `raft-p2p proxy`, whom it answers even then. It is not for a visitor of a domain, whom it
+    // would refuse anyway.
     if (head.startsWith(`${ANY_APP} `)) {
       if (this.#parts.wakeHost()) this.#hostStarting = this.#untilHostReports()
       await this.#hostStarting

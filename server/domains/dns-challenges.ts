@@ -1,6 +1,7 @@
 /**
- * Lets the leader use the DNS hook of any member. A request names neither a program nor a record,
- * only an order, which the member must find in its own notes.
+ * Lets the leader use the DNS hook of any member: the program of `--dns-hook`, which sets the TXT
+ * record of an ACME challenge. The leader's request names neither a program nor a record, only an
+ * order for a certificate, which the member must find in its own notes.
  */
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'

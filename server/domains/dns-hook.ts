@@ -1,7 +1,8 @@
 /**
- * The TXT record that this machine's hook has set. There is one at a time: a name and its wildcard
- * share the record's name, and many hooks replace or delete all its values. The record is noted on
- * disk first, so that it is also cleaned up after a crash.
+ * The TXT record of an ACME challenge that this machine's *hook*, the program of `--dns-hook`, has
+ * set. There is one at a time: a name and its wildcard share the record's name, and many hooks
+ * replace or delete all its values. The record is noted on disk first, so that it is also cleaned
+ * up after a crash.
  */
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'

@@ -28,7 +28,10 @@ interface NodeDomainsParts extends DnsChallengesParts, Pick<AppConnectionsParts,
   readonly objects: NodeObjects
 }
 
-/** `host` is the name in the handshake, which differs from that of a wildcard domain. */
+/**
+ * `host` is the name in the TLS handshake. For a wildcard domain it differs from the domain's own
+ * name.
+ */
 type Visit = KnownDomain & { readonly host: string }
 
 const NO_APP =
@@ -60,7 +63,7 @@ export class NodeDomains implements Feature {
     const { options, objects, log } = this.#parts
     this.#dns.check()
     if (!options.https) return
-    // Without a host, a port listens on IPv6 too, which a CA prefers.
+    // If `--https` names no address, the port listens on IPv6 too, which a CA prefers.
     const { host, port } = options.https === true ? { host: undefined, port: 443 } : options.https
     const slots = httpsSlots(descriptorLimit())
     const secure = await objects.newPublicPort({

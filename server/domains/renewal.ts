@@ -22,9 +22,9 @@ function backoffMs(count: number): number {
 }
 
 /**
- * Draws a time from a renewal window (RFC 9773, 4.2), unless `before` lies in it. `orders` counts
- * the certificates since a window was last in the future: a CA that calls each new one overdue must
- * not cause a loop.
+ * Draws a time from a renewal window (RFC 9773, 4.2), unless `before`, the time that was drawn
+ * earlier, lies in it. `orders` counts the certificates since a window was last in the future: a CA
+ * that calls each new one overdue must not cause a loop.
  */
 export function renewalTime(
   { fromMs, toMs }: Validity,

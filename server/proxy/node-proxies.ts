@@ -2,8 +2,8 @@
  * Serves the links of `raft-p2p proxy`. Their streams lead to ports at which a caller has no rights
  * but those of its own token or keys.
  *
- * Under strict access, a stream to the apps names the link's user, and the host checks that user's
- * grants for each request.
+ * If the setting `access` is `strict` (protocol/access-setting.ts), a stream to the apps names the
+ * link's user, and the host checks that user's grants for each request.
  *
  * A proxy with the topic gets the key of each new epoch over its link, and keeps it only in memory.
  * So it is refused after `token rotate --revoke`, after its own restart, or if it sleeps through a
@@ -98,7 +98,8 @@ export class NodeProxies implements Feature {
   tick(): void {
     for (const link of this.#links) {
       if (++link.silentTicks > SILENT_TICKS_MAX) link.socket.terminate()
-      // The proxy's own note may wait behind an upload.
+      // The node sends its status message (`note` in tunnels.ts) unasked too, because the proxy's
+      // own message, which it would answer, may wait behind an upload.
       else if (this.#isStillAdmitted(link)) this.#report(link)
     }
   }
@@ -111,7 +112,8 @@ export class NodeProxies implements Feature {
     const wasStrict = this.#isStrict
     this.#isStrict = this.#parts.tokens().access === 'strict'
     for (const link of this.#links) {
-      // An open connection to the apps keeps the rights that it began with.
+      // An open connection to the apps keeps the rights that it began with, so a user's link is
+      // closed when the setting `access` changes them.
       if (this.#isStillAdmitted(link) && link.caller.user && this.#isStrict !== wasStrict)
         link.socket.close(CLOSE.stopping, 'the setting `access` has changed')
     }
@@ -126,7 +128,10 @@ export class NodeProxies implements Feature {
     for (const { socket } of this.#links) socket.close(CLOSE.stopping, 'the node is stopping')
   }
 
-  /** `sentMs` repeats the time in the proxy's note, from which it knows the round trip. */
+  /**
+   * Sends this node's status message. `sentMs` repeats the time in the proxy's message, so that the
+   * proxy can measure the round trip.
+   */
   #report({ tunnels }: Link, sentMs?: number): void {
     const { nodeKey, name, isReady } = this.#parts
     tunnels.note({ nodeKey, name, sentMs, isReady: !this.#isDraining && isReady() })

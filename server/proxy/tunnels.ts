@@ -1,6 +1,8 @@
 /**
- * The streams between a proxy and a node, at either end. They are member streams, whose frames
- * travel in a client's encrypted link. Each message is a kind and a body.
+ * The streams between `raft-p2p proxy` and a node, at either end. They work like the streams
+ * between members (node/transport/member-streams.ts), but their frames travel in a client's
+ * encrypted link. Each message is a kind and a body. It holds either such frames or a *note*, which
+ * here is a small status message in JSON.
  */
 import type { Duplex } from 'node:stream'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
@@ -28,8 +30,8 @@ export const NOTE_MS = 1000
 const KINDS = { frames: 1, note: 2 }
 const OTHER_END = { nodeKey: '', storageId: '' }
 /**
- * The limit of unsent bytes. Only an end that opens its windows and then does not read can reach
- * it.
+ * The limit of unsent bytes. Only an end that extends the flow-control windows of its streams and
+ * then does not read can reach it.
  */
 const QUEUE_BYTES_MAX = 48 * 2 ** 20
 

@@ -8,8 +8,8 @@
  * to the id of its server-sent events. The browser sends the last id back in Last-Event-ID. A
  * renewal counts only together with its ticket.
  *
- * The ticket of a named user has that user's generation and name as a suffix, which the signature
- * covers too.
+ * The ticket of a named user has that user's generation (the version of its credentials) and name
+ * as a suffix, which the signature covers too.
  *
  * The ticket in a link to a file has a scope, which names that file. The signature covers the
  * scope, but the ticket does not contain it. The scope of a watch is empty.

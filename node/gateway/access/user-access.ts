@@ -78,8 +78,8 @@ export class UserAccess {
       return isOfUser(token)
         ? this.#byToken(token, request.headers.origin ?? null)
         : roleAccess(request)
-    // The node itself opens the connections for a proxy's callers, so they would pass for local
-    // programs of the node's OS user.
+    // The node itself opens the connections for the callers of `raft-p2p proxy`
+    // (protocol/proxy.ts), so they would pass for local programs of the node's OS user.
     if (this.#parts.isProxied(request.socket))
       return tokenNeeded('the caller comes through `raft-p2p proxy`')
     const { access = 'open' } = this.#parts.options()
@@ -94,9 +94,10 @@ export class UserAccess {
   }
 
   /**
-   * Returns the value that a client with this user's roaming token must prove. An unknown user gets
-   * a random one, so that a stranger cannot tell which users exist. Returns null if the user may be
-   * unknown only because this node has not caught up.
+   * Returns the value that a client with this user's roaming token must prove in place of the topic
+   * (protocol/secure/roaming-token.ts). An unknown user gets a random one, so that a stranger
+   * cannot tell which users exist. Returns null if the user may be unknown only because this node
+   * has not caught up.
    */
   capabilityOf(name: string): Uint8Array | null {
     const tokenHash = this.#parts.service.users?.()?.find('user', name)?.tokenHash

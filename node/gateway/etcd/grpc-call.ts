@@ -41,8 +41,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 /** What the calls of one connection share. */
 export interface CallParts extends FrontParts {
   /**
-   * The read-budget account of all unary calls. Each streaming call has its own account, so that
-   * its unread responses block no other call.
+   * The account that all unary calls share in the read budget, which limits the answers that
+   * clients have not read (requests/read-scheduler.ts). Each streaming call has its own account, so
+   * that its unread responses block no other call.
    */
   readonly reader: Reader
   readonly intake: Intake

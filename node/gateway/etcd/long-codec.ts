@@ -1,7 +1,8 @@
 /**
- * Encodes a response that has LongLists in its repeated fields, part by part, to the same bytes as
- * codec.ts would give for the whole. The protobuf library encodes every field and chunk. This file
- * only writes the nesting around them.
+ * Encodes a response part by part, to the same bytes as codec.ts would give for the whole. Its
+ * repeated fields hold LongLists: lists whose elements are made lazily, in chunks
+ * (base/pure/long-list.ts). The protobuf library encodes every field and chunk. This file only
+ * writes the nesting around them.
  */
 import protobuf, { type Field, type Type, type Writer } from 'protobufjs'
 import { invariant } from '../../../base/pure/assert.ts'

@@ -22,8 +22,8 @@ const LOCAL_RANGE = {
 }
 
 /**
- * Sends an ordinary backup as fast as the client reads it, and then the trailer that etcdctl
- * expects.
+ * Sends a snapshot file in this project's own format as fast as the client reads it, and then the
+ * padding and checksum that etcdctl expects (protocol/etcd/snapshot-trailer.ts).
  */
 export const snapshot: Streaming<object> = async (rpc) => {
   const backup = await rpc.call.ask<Backup | ErrorBody>('read', (answer) =>

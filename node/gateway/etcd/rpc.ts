@@ -60,7 +60,10 @@ export interface Rpc {
 }
 
 export interface UnaryRpc extends Rpc {
-  /** Sends the response, which may hold LongLists, while the client reads it. */
+  /**
+   * Sends the response while the client reads it. It may hold LongLists, whose elements are made
+   * lazily (base/pure/long-list.ts).
+   */
   sendLong(response: object, job: Job): Promise<null>
 }
 

@@ -28,8 +28,8 @@ export async function sendDashboard(exchange: Exchange): Promise<void> {
     return WITHOUT_FILE
   })
   const { headers, body } = await page
-  // Use `stream`: with `reply` the page would count against the read budget, which unauthenticated
-  // callers could then use up.
+  // Use `stream`: with `reply` the page would count against the read budget
+  // (requests/read-scheduler.ts), which unauthenticated callers could then use up.
   exchange.stream({ headers, sizeBytes: body.length, next: (give) => give(body), close() {} })
 }
 

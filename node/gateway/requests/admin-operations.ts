@@ -20,7 +20,10 @@ interface FileSession {
   close(): void
 }
 
-/** The parts of the node, each of which checks the rights of this caller. */
+/**
+ * The parts of the node that run admin operations, as one caller gets them. Each checks that
+ * caller's rights.
+ */
 export interface AdminCaller {
   readonly service: Service
   readonly manageUsers: ((name: UserOperation, args: object) => Promise<object>) | undefined

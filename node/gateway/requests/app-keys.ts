@@ -1,4 +1,7 @@
-/** With strict access, only administrators write the keys in which apps are stored. */
+/**
+ * If the setting `access` is `strict` (protocol/access-setting.ts), only administrators write the
+ * keys in which apps are stored.
+ */
 
 import { advice, onMachine } from '../../../base/pure/advice.ts'
 import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'

@@ -54,8 +54,8 @@ export const KEY_VALUE_CHECKS: Checks = {
 const CLAIMED = RESULTS.indexOf('claimed')
 
 /**
- * Returns the error for a write that was refused because its key is a protected claim. Byte 0 is
- * the session's status, and byte 1 the result's.
+ * Returns the error for a write that was refused because its key is the claim of a lock, which only
+ * the end of its lease may remove. Byte 0 is the session's status, and byte 1 the result's.
  */
 function checkOutcome(bytes: Uint8Array): ErrorBody | null {
   return bytes[1] === CLAIMED ? errorOfRefusal('claimed') : null

@@ -1,6 +1,7 @@
 /**
  * Answers watches, for all front ends: reads the changes after a cursor when the read budget
- * allows, and waits when there are none. Between two answers a watch costs nothing but its cursor.
+ * (read-scheduler.ts) allows, and waits when there are none. Between two answers a watch costs
+ * nothing but its cursor.
  */
 import {
   costOfPush,

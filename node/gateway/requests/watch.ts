@@ -19,8 +19,8 @@ const EVENTS_MAX = 1500
 export type WatchRequest = Omit<WatchCursor, 'isBrief'>
 
 /**
- * Formats changes as a part of the stream. It runs inside the read budget, so that its time counts
- * towards the turn's limit.
+ * Formats changes as a part of the stream. It runs inside the read budget (read-scheduler.ts), so
+ * that its time counts towards the turn's limit.
  */
 export type PrintChanges = (changes: Changes) => Uint8Array
 

@@ -441,7 +441,10 @@ export class ClientConnection {
     this.#pending.delete(pending)
   }
 
-  /** Sends a report through the read budget, because it is much larger than the request for it. */
+  /**
+   * Sends a report through the read budget (requests/read-scheduler.ts), because it is much larger
+   * than the request for it.
+   */
   #report(requestId: number, report: Report): void {
     const pending: Pending = { requestId, isWrite: false, cancel: () => {} }
     this.#pending.add(pending)

@@ -97,8 +97,8 @@ export class RequestBatches {
   #openInBatches = 0
   /**
    * The number of requests that wait for the service. Only these count towards the client's share
-   * (request-shares.ts). Reads that wait for the read budget do not, because a client that leaves
-   * its answers unread can delay them indefinitely.
+   * (request-shares.ts). Reads that wait for the read budget (read-scheduler.ts) do not, because a
+   * client that leaves its answers unread can delay them indefinitely.
    */
   #inService = 0
   /** The batch that is being collected from the current frame. */

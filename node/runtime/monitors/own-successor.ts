@@ -17,8 +17,9 @@ import type { PeerBook } from '../peer-book.ts'
 /** For at most this long after its start, the only voter looks for the others before it leads. */
 const LOOKING_MS = 2000
 /**
- * How long a successor is remembered. A dead link to the node that has been recovered closes within
- * this time.
+ * How long a *successor*, a cluster that has replaced this one, is remembered after a node has
+ * shown it. That node is believed only once its old link to this one has closed (`#believes`), and
+ * a dead link closes within this time.
  */
 const SIGHTING_MS = 15_000
 const SIGHTINGS_MAX = 128

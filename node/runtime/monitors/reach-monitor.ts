@@ -113,8 +113,8 @@ export class ReachMonitor {
 
   /**
    * Explains why nodes that the DHT lists cannot be reached, and what helps. It is null when no
-   * node counts as unreached. A member has had a link before, so opening a port is not advised
-   * merely because it is silent.
+   * node counts as unreached. For a member that merely does not answer, it does not advise opening
+   * a port, because a link to a member has worked before.
    */
   get cause(): Text | null {
     if (this.#unreached.length === 0) return null

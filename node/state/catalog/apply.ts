@@ -53,8 +53,8 @@ export function* applyChange(
 }
 
 /**
- * Whether the change concerns files. The instances of an idle app keep rewriting their own records,
- * which do not count as data.
+ * Whether the change concerns files. Even while an app is idle, each of its workerd instances keeps
+ * rewriting a record about itself in the app's bucket. Those records do not count as files.
  */
 function changesFiles(change: Change): boolean {
   if (!('bucket' in change)) return false

@@ -176,8 +176,8 @@ export function markMember(
 }
 
 /**
- * Counts the chunks that the member holds, and that no confirmed member which stays in the cluster
- * holds too.
+ * Counts the chunks whose last copy would leave with the member. Another copy counts only on a
+ * member that stays in the cluster and is `confirmed`, which means that it has checked its files.
  */
 export function lastCopiesOn(
   catalog: Catalog,

@@ -24,7 +24,10 @@ import type { Row, Table } from './table.ts'
 
 export interface StoredObject extends ObjectSummary {
   readonly attributes: Attributes
-  /** The data of an inline object. Any other object has `extents`. */
+  /**
+   * The data of an *inline* object, a small one that is stored in the catalog itself. Any other
+   * object has `extents`, which refer to its blobs.
+   */
   readonly inline: Uint8Array
   readonly extents: readonly Extent[]
 }

@@ -1,6 +1,7 @@
 /**
- * The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message whose body is
- * the data of an inline object. Pure.
+ * The changes of the catalog as they stand in the log: OBJECTS_CODE, then a Message
+ * (protocol/objects.ts) whose body is the data of an *inline* object, a small one that is stored in
+ * the catalog itself. Pure.
  */
 
 import { type Checked, flag, integer, isObject } from '../../../base/pure/shapes.ts'

@@ -5,13 +5,20 @@ import { APP_BUCKET_PREFIX } from '../../../protocol/objects.ts'
 import type { Catalog } from './catalog.ts'
 import { KEYS } from './records.ts'
 
-/** A place in the history of a database: after the changes of `session` before `end`. */
+/**
+ * A place in the history of a database. A *session* is the time during which one workerd instance
+ * owns the database, and its changes are numbered. The position lies after those changes of
+ * `session` whose numbers are below `end`.
+ */
 export interface Position {
   readonly session: number
   readonly end: number
 }
 
-/** A snapshot or a batch of the log. Either holds the changes of its session before `end`. */
+/**
+ * A snapshot of the database, or a batch of changes from its log. Either one reaches up to its
+ * Position.
+ */
 export interface DatabaseFile extends Position {
   readonly key: string
   readonly folder: string

@@ -135,7 +135,10 @@ export function* keepFallback(
   catalog.table.set(KEYS.fallback(bucket, unit), encodeMessage(kept))
 }
 
-/** A deleted file needs no fallback, and neither does a database without its owner's record. */
+/**
+ * A deleted file needs no fallback, and neither does a database whose OWNER_FILE
+ * (database-files.ts) is deleted.
+ */
 export function* dropFallbackOfDeleted(catalog: Catalog, bucket: string, key: string): Sliced {
   const unit = unitOf(bucket, key)
   if (key === unit || key === unit + OWNER_FILE) yield* dropFallback(catalog, bucket, unit)

@@ -81,8 +81,9 @@ export function rowsOf(change: FencedChange): string[] {
   if (change.type === 'describeMembers') return change.members.map(KEYS.member)
   if (!('key' in change)) return [KEYS.bucket(change.bucket)]
   const { type, bucket, key } = change
-  // A database's folder may be deleted and begun again, with the same numbers of sessions. So a
-  // write to it is also overtaken by any change of its owner's record.
+  // A database's folder may be deleted and begun again, with files of the same names
+  // (database-files.ts). So a write to it is also overtaken by any change of OWNER_FILE, which
+  // names the workerd instance that owns the database.
   const folder = type.startsWith('put') ? databaseFolderOf(bucket, key) : null
   const keys = folder === null ? [key] : [key, folder + OWNER_FILE]
   return keys.map((one) => KEYS.object(bucket, one))

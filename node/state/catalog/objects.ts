@@ -100,8 +100,8 @@ export function* reviveObject(catalog: Catalog, change: Change<'revive'>): Slice
 }
 
 /**
- * Whether an object may be stored inline: all inline objects stay within their share, or at least
- * do not grow.
+ * Whether an object may be stored *inline*, in the catalog itself and without chunks. It may if all
+ * inline objects together stay within `shareBytes`, or at least do not grow.
  */
 export function fitsShare(
   catalog: Catalog,
@@ -219,8 +219,8 @@ function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObje
     upload,
   }
   const data = isInline ? object.inline : encodeExtents(object.extents)
-  // The row is a Message whose body is another Message. Both are written at once, so that the data
-  // is not copied twice.
+  // The row is a Message (protocol/objects.ts) whose body is another Message. Both are written at
+  // once, so that the data is not copied twice.
   const row = new ByteWriter(ROW_SCRATCH)
   row.bytes(encodeAsciiJson(summary)).bytes(encodeAsciiJson(object.attributes)).raw(data)
   catalog.table.set(KEYS.object(bucket, key), row.since(0))

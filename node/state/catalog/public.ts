@@ -46,7 +46,11 @@ export function isAppInternal(catalog: Catalog, { bucket, key }: ObjectPath): bo
   })
 }
 
-/** Like `isAppInternal`, but also true for the first object that workerd writes. */
+/**
+ * Like `isAppInternal`, but also true for any key under WORKERD_PREFIXES in a bucket that is named
+ * like an app's. So it holds for workerd's first write too, before which nothing shows that the
+ * bucket is an app's.
+ */
 export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   if (!path.bucket.startsWith(APP_BUCKET_PREFIX)) return false
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)

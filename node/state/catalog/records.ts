@@ -3,7 +3,8 @@
  * stored data from feature level 3 on. Pure.
  *
  * A *blob* is the data of one PUT or one part. It has a random id, never changes, and is stored in
- * *chunks* of CHUNK_BYTES.
+ * *chunks* of CHUNK_BYTES. An *inline* object is a small one that has no blob: its data is in its
+ * row. A *Message* is a JSON value followed by raw bytes (protocol/objects.ts).
  */
 
 import { fromHex, toHex } from '../../../base/pure/hex.ts'
@@ -196,8 +197,9 @@ export type BucketSettings = Checked<typeof isBucketSettings>
 export type Bucket = BucketSettings & { readonly createdMs: number }
 
 /**
- * `away`: out of reach for `replace-after`, so nobody waits for it. `full`: it has no free space.
- * `leaving`: it is being removed, or was.
+ * The marks that a member can have, each with its feature level. `away`: it has been out of reach
+ * for `replace-after`, so nobody waits for it. `full`: it has no free space. `leaving`: it is being
+ * removed, or was.
  */
 export const MARK_LEVELS = { away: 3, full: 3, leaving: 3 }
 export type Mark = keyof typeof MARK_LEVELS

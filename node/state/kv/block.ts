@@ -62,8 +62,9 @@ export class Block {
   /** Invariant: no item has a higher revision. The map raises it when it stores an item. */
   revisionMax = 0
   /**
-   * A read-only block with the same array, for long reads. Invariant: the array does not change
-   * while that block has readers.
+   * A read-only block with the same array, for *long reads*: queries that run over many turns, on
+   * frozen data (reading/source.ts). Invariant: the array does not change while that block has
+   * readers.
    */
   #frozen: Block | null = null
   /** In a frozen block, the number of long reads that use it. */

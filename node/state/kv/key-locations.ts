@@ -1,8 +1,9 @@
 /**
- * A hash table from the hash of a key to the location (block and index) where the key was last
- * seen. It answers in one step where the ordered search takes twenty, but it is only a hint: a full
- * bucket evicts a key, and a location may be stale, so the caller must verify it. Keys with
- * colliding hashes fall back to the ordered search, so a client cannot make the table slow. Pure.
+ * A hash table from the hash of a key to the location where the key was last seen: a block of
+ * sorted items (block.ts), and the index in it. It answers in one step where the ordered search
+ * takes twenty, but it is only a hint: a full bucket evicts a key, and a location may be stale, so
+ * the caller must verify it. Keys with colliding hashes fall back to the ordered search, so a
+ * client cannot make the table slow. Pure.
  */
 
 /**

@@ -233,7 +233,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
         result: encodeLeaseResult({ lease, ttlMs: toldMs(leases.ttlOf(lease) ?? 0) }),
       }
     }
-    // The first request of an etcd client also moves an empty store to revision 1.
+    // In an empty store a keep-alive is not just a renewal, because the first request of an etcd
+    // client also moves the store to revision 1 (etcd/requests.ts).
     if (request?.type !== 'keepAlive' || revision === 0) return null
     const lease = leaseIds.find(request.id, leases)
     return { lease, result: keptAlive(this.#keyspace, request.id, leases.ttlOf(lease) ?? 0) }
@@ -276,7 +277,7 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   /**
    * A malformed operation changes nothing and answers `malformed` on every member. The key and
-   * value are copied into the machine's own blocks, never kept as views of the entry.
+   * value are copied into the machine's own memory, never kept as views of the entry.
    */
   apply(given: Uint8Array): Uint8Array {
     if (given[0] === OPERATIONS.transaction.code) return this.#transactWhole(given)
@@ -327,8 +328,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
   }
 
   /**
-   * Returns the operation without its envelope, if it has one, or null if that envelope's user may
-   * not run it.
+   * Returns the operation without its *envelope*, the prefix that names the user who sent it
+   * (protocol/users.ts), if it has one. Returns null if that user may not run it.
    */
   #allowed(given: Uint8Array): Uint8Array | null {
     return this.#hasEnvelope(given)

@@ -64,7 +64,10 @@ interface Lease {
   readonly endsMs: number
   /** Whether an outage has extended the lease since its owner last renewed it. */
   readonly isExtended: boolean
-  /** Whether the lease may have renewals that are not in the log. A logged renewal sets it. */
+  /**
+   * Whether the lease is *kept*, which means that it may have renewals that are not in the log. A
+   * logged renewal sets this mark.
+   */
   readonly isKept: boolean
   /** The id of the user that was granted the lease, or 0 if that caller was not a named user. */
   readonly user: number

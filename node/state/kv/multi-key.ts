@@ -111,7 +111,8 @@ export function* deleteRange(
 }
 
 /**
- * Returns the range's first items that lie side by side in one block, and are not protected claims.
+ * Returns the range's first items that lie side by side in one block (block.ts). It leaves out
+ * *protected* claims, which only the end of their lease removes (`Keyspace.isProtected`).
  */
 function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
   for (const run of keyspace.sorted.runs(range)) {

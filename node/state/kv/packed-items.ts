@@ -300,7 +300,8 @@ export class PackedItems {
       deleting(item)
       this.#discount(item)
     }
-    // A block that is dropped whole stays unchanged, so clones and long reads need no copy of it.
+    // A block that is dropped whole stays unchanged, so clones and frozen views (`freeze`) need no
+    // copy of it.
     if (end - start === block.count && low.length > 0) return this.#remove(low, number)
     let rest = block
     for (let at = end - 1; at >= start; at--)
@@ -472,7 +473,7 @@ export class PackedItems {
 
   /**
    * Replaces a block of at most one item by a new one, with space for an item of `itemBytes` unless
-   * that is 0. The old block stays as it is, for the history, clones and long reads.
+   * that is 0. The old block stays as it is, for the history, clones and frozen views.
    */
   #replace(number: number, itemBytes: number, bytes: Uint8Array = NOTHING): Block {
     invariant(this.#blockOf(number).count <= 1, 'a large item is alone in its block')

@@ -17,7 +17,10 @@ const { data, apps, upkeep, locks } = RESERVE_SHARES
 /** A claim or a change of an app's record that adds more than this counts as data. */
 const SMALL_BYTES_MAX = 2048
 const APP_KEYS = unpackBytes(FUNCTIONS_PREFIX)
-/** Hosts announce themselves and their instances here, and answer `functions logs` and `d1`. */
+/**
+ * The prefix of the keys under which the hosts of apps announce themselves and their instances, and
+ * answer the commands `functions logs` and `d1`.
+ */
 const HOST_KEYS = unpackBytes('functions/.')
 
 export function reserveShareOf(keyspace: Keyspace, step: Operation | TransactionStep): number {
@@ -59,8 +62,9 @@ export function reserveShareOfEtcd(keyspace: Keyspace, request: EtcdRequest): nu
 export function reserveShareOfChange(catalog: Catalog, operation: Uint8Array): number {
   const change = decodeChange(operation)?.head
   switch (change?.type) {
-    // These may use the reserve, because a node begins no blob for a user's file while the state is
-    // full (objects/admission.ts).
+    // These changes may use the reserve, because they serve apps and restore points. That holds for
+    // `beginBlob` too: while the state is full, a node begins no blob for a user's file
+    // (objects/admission.ts).
     case 'beginBlob':
     case 'storePoint':
     case 'storeSegment':

@@ -106,7 +106,8 @@ function planOf(
     case 'deleteRange':
       return () => runMultiKey(keyspace, step, revision)
     default: {
-      // A put without a lease depends on the present item only if that is a claim.
+      // A put without a lease can be refused only if the present item is a claim. So while there
+      // are no claims, the item need not be looked up.
       const isBlind = step.type === 'put' && !step.lease && keyspace.claims.size === 0
       const present = isBlind ? null : keyspace.items.find(step.key).item
       const after = valueAfter(keyspace, step, present, attached)

@@ -3,9 +3,10 @@
  * retry with the same key gets the original answer, from any node and under any leader. Part of the
  * replicated state, like sessions.ts; it knows no clock, only log time. Pure.
  *
- * Keys are grouped into parts. A part is timestamped by the first move of log time after its keys
- * were added, and expires as a whole. A part that a clone shares is immutable: the next key goes
- * into a new part, or into a copy of a small one.
+ * Keys are grouped into parts. A part is timestamped by the first *move* after its keys were added,
+ * which is a time entry that advances log time by a large step (`AppliedState.moves`), and expires
+ * as a whole. A part that a clone shares is immutable: the next key goes into a new part, or into a
+ * copy of a small one.
  */
 
 import { invariant } from '../../../base/pure/assert.ts'

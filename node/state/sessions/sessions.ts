@@ -87,8 +87,8 @@ interface Session {
    */
   floor: number
   /**
-   * The log time of the latest move (AppliedState.moves) that found the session `used`, or 0 before
-   * the first.
+   * The log time of the latest *move* that found the session `used`, or 0 before the first. A move
+   * is a time entry that advances log time by a large step (`AppliedState.moves`).
    */
   lastUsedMs: number
   /** Whether the session was used since the last move. */

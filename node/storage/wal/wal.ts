@@ -244,8 +244,8 @@ class Wal implements LogStorage {
   }
 
   /**
-   * The spares are retired too, including one that is being made, because a spare may still have
-   * the records of an earlier segment.
+   * See `LogStorage.retire`. The spares are retired too, including one that is being made, because
+   * a spare may still have the records of an earlier segment.
    */
   retire(): () => 'save' | Index | null {
     const last = this.#newest + Number(this.#isTending)

@@ -58,7 +58,10 @@ interface Target extends DialTarget {
   isConfigured: boolean
   /** A dial of it has reached the right node. */
   hasWorked: boolean
-  /** When mDNS last named it, and when the DHT last named it again. */
+  /**
+   * When mDNS last reported this target. `listedMs` is when the DHT last reported it, not counting
+   * the report that created the target.
+   */
   heardMs: number
   listedMs: number
   failures: number
@@ -95,8 +98,8 @@ const FOREIGN_MS_MAX = 10 * 60_000
 /** A node that mDNS has named within this time is running on this network. */
 const HEARD_MS = 10_000
 /**
- * The DHT repeats its hints within this time. They are not given up meanwhile, or each would come
- * back without its back-off.
+ * The DHT repeats its hints within this time. A hint that it has repeated is not given up for this
+ * long, because the next repetition would add it again, without its back-off.
  */
 const LISTED_MS = 8 * 60_000
 

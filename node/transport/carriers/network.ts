@@ -17,7 +17,10 @@ export interface Network {
    * the dial, which then yields null.
    */
   connect(target: DialTarget, connected: (channel: Channel | null) => void): () => void
-  /** Makes a channel, with this node's key, over the bytes of a circuit. */
+  /**
+   * Makes a channel, with this node's key, over the bytes of a circuit, a connection that a third
+   * node relays (relay/circuit.ts).
+   */
   secure(bytes: ByteStream, isInitiator: boolean): Channel
   /** A simulated network may skip the topic proof, which would take most of its time. */
   readonly makeProof?: MakeProof

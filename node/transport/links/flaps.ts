@@ -13,8 +13,8 @@ const FLAPS_MIN = 3
 const WINDOW_MS = 10 * 60_000
 const UNANSWERED_MS = 800
 /**
- * A stalled link that returns within this time, plus some round trips, counts as a flap. It is how
- * long the first dial takes.
+ * A stalled link that returns within this time, plus some round trips, counts as a flap. That is
+ * how long the first dial after the stall takes.
  */
 const RETURN_MS = 750
 /** The same for a punch, or when dials back off because the last link was short-lived. */
@@ -42,8 +42,8 @@ export class Flaps {
   readonly #peers = new Map<string, History>()
 
   down(link: Watched, route: Route, nowMs: number): void {
-    // A relayed link is ignored: it stalls when one of its two halves does, and their ends report
-    // that.
+    // A relayed link is ignored. It stalls when one of the two links to its relay does, and the
+    // nodes at the ends of that link report the flap.
     if (link.carrier === 'relayed' || link.unansweredMs < UNANSWERED_MS) return
     const { nodeKey, name } = link.hello
     const isLate = link.carrier === 'punched' || nowMs - link.upMs < STEADY_MS
@@ -64,8 +64,9 @@ export class Flaps {
   }
 
   /**
-   * A link counts until it has been calm for as long as its last flaps took together. Otherwise one
-   * that carries a large packet once a minute would seem fixed each time.
+   * Returns the links that flap. A link is listed until it has been calm for as long as its last
+   * flaps took together. Otherwise one that carries a large packet once a minute would seem fixed
+   * each time.
    */
   list(nowMs: number): FlappingLink[] {
     return [...this.#peers.values()].flatMap(({ link, flapsMs }) => {

@@ -1,9 +1,9 @@
 /**
  * Repeats a link's last heartbeat, or answer to one, between its bulk data. A whole send window of
  * data (send-window.ts) is written in one instant and takes up to a second to arrive, more when the
- * link also carries circuits. Without a heartbeat in between, the peer would hear nothing for that
- * long. To Raft this is a network that duplicates a message. It must never repeat an old one: its
- * sender may not lead any more.
+ * link also carries the relayed links of other nodes. Without a heartbeat in between, the peer
+ * would hear nothing for that long. To Raft this is a network that duplicates a message. It must
+ * never repeat an old one: its sender may not lead any more.
  */
 import type { WireFrame } from './codec.ts'
 

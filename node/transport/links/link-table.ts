@@ -264,8 +264,9 @@ export class LinkTable implements LinkEvents {
   }
 
   /**
-   * The part is counted on the shown link, because after a move the peer may still be sending a
-   * large frame on the old one.
+   * Counts a received part of a large frame (frame-parts.ts). It is counted on the shown link,
+   * because after a move to a better link the peer may still be sending a large frame on the old
+   * one.
    */
   part(link: PeerLink): void {
     const shown = this.linkTo(link.hello.nodeKey) ?? link

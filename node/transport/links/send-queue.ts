@@ -300,7 +300,8 @@ export class SendQueue {
 
   /**
    * Cuts `pieceBytes` off a frame that is clearly larger. Returns null if it must be sent uncut.
-   * The data of a stream needs no parts, so other streams can come between its pieces.
+   * The data of a stream is cut into ordinary stream frames and not into `part` frames
+   * (frame-parts.ts), so other streams can come between its pieces.
    */
   #split(frame: WireFrame, pieceBytes: number, isChunk: boolean): [WireFrame, WireFrame] | null {
     const size = frameBytes(frame)

@@ -4,8 +4,8 @@
  * residential uplink. Pings acknowledge them: a pong shows that the peer has read everything before
  * its ping. The window follows the delay, as in LEDBAT: it grows while pongs come sooner than the
  * target, and shrinks when they come later. Data leaves in *pieces* of an eighth of the window,
- * with a ping after each. Streams have a smaller window within this one (stream-window.ts), so the
- * rest is free for Appends.
+ * with a ping after each. The byte streams between members (member-streams.ts) have a smaller
+ * window within this one (stream-window.ts), so the rest is free for Raft's Appends.
  */
 import { Uplink } from '../../../base/pure/base-delay.ts'
 import type { Room } from './stream-turns.ts'
@@ -30,7 +30,11 @@ const QUEUE_MS = 200
  */
 const GROWTH_MAX = 3
 const PIECES = 8
-/** Sparse streams may exceed the window of streams by this much, so they wait for no pong. */
+/**
+ * A *sparse* stream is one that had nothing queued before its present data (stream-turns.ts). Such
+ * streams may exceed the streams' window by this much, so that a short message need not wait for a
+ * pong.
+ */
 const SPARSE_BYTES = 32 * 1024
 
 interface Mark {
@@ -39,7 +43,10 @@ interface Mark {
   /** Bytes of this link that were written before the ping. */
   readonly position: number
   readonly inFlightBytes: number
-  /** The bytes of streams between the ping before and this one, and all of them in flight. */
+  /**
+   * The bytes of streams that were written between the previous ping and this one. The next field
+   * counts all bytes of streams that were in flight at this ping.
+   */
   readonly streamBytes: number
   readonly streamInFlightBytes: number
 }
@@ -88,7 +95,7 @@ export class SendWindow {
     return this.#marks.length === 0 && nowMs - this.#busyMs >= IDLE_MS
   }
 
-  /** The size of a piece of streams. */
+  /** Like `pieceBytes`, for the data of streams. */
   streamPieceBytes(nowMs: number): number {
     const bytes = Math.floor(this.#streams.sizeBytes(nowMs) / PIECES)
     return Math.min(this.pieceBytes, Math.max(PIECE_BYTES_MIN, bytes))
@@ -163,8 +170,9 @@ export class SendWindow {
     else if (mark.inFlightBytes <= BYTES_MIN + PIECE_BYTES_MIN) {
       this.#baseMs += (rttMs - this.#baseMs) / 4
     }
-    // The base may include the queue of other traffic, or of the other direction. Doubling that
-    // would let the two ends of a link raise each other's target.
+    // The target delay counts two round trips. `#baseMs` may include the queue of other traffic, or
+    // of the other direction, so the second one is the least round trip of the last minutes.
+    // Counting `#baseMs` twice would let the two ends of a link raise each other's target.
     const ratio = (this.#baseMs + Math.min(this.#baseMs, this.#streams.base.ms) + QUEUE_MS) / rttMs
     const wanted = this.#sizeBytes + bytes * Math.min(GROWTH_MAX, ratio - 1)
     // A window that is not used must not grow beyond the throughput that was actually measured.

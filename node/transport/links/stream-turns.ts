@@ -1,12 +1,16 @@
 /**
- * The lane of streams and snapshots, in which they take turns, as flows do in FQ-CoDel (RFC 8290).
- * A stream that had nothing waiting is *sparse*, and goes first for one quantum. After that it
- * joins the round of the *heavy* ones. The frames of one stream stay in order.
+ * A link's send queue for byte streams and snapshots, which is one of its *lanes* (send-queue.ts).
+ * They take turns in it, as flows do in FQ-CoDel (RFC 8290). A stream that had nothing waiting is
+ * *sparse*, and goes first for one quantum. After that it joins the round of the *heavy* ones. The
+ * frames of one stream stay in order.
  */
 import { frameBytes, type WireFrame } from './codec.ts'
 
 const QUANTUM_BYTES = 64 * 1024
-/** Once sparse streams are this far ahead, the heavy ones get a quarter of the bytes. */
+/**
+ * Once the sparse streams have sent this many bytes while heavy ones waited, the heavy ones get a
+ * quarter of the bytes.
+ */
 const SPARSE_BYTES_MAX = 3 * QUANTUM_BYTES
 const OWN_PROTOCOL = new TextEncoder().encode('raft-p2p/')
 /** The key of the frames that belong to no stream. */
@@ -93,8 +97,10 @@ export class StreamTurns {
 }
 
 /**
- * A `leave` says that the whole lane has left. A program's `open` must not overtake the ends of its
- * earlier streams, which would still count against its limit at the other member.
+ * Whether the frame must wait until all frames that were queued before it are sent. A `leave` frame
+ * must, because it tells the peer that this lane is empty (link-exit.ts). So must the `open` of a
+ * stream of an embedding program: if it overtook the `end` frames of earlier streams, those would
+ * still count against the other member's limit of open streams.
  */
 function waitsForEarlier(frame: WireFrame): boolean {
   if (frame.type !== 'stream') return frame.type === 'leave'

@@ -1,7 +1,8 @@
 /**
- * Bounds what streams may have in flight on a link, so that uploads and repair leave only a short
- * queue in the router, and yield to other traffic. It takes the base delay and the fixed target
- * from LEDBAT (RFC 6817). It runs above TCP, and sees round trips instead of one-way delays.
+ * Bounds what the byte streams between members (member-streams.ts) may have in flight on a link, so
+ * that uploads and repair leave only a short queue in the router, and yield to other traffic. As in
+ * LEDBAT (RFC 6817), the window aims at a *target* delay: the round trip without any queue, plus a
+ * margin (`BaseDelay.targetMs`). It runs above TCP, and sees round trips instead of one-way delays.
  */
 import { BaseDelay, drainingMs, type Uplink } from '../../../base/pure/base-delay.ts'
 
@@ -14,7 +15,8 @@ const BYTES_PER_MS_MIN = 200
  */
 const FAIRNESS_BYTES = 1024
 /**
- * The best of this many samples counts. A lost packet or a busy peer delays a few without a queue.
+ * The best of this many round-trip samples counts, because a lost packet or a busy peer delays a
+ * few of them even when there is no queue.
  */
 const SAMPLES = 12
 const DRAIN_BYTES = 4 * 1024
@@ -42,12 +44,16 @@ export class StreamWindow {
     this.#estimates.length = 0
   }
 
-  /** A ping that left behind `inFlightBytes` was answered after `rttMs`. */
+  /**
+   * Records that a ping was answered after `rttMs`. It was sent while `inFlightBytes` of streams
+   * were in flight ahead of it.
+   */
   sample(inFlightBytes: number, rttMs: number, nowMs: number): void {
     this.base.add(rttMs, nowMs)
     const ratio = this.base.targetMs / rttMs
-    // At the measured rate, this much in flight would meet the target. Below the target a smaller
-    // value shows only that there was little to send.
+    // At the measured rate, this much in flight would meet the target. While the delay is below the
+    // target, a result smaller than the window shows only that there was little to send, so it does
+    // not shrink the window.
     const fitting = inFlightBytes * ratio + FAIRNESS_BYTES
     const estimate = ratio > 1 ? Math.max(fitting, this.#sizeBytes) : fitting
     if (this.#estimates.push(estimate) > SAMPLES) this.#estimates.shift()
@@ -55,7 +61,8 @@ export class StreamWindow {
     const bestMs = Math.min(...this.#roundTripsMs)
     const leastBytes = Math.max(BYTES_MIN, BYTES_PER_MS_MIN * bestMs)
     this.#sizeBytes = Math.max(leastBytes, ...this.#estimates)
-    // Just above the least window, FAIRNESS_BYTES already balance what the delay takes away.
+    // A window below twice the minimum counts as minimal. It may never shrink all the way, because
+    // FAIRNESS_BYTES adds back what a long delay takes away.
     const isLeast = this.#sizeBytes < 2 * leastBytes
     const rate = this.#sizeBytes / bestMs
     this.base.paced({ rate, isLeast, slackMs: PIECE_BYTES_MIN / rate }, bestMs, nowMs)

@@ -1,5 +1,6 @@
 /**
- * The frames of relaying (docs/internals/links.md). They travel only on links that are not relayed
+ * The frames of relaying (docs/internals/links.md). A *circuit* is a byte stream between two nodes
+ * that a third node, the relay, forwards. They travel only on links that are not relayed
  * themselves, also before founding.
  */
 import {
@@ -57,7 +58,8 @@ const circuitFields = {
   isOpener: flag,
   /**
    * `close`: the far end has closed the circuit, or its last link to the relay was closed, reset or
-   * timed out. `break`: any other end.
+   * timed out. `break`: the circuit has ended for any other reason, such as a dropped frame or a
+   * refusal by the relay.
    */
   event: oneOf(['open', 'data', 'credit', 'close', 'break']),
   /** In a `credit` frame, how many more bytes its receiver may send. */

@@ -30,7 +30,8 @@ export function sendApps(parts: AppParts, exchange: Exchange): void {
   for (const report of reports) {
     const isOwn = report.memberId === memberId
     for (const { name, urls = [] } of report.functions ?? []) {
-      // Unless access is strict, every caller behind a proxy can use every app.
+      // A caller that comes through `raft-p2p proxy` can use every app, unless the setting `access`
+      // is `strict` (protocol/access-setting.ts). Then it needs a grant for the app.
       const needed = isProxied ? isStrict && callerPrefixOf(name) : `functions/${name}`
       if (needed && call.user?.mayRead(rangeOf(Buffer.from(needed))) === false) continue
       const usable = isProxied ? [] : urls.flatMap((url) => usableUrl(url, isOwn, asked) ?? [])

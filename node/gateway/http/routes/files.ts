@@ -1,6 +1,7 @@
 /**
- * Downloads of objects, and links to them. This port is the dashboard's origin, so an object must
- * only ever leave it as an attachment, and never with its stored headers.
+ * Downloads of objects, and signed URLs (*links*) for such downloads. This port also serves the
+ * dashboard, whose stored data a page of the same origin could read. So an object must only ever
+ * leave it as an attachment, and never with its stored headers.
  */
 
 import { isUtf8 } from 'node:buffer'

@@ -73,7 +73,7 @@ function requireTtl(store: Store, { call }: Exchange, id: number, ttlMs: unknown
 
 /**
  * Reads the body as one JSON object, and returns the result of `parse`. A large body waits for the
- * read budget before it is parsed.
+ * read budget (requests/read-scheduler.ts) before it is parsed.
  */
 export async function jsonBody<T>(
   { limits }: Store,

@@ -136,7 +136,7 @@ export class Exchange {
 
   /**
    * Works like `json`, but takes the text in pieces. It yields the size of each, so that the read
-   * budget can pause it between them.
+   * budget (requests/read-scheduler.ts) can pause it between them.
    */
   *jsonInSlices(pieces: Iterable<string>): Generator<number, void> {
     const parts: Uint8Array[] = []

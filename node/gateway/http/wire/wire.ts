@@ -107,8 +107,9 @@ export class Wire {
           stop()
           reject(tooLarge(what, length, bytesMax))
         } else if (length > SMALL_BODY_BYTES && !call.reader.received(chunk.length)) {
-          // The turn's read budget is spent, so pause until the next turn. Node would otherwise
-          // read up to 2 MiB per connection and turn.
+          // This turn has handled as many bytes as the read budget allows
+          // (requests/read-scheduler.ts), so pause until the next turn. Node would otherwise read
+          // up to 2 MiB per connection and turn.
           request.pause()
           resuming = setImmediate(() => request.resume())
         }

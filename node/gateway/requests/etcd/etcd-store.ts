@@ -1,7 +1,7 @@
 /**
  * The store with etcd's semantics, for a front end: typed requests and results
  * (protocol/etcd/messages.ts), and a Refusal for all that fails. It shares the sessions, limits and
- * read budget of `Store`, and knows neither gRPC nor JSON.
+ * read budget (read-scheduler.ts) of `Store`, and knows neither gRPC nor JSON.
  */
 import type {
   KvRequest,
@@ -229,8 +229,9 @@ export class EtcdStore {
   }
 
   /**
-   * Reruns a query that answered `long` as a long read. Its state is no older than that attempt's,
-   * so a linearizable query stays linearizable.
+   * Reruns a query that answered `long`, which means too large for one turn, as a long read: in
+   * slices, on a frozen copy of the state (long-reads.ts). Its state is no older than that
+   * attempt's, so a linearizable query stays linearizable.
    */
   #readLong<Result, Printed>(
     call: Call,

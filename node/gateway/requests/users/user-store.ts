@@ -58,7 +58,10 @@ export class UserStore {
   readonly passwords = new Passwords()
   /** Called for each change that was made or, with `isCertain` false, may have been made. */
   onChange = (_call: Call, _change: UserChange, _isCertain: boolean): void => {}
-  /** What a client needs to find the cluster. Roaming tokens contain it. */
+  /**
+   * What a client needs to find the cluster. Roaming tokens contain it
+   * (protocol/secure/roaming-token.ts).
+   */
   locator: Locator | undefined
   readonly #parts: UserStoreParts
 

@@ -29,7 +29,7 @@ export interface Allowance {
 export const ALLOWANCES = {
   /**
    * A query that is answered in one turn. A larger answer fails as `long` and is retried as a long
-   * read, unless it has only one item.
+   * read (queries.ts), unless it has only one item.
    */
   brief: { bytes: 256 * 1024, items: Number.POSITIVE_INFINITY },
   /** A long read runs in slices, on a frozen part of one node's state. */
@@ -73,8 +73,8 @@ export function keyValueOf({ leaseIds }: Source, item: KvItem, keysOnly: boolean
 export class Answer {
   readonly writer: ByteWriter = beginEtcdResult()
   /**
-   * A long read's lists of items, in the order of the answer. `writer` holds an empty list in place
-   * of each.
+   * A long read's lists of items (base/pure/long-list.ts), in the order of the answer. `writer`
+   * holds an empty list in place of each.
    */
   readonly longLists: LongList<KeyValue>[] = []
   readonly pace = new Pace()

@@ -21,9 +21,10 @@ import type { Leases } from '../leases.ts'
 
 /**
  * The ids that this table issues begin above this base. Native leases count up from 1 and stay
- * below it, and shared leases have higher ids still. An etcd client rarely chooses an id in this
- * range. Lock keys cannot collide either: an etcd lock's key ends with its lease id in hex, a
- * native claim's with the id in decimal, and for ids in this range the two never match.
+ * below it, and the leases of keys with a TTL (protocol/kv/expiry.ts) have higher ids still. An
+ * etcd client rarely chooses an id in this range. Lock keys cannot collide either: an etcd lock's
+ * key ends with its lease id in hex, a native claim's with the id in decimal, and for ids in this
+ * range the two never match.
  */
 export const ETCD_LEASE_BASE = 8e15
 /**

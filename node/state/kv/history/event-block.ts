@@ -30,7 +30,10 @@ export interface Outline {
 export class EventBlock {
   bytes: Uint8Array
   readonly lastRevision: number
-  /** The block's only event, if `bytes` is just its stub. */
+  /**
+   * Set if the block has a single large event (large-event.ts). `bytes` then holds that event
+   * without its large values.
+   */
   readonly large: LargeEvent | null
   /** The total size of the events that delete a key. */
   deletedBytes = 0
@@ -40,8 +43,8 @@ export class EventBlock {
    */
   owner: object | null = null
   /**
-   * Whether a long read has ever held the block. Its array is then left to the garbage collector,
-   * and never reused.
+   * Whether a long read, a query that runs over many turns (../etcd/queries.ts), has ever held the
+   * block. Its array is then left to the garbage collector, and never reused.
    */
   isFrozen = false
   /**

@@ -93,8 +93,9 @@ export class History implements KnownEvents {
   readonly #clones: Clones
   readonly #spares = new SpareArrays(BLOCK_BYTES)
   /**
-   * The memory of the shared values that no long read can hold, because they were written after the
-   * last `freeze`.
+   * The arrays of those large values that the history shares with the map of items
+   * (large-event.ts), and that were written after the last `freeze`. No long read (a query that
+   * runs over many turns, on frozen data) can hold them.
    */
   #unfrozen = new WeakSet<ArrayBufferLike>()
   /** The block that takes the next event. It is empty after a large event. */
@@ -222,7 +223,10 @@ export class History implements KnownEvents {
     return { bytes: open.room, start: itemStart, end: itemEnd, lanes }
   }
 
-  /** Adds a block for this event alone. A shared value is encoded into an array for the map. */
+  /**
+   * Adds a block for this event alone. If its value is to be shared with the map of items, the item
+   * is encoded into an array that the map takes over.
+   */
   #appendLarge(type: KvEvent['type'], item: KvItem, previous: Previous | null): Encoded {
     const isGiven = sharesValue(item)
     const end = MARGIN_BYTES + encodedBytesOf(item)
@@ -407,8 +411,9 @@ export class History implements KnownEvents {
   }
 
   /**
-   * The value that a dropped event replaced has left the map, and the event that wrote it was
-   * dropped earlier. Only a clone or a long read can still hold it.
+   * Reuses the array of the value that a dropped event had replaced, if possible. That value has
+   * left the map of items, and the event that wrote it was dropped earlier. So only a clone or a
+   * long read can still hold it.
    */
   #sparePrevious({ previous }: LargeEvent): void {
     if (previous === null || !this.#clones.isEmpty) return

@@ -1,7 +1,7 @@
 /**
- * Keeps blocks in this node's memory for a while after the replicated history has dropped them, for
- * watches and past reads. They are in no snapshot and no hash, and members differ in what they
- * retain, so applying an entry must never read them. Pure.
+ * Keeps blocks of events (event-block.ts) in this node's memory for a while after the replicated
+ * history has dropped them, for watches and past reads. They are in no snapshot and no hash, and
+ * members differ in what they retain, so applying an entry must never read them. Pure.
  *
  * With the default `history-size`, the retained puts may take:
  *

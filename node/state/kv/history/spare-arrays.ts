@@ -1,9 +1,10 @@
 /**
- * The arrays of the history's dropped blocks and values, kept for the next ones: allocating one
- * costs more than filling it. Pure.
+ * A pool of the byte arrays in which the history has held blocks of events (event-block.ts) or
+ * large values (large-event.ts). They are kept for the next ones: allocating one costs more than
+ * filling it. Pure.
  *
- * Retention allows more bytes after a pause in the writes, and drops them all at once in the next
- * burst. So the pool is large, and is emptied when the node is idle.
+ * The node retains more old events (retention.ts) after a pause in the writes, and drops them all
+ * at once in the next burst. So the pool is large, and is emptied when the node is idle.
  */
 /// <reference lib="es2023.array" />
 
@@ -38,7 +39,7 @@ export class SpareArrays {
   }
 
   /**
-   * Takes over the whole buffer of the view, if the pool is not full and a block or a shared value
+   * Takes over the whole buffer of the view, if the pool is not full and a block or a large value
    * fits into it.
    */
   add({ buffer }: Uint8Array): void {

@@ -1,6 +1,6 @@
 /**
- * A list of items that takes 12 bytes for each, outside the JavaScript heap. It refers to their
- * blocks, which must not change. Pure.
+ * A list of items that takes 12 bytes for each, outside the JavaScript heap. It refers to the byte
+ * arrays that hold them, the *blocks* (../block.ts), which must not change. Pure.
  */
 import { Pace, type Sliced, sortedIndices } from '../../../../base/pure/slices.ts'
 import { ByteReader, compareBytes } from '../../../../protocol/bytes.ts'

@@ -19,8 +19,9 @@ export interface Source {
 
 export interface FrozenSource extends Source {
   /**
-   * Returns the size of the blocks that the keyspace has replaced or dropped since it was frozen,
-   * and that this source keeps in memory.
+   * Returns the size of the blocks of items and events (../block.ts, ../history/event-block.ts)
+   * that the keyspace has replaced or dropped since it was frozen, and that this source keeps in
+   * memory.
    */
   keptBytes(): number
   /** Call it once. Neither the source nor an item from it may be used afterwards. */

@@ -31,8 +31,8 @@ export class View implements Items {
   /** The items that differ from the keyspace. A null value means that the key is absent. */
   #overlay: OrderedMap<KvItem | null> | null = null
   /**
-   * The keyspace's items in these ranges count as deleted, except for protected claims and keys
-   * that the overlay sets.
+   * The keyspace's items in these ranges count as deleted, except for protected claims
+   * (`Keyspace.isProtected`) and keys that the overlay sets.
    */
   readonly #deleted: KeyRange[] = []
 
@@ -121,7 +121,7 @@ export class View implements Items {
 
 /**
  * Counting this many keys is charged as scanning one item, because a count adds up whole blocks of
- * items without reading them.
+ * items (../block.ts) without reading them.
  */
 const COUNTED_PER_ITEM = 16
 

@@ -34,8 +34,9 @@ const SLASH = 0x2f
 const RENEWAL_KEYS_MAX = 128
 
 /**
- * Returns the rights of the envelope's user if they allow its content. It returns null if they do
- * not, or the content is malformed.
+ * An *envelope* wraps an operation or query with the name of its user (protocol/users.ts). This
+ * returns the rights of that user if they allow the content. It returns null if they do not, or the
+ * content is malformed.
  */
 export function authorize(
   keyspace: Keyspace,
@@ -162,8 +163,9 @@ function spans(keys: KeySet, span: Span): boolean {
 }
 
 /**
- * Returns the lease with this etcd id, or 0. A shared lease's id is returned even without keys, so
- * that a refusal does not reveal whether it exists.
+ * Returns the lease with this etcd id, or 0. The id of a *shared* lease, which holds all keys whose
+ * TTL ends at one time (protocol/kv/expiry.ts), is returned even without keys, so that a refusal
+ * does not reveal whether it exists.
  */
 function leaseOf({ leases, leaseIds }: Keyspace, id: bigint): number {
   const isShared = Number.isSafeInteger(Number(id)) && isSharedLease(Number(id))

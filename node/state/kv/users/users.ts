@@ -78,7 +78,7 @@ const isAccount = objectOf({
    * new topic.
    */
   s3Secret: optional(text(S3_SECRET_CHARS_MAX)),
-  /** Whether its last token was a roaming one. */
+  /** Whether its last token was a roaming one (protocol/secure/roaming-token.ts). */
   roaming: optional(flag),
 })
 export type Account = Checked<typeof isAccount>
@@ -107,8 +107,9 @@ export class Users {
    */
   readonly #rights = new Map<string, { readonly generation: number; readonly rights: Rights }>()
   /**
-   * A cache of the heads of recent envelopes with their rights, by `slotOf`. A hit spares decoding
-   * the name. Each change clears it.
+   * A request of a user comes in an *envelope*, whose head names that user (protocol/users.ts).
+   * This is a cache of recent heads with their rights, by `slotOf`. A hit spares decoding the name.
+   * Each change clears it.
    */
   readonly #heads = new Map<number, KnownHead>()
   /**

@@ -225,8 +225,8 @@ export function reachableUrls(listener: {
   const uses = (host: string): number =>
     host === ofThisLink ? ofLinks.length + 1 : ofLinks.filter((one) => one === host).length
   const hosts = reachableHosts(listener.host)
-  // Clients follow the first URL and may lack IPv6, so a link that happens to use it does not count
-  // on a machine that has IPv4.
+  // Clients follow the first URL and may lack IPv6, so on a machine that has IPv4, an IPv6 address
+  // is not ranked higher because links use it.
   const rank = (host: string): number => (isIPv6(host) && isIPv4(hosts[0] ?? '') ? 0 : uses(host))
   return hosts
     .sort((a, b) => rank(b) - rank(a))

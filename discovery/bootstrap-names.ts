@@ -5,7 +5,10 @@
  */
 import { lookup } from 'node:dns/promises'
 
-/** A use after this time still gets the old answer, and starts a look-up for the next one. */
+/**
+ * How long a look-up's answer counts as fresh. A later caller still gets the old answer, and starts
+ * a new look-up for the callers after it.
+ */
 const FRESH_MS = { found: 10_000, missing: 1000 }
 
 const known = new Map<string, { address: Promise<string | null>; freshUntilMs: number }>()

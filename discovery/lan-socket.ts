@@ -58,8 +58,9 @@ export async function openLanSocket(
       socket.addMembership(group, address)
     } catch (error) {
       if (family === 6) throw error
-      // Linux allows a socket 20 memberships. A socket on another port can hold a further one, and
-      // the packets still arrive at the first.
+      // Linux allows a socket 20 memberships in multicast groups, and each interface takes one. A
+      // second socket, on another port, can hold a further one, and the packets still arrive at the
+      // first socket.
       const holder = await bound(LOOPBACK, 0)
       holders.push(holder)
       holder.addMembership(group, address)

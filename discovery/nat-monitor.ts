@@ -54,7 +54,8 @@ export class NatMonitor {
     const before = this.finding
     this.finding = found
     if (found.isTranslated) this.#outsideMs = performance.now()
-    // Without a connection, a neighbour's DHT node still answers, and sees an internal address.
+    // While the internet connection is down, a DHT node on the same LAN still answers, and sees
+    // this machine's internal address. That does not show that the NAT is gone.
     if (found.isTranslated || !isInternal(found.address)) this.#wasTranslated = found.isTranslated
     const isNews = found.address !== before.address || found.kind !== before.kind
     if (isNews && (found.isTranslated || before.isTranslated)) this.#changed()

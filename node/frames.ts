@@ -67,7 +67,10 @@ const replies: Field<readonly ForwardReply[]> = {
 /** A renewal of a lease that is not in the log yet (replica/lease-renewals.ts). */
 export interface SentRenewal {
   readonly lease: number
-  /** The leader's last index at the time of the renewal. The next time entry logs it. */
+  /**
+   * The leader's last index at the time of the renewal. The first time entry after that index logs
+   * the renewal.
+   */
   readonly index: number
   readonly ageMs: number
 }
@@ -183,8 +186,8 @@ export const PEER_FRAMES = {
    */
   report: { code: 28, fields: { body: rest } },
   /**
-   * The leader's renewals up to the number `serial`, which the receiver keeps in memory. With the
-   * number 0, a new leader asks for those that the receiver has.
+   * The leader's renewals of leases up to the number `serial`, which the receiver keeps in memory.
+   * With `serial` 0, a new leader asks for those that the receiver has.
    */
   renewals: { code: 29, fields: { term: u64, serial: u64, renewals } },
   /** Answers `renewals`. The sender has forgotten no renewal that is younger than `completeMs`. */

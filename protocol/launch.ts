@@ -15,7 +15,9 @@ export interface Launch {
   readonly by: string
   /** What starts raft-p2p in a shell of that machine, such as `npx raft-p2p`. */
   readonly program?: string | undefined
-  /** The name of its container, or of a unit that `service install` has not written. */
+  /**
+   * The name of its container, or of its systemd unit if `service install` has not written that.
+   */
   readonly name?: string | undefined
   /** The user whose systemd runs a `user-service`. */
   readonly user?: string | undefined

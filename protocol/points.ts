@@ -17,7 +17,10 @@ export interface PointInfo {
   /** Why the restore point was taken, or '' if by the schedule. */
   readonly reason: string
   readonly objects: number
-  /** `readChunk` gives its snapshot as the chunks of a blob with this id and size. */
+  /**
+   * The restore point's snapshot is stored as a blob with this id and size. The request `readChunk`
+   * reads its chunks.
+   */
   readonly blob: string
   readonly size: number
   /** Repeats `size` for a restore point that shares segments with others. */

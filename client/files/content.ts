@@ -61,8 +61,8 @@ export async function openContent(pool: ConnectionPool, wanted: Wanted): Promise
           if (isCancelled) return release()
           const piece = await download.read()
           onProgress?.({ bytes: download.receivedBytes, total: download.length })
-          // The piece is a view of a frame, which may hold other answers too. A reader may transfer
-          // its chunk's buffer to a worker, so the piece is copied.
+          // The piece is a view of a WebSocket message, which may hold other answers too. The
+          // program may transfer the buffer of what it reads to a worker, so the piece is copied.
           controller.enqueue(new Uint8Array(piece))
           waitForReader(controller)
         } catch (error) {

@@ -5,7 +5,10 @@ import { askFiles, type FileConnection } from '../file-requests.ts'
 import { linkedSignal, NOT_NEEDED } from '../signals.ts'
 import { withoutDoubt } from './requests.ts'
 
-/** This many pieces, 4 MiB, are in flight at most. A node queues up to 32 requests. */
+/**
+ * A file travels in *pieces* of 256 KiB, one per request. This many, 4 MiB, are in flight at most.
+ * A node queues up to 32 requests.
+ */
 const WINDOW = 16
 /**
  * The default of `stallMs`. It is longer than other timeouts, because one answer may wait until a

@@ -61,8 +61,8 @@ export function sourceOf(body: FileBody, size: number | null = null): UploadSour
     // does. Without a listener that would end the process. Reading it throws the same error.
     given.on?.('error', () => {})
     // A `data` listener or a pipe makes a stream flow, and its data would be lost before the upload
-    // reads it. With this listener it flows only as it is read. Other emitters keep their data for
-    // an iterator.
+    // reads it. With a `readable` listener it flows only as it is read. Event emitters that are not
+    // streams of Node need no such help, because they keep their data for an iterator.
     given.on?.('readable', () => {})
     const iterator = given[Symbol.asyncIterator]()
     const chunks = { [Symbol.asyncIterator]: () => iterator }

@@ -19,7 +19,10 @@ const WINDOW_PACKETS = { first: 10, min: 4 }
 const BANDWIDTH_ROUNDS = 10
 /** Timers and a busy event loop delay both ends by about this much. */
 const SLACK_MS = 4
-/** A least round trip of this age is measured again, with a window that leaves no queue. */
+/**
+ * When the measurement of the least round trip is this old, it is repeated, with so few bytes in
+ * flight that no queue forms.
+ */
 const RTT_AGE_MS = 10_000
 /**
  * The round trip that is assumed before the first sample. The first probe then comes after a

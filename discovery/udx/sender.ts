@@ -155,7 +155,8 @@ export class Sender {
         congestion.ranDry(this.#flyingBytes)
         break
       }
-      // One packet may always go, and its probes find out when a full window opens again.
+      // One packet may be in flight even if the peer's receive window is full. Repeating it as a
+      // probe shows when that window opens again.
       const unacked = seqDistance(this.seq, this.#acked)
       const isFull =
         unacked >= AHEAD_PACKETS_MAX / 2 || (unacked + 1) * DATA_BYTES_MAX > this.#peerWindowBytes

@@ -14,7 +14,10 @@ import {
 import { Receiver, WINDOW_BYTES } from './receiver.ts'
 import { type Outgoing, Sender } from './sender.ts'
 
-/** A writer waits above this, so that what it sends next does not queue behind much. */
+/**
+ * A writer waits while more than this many bytes are queued, so that what it sends next does not
+ * queue behind much.
+ */
 const QUEUED_BYTES_MAX = 64 * 1024
 /** Full packets share one acknowledgement and one delivery, for at most the time libudx allows. */
 const GATHERING = { ms: 2, bytes: 32 * 1024 }

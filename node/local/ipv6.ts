@@ -38,8 +38,9 @@ export async function addIPv6(
   }
   if (options.listen.host !== '0.0.0.0') return options.listen.host
   const { isPhrase } = parseTopic(options.topic)
-  // With a phrase as the topic, each IPv6 connection is checked for internal addresses, because the
-  // machine may get a public address later.
+  // A topic that is a phrase can be guessed. So with one, an IPv6 connection is admitted only if
+  // both of its addresses are internal. Each connection is checked, because the machine may get a
+  // public address later.
   const admits = ({ localAddress = '', remoteAddress = '' }: Socket): boolean =>
     !isPhrase ||
     localAddress.includes('.') ||

@@ -12,7 +12,7 @@ import type { WebSocketTransport } from '../transport/web-socket-transport.ts'
 const HEARD_MS = 10_000
 /**
  * A node that mDNS has heard for a long time may just be rebooting when it falls silent. So it
- * still counts for half of that time, but at most this long.
+ * still counts for half as long as it was heard, but at most this long.
  */
 const REBOOT_MS = 120_000
 /**

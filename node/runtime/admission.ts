@@ -256,9 +256,9 @@ export class Admission {
   }
 
   /**
-   * Sends this node's invitation. A member starts to wait for it when a link names its cluster, so
-   * it is sent at that moment. It repeats until this node has a committed configuration: frames get
-   * lost, and leaders change.
+   * Sends this node's invitation. A member starts to wait for the invitation when this node's hello
+   * names the member's cluster, so it is sent at that moment. It repeats until this node has a
+   * committed configuration: frames get lost, and leaders change.
    */
   showInvitation(links?: readonly Link[]): void {
     const { node, clusterId, send, replica } = this.#parts

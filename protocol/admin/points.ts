@@ -133,7 +133,8 @@ export const POINT_OPERATIONS = {
     result: unchecked<readonly (Revival | 'kept')[]>(),
   },
   // The request's body has a prefix with its length as u32, and then the lowest key to return.
-  // `table` is a type of the snapshot's records. The restore point must have segments.
+  // `table` is the type byte of the snapshot records to read, those of keys or of the catalog
+  // (node/state/kv/snapshot-codec.ts). The restore point must be stored in segments.
   'points.read-rows': {
     ...READ,
     summary: 'one page of the keys or catalog rows of a point, which is the body of the answer',

@@ -168,7 +168,8 @@ export class GrpcConnection {
 
   #callerOf(headers: RequestHeaders): Caller | Promise<Caller> {
     if (this.#known !== null && haveSameClaim(this.#known.headers, headers)) {
-      // The next call probably has this very map, which is the cheapest to compare.
+      // The next call probably comes with this same Map object, and comparing by identity is the
+      // cheapest.
       this.#known.headers = headers
       return this.#known.caller
     }

@@ -9,8 +9,8 @@
 export const SMALL_WRITE_BYTES_MAX = 2048
 const WINDOW_BYTES_MIN = 128 * 1024
 /**
- * The window is twice the bytes that were answered in about this time, which is what the link
- * carries in a second.
+ * The *window* limits the bytes of unanswered large writes. It is twice the bytes that were
+ * answered in about this time, and so about what the link carries in a second.
  */
 const RECENT_MS = 500
 /**

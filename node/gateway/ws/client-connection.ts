@@ -82,8 +82,8 @@ export type OpenFiles = (
 ) => {
   request(message: Uint8Array): Promise<Uint8Array>
   /**
-   * Call it when the client asks for the status. That is how a backup of 0.5.0 is recognised
-   * (objects/in-node/client-level.ts).
+   * Call it when the client asks for the status. That is how the node recognises a client of 0.5.0
+   * that makes a backup (objects/in-node/client-level.ts).
    */
   sawStatus?(): void
   /** Resolves with null unless the client needs a snapshot of an earlier feature level. */
@@ -611,7 +611,8 @@ export class ClientConnection {
     if (name === 'snapshot.read') return this.#backup.read(offset, settle)
     this.#backup.open(
       (info) => settle('code' in info ? info : encodeJson(info)),
-      // With `readsLevel: null` the client only copies the bytes, so any feature level will do.
+      // `readsLevel` is the highest feature level that the client can read. With null the client
+      // only copies the bytes, so any feature level will do.
       (signal) =>
         readsLevel === null ? undefined : this.#openFiles()?.earlierSnapshot?.(readsLevel, signal),
     )

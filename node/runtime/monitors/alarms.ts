@@ -210,8 +210,9 @@ export class RefusalAlarms {
    * key, and one of the two is always linked. A node without an invitation is linked for a moment
    * at each attempt, so that refusal ends only with `admitted`.
    *
-   * A node that has left a second cluster with `rejoin` has a new key, and only its name tells. If
-   * a namesake still runs there, its next attempt raises the alarm again.
+   * A node that has left a second cluster with `rejoin` has a new key, so its refusals are found by
+   * its name. If another node of that name still runs in the second cluster, its next attempt
+   * raises the alarm again.
    */
   linked(nodeKey: string, name?: string): void {
     this.#keep(({ kind, ...peer }) => {

@@ -9,7 +9,10 @@ import type { ObjectPath } from './objects.ts'
 import { isAppState } from './public.ts'
 import { KEYS } from './records.ts'
 
-/** An object, or with `upload` and `number` a part. With only `upload`, its parts are joined. */
+/**
+ * What a write stores: an object, or with `upload` and `number` one part of a multipart upload.
+ * With only `upload`, the write joins that upload's parts into the object.
+ */
 export interface Destination extends ObjectPath {
   readonly upload?: string
   readonly number?: number

@@ -232,7 +232,7 @@ export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   readonly isWeighted?: boolean
   /**
    * When a restore point was last removed to free space, by the leader's wall clock. It is 0 once
-   * that is acknowledged.
+   * an operator has acknowledged that.
    */
   readonly evictedMs?: number
 }

@@ -63,7 +63,8 @@ function* putPart(
     releaseBlob(catalog, before)
     uncount(catalog, change.bucket, before)
   }
-  // At feature level 3 a bucket may store a quota as an unknown setting, which must have no effect.
+  // At feature level 3 there are no quotas. A bucket may still have `quotaBytes`, stored as a
+  // setting that the level does not know, and it must have no effect there.
   const isCounted = level >= LAYOUT_LEVEL && catalog.bucket(change.bucket)?.quotaBytes !== undefined
   if (isCounted) addTo(catalog, KEYS.partUsage(change.bucket), 1, content.size)
   catalog.table.set(

@@ -116,8 +116,9 @@ function readSegments(
   const segments: SegmentLocation[] = []
   let tail: Tail | null = null
   let repairs: Repair[] = []
-  // No entry is a view of a spare segment, so all spares share one buffer. Sixteen buffers would be
-  // 256 MiB, which a small machine does not have.
+  // A *spare* segment is preallocated and holds no batch. No entry refers to its bytes, so all
+  // spares are read into one buffer. There may be sixteen, and a buffer for each would be 256 MiB,
+  // which a small machine does not have.
   let unused: Uint8Array | undefined
   for (const [position, { path, number }] of listSegments(disk, directory).entries()) {
     const { bytes, header } = checkSegment(disk.read(path, unused), path, number, storageId)

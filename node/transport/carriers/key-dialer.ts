@@ -20,7 +20,9 @@ export interface KeyDialerOptions
   readonly dial: (nodeKey: string, ended: (result: DialResult) => void) => void
   /** Returns true while that node has no link over this carrier or a better one. */
   readonly isWanted: (nodeKey: string) => boolean
-  /** Offers of members are accepted even beyond `hintsMax`. */
+  /**
+   * Offers of members are accepted even beyond `hintsMax`, the limit of offers that are remembered.
+   */
   readonly isMember: (nodeKey: string) => boolean
 }
 

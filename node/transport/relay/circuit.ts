@@ -1,7 +1,8 @@
 /**
- * One end of a circuit through a relay, as the byte stream under Noise. It sends no more than the
- * other end has given credit for, so that a slow receiver slows the sender instead of filling the
- * relay. It must never emit an event from inside a stream method such as `write` or `destroy`.
+ * One end of a *circuit*, a byte stream to another node that a third node (the relay) forwards.
+ * Noise runs over it. It sends no more than the other end has given credit for, so that a slow
+ * receiver slows the sender instead of filling the relay. It must never emit an event from inside a
+ * stream method such as `write` or `destroy`.
  */
 import { EventEmitter } from 'node:events'
 import type { ByteStream } from '../../../protocol/secure/noise-channel.ts'

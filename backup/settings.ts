@@ -1,6 +1,6 @@
 /**
- * The retention, cron and rate of a target. They are stored on it, so that they outlast the
- * schedule, the cluster and a change of the path.
+ * A target's retention, its cron expression and its limit on upload bandwidth. They are stored on
+ * it, so that they outlast the schedule, the cluster and a change of the path.
  */
 import { CommandError } from '../base/command-error.ts'
 import { decodeJson, encodeJson } from '../base/json.ts'

@@ -19,8 +19,8 @@ import type { ByteRange, DiskSpace, FileEdit, Host, Pieces, RoomClaim } from '..
 import { sizeOf } from './file-parts.ts'
 
 /**
- * Time is counted in ticks of a second, so that a paused process does not blame its disk. A
- * sleeping disk must have spun up before it counts as hung.
+ * Time is counted in ticks of a second, so that a paused process does not blame its disk.
+ * HUNG_TICKS is longer than a sleeping disk takes to spin up, so that one does not count as hung.
  */
 const SLOW_TICKS = 2
 const HUNG_TICKS = 20

@@ -55,7 +55,10 @@ export class ChunkReader {
     return chunk
   }
 
-  /** Reads only the segments that lead to the rows, so the cost does not grow with the state. */
+  /**
+   * Reads only the segments that are needed to find the wanted keys or catalog entries, so the cost
+   * does not grow with the state.
+   */
   async rows(blob: string, range: RowRange): Promise<Uint8Array> {
     const stored = await this.#stored(blob)
     if (stored?.snapshotBytes === undefined) throw pointGone()

@@ -555,8 +555,8 @@ export class Client implements OperationMethods {
 
   /**
    * Ends the lease early once this process and the processes with the ids in `others` have all
-   * exited, like `endsWithProcess`. This cannot be undone, so name every process that works under
-   * the lease.
+   * exited, like the option `endsWithProcess` of `grantLease`. This cannot be undone, so name every
+   * process that works under the lease.
    */
   async endLeaseWith(lease: number, others: readonly number[]): Promise<void> {
     await this.#processLeases?.add(lease, others)
@@ -596,7 +596,7 @@ export class Client implements OperationMethods {
 
   /**
    * Runs `work` under a lock that up to `places` callers can hold at once. All callers must pass
-   * the same number of permits.
+   * the same `places`.
    */
   async semaphore<T>(
     name: string,
@@ -671,7 +671,8 @@ export class Client implements OperationMethods {
 
   /**
    * Runs `work` on one of the callers that name this key, at most once, and gives its result (JSON
-   * or bytes, 64 KiB) to all of them. `retry` says what happens when the run does not finish.
+   * or bytes, at most 64 KiB) to all of them. `retry` says what happens when the run does not
+   * finish.
    */
   async once<T>(
     key: string,
@@ -836,7 +837,7 @@ export class Client implements OperationMethods {
    * the call. Needs the admin role, and a client that stays with its node: `followLeader: false`.
    * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot lacks
    * the data of larger objects in buckets. With `readsLevel`, a cluster of a higher feature level
-   * converts its state to that one, or refuses with `unsupported`.
+   * converts the snapshot to the level `readsLevel`, or refuses with `unsupported`.
    */
   async snapshot(options: CallOptions & { readonly readsLevel?: number } = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)

@@ -38,9 +38,10 @@ export interface ConnectOptions extends CommonOptions {
    */
   readonly tls?: TlsTrust | undefined
   /**
-   * The cluster's topic, as text or as the bytes of a topic file, or its link capability, the
-   * 32-byte key derived from it. Node and client authenticate each other with it and encrypt the
-   * connection, without a token or a certificate. It replaces `token`, `tls` and `WebSocket`.
+   * The cluster's topic, as text or as the bytes of a topic file, or the 32-byte key that is
+   * derived from the topic (its *link capability*). Node and client authenticate each other with it
+   * and encrypt the connection, without a token or a certificate. It replaces `token`, `tls` and
+   * `WebSocket`.
    */
   readonly topic?: string | Uint8Array | undefined
   /**

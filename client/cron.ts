@@ -12,8 +12,8 @@ const KEEP_MS_MIN = 60 * 60 * 1000
 
 export interface RunCoordinator {
   /**
-   * Resolves with true for at most one caller while the tick is remembered. `key` names a job and
-   * its tick.
+   * Resolves with true for at most one caller while the cluster keeps its record of the tick. `key`
+   * names a job and its tick.
    */
   shouldRun(key: string, ttlMs: number): Promise<boolean>
 }

@@ -124,8 +124,8 @@ export class KeyvStore {
   }
 
   /**
-   * Yields the entries of the namespace in the order of their stored keys, without the bare keys of
-   * 0.1.0. With no namespace, it yields all.
+   * Yields the entries of the namespace in the order of their stored keys, without the keys that
+   * version 0.1.0 stored with no namespace in front. With no namespace, it yields all entries.
    */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
     const prefix = this.#prefixOf(namespace)

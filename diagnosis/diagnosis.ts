@@ -28,7 +28,7 @@ export type { Finding, Step } from './finding.ts'
 export { admitCommand, durationText, shellWord, sizeText, step } from './finding.ts'
 export { FREE_BYTES_MIN, FSYNC_MS_SLOW } from './hosts.ts'
 
-/** What `diagnose` makes of a status. */
+/** The conclusions that `raft-p2p status` draws from a `NodeStatus`. */
 export interface Diagnosis extends Outlook {
   /**
    * The verdict. `degraded` means that the cluster works despite a warning or a critical finding.

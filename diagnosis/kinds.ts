@@ -31,29 +31,29 @@ export const KINDS = {
   'applicants-waiting': { severities: ['notice'], alarm: 'cluster', meaning:
     'With `admit=approve`: nodes wait for `raft-p2p members add`.' },
   'awaits-admission': { severities: ['notice', 'warning'], meaning:
-    'This node has met its cluster, and is no member yet. It is a warning if the node needs an invitation.' },
+    'This node has found its cluster, and is not a member yet. It is a warning if the node needs an invitation.' },
   'backup-copies-missing': { severities: ['warning'], meaning:
-    'The scheduled target has no room for all second copies of keys and metadata. The backups are whole.' },
+    'Backups store keys and metadata twice, and the scheduled target has no room for all second copies. The backups can still be restored.' },
   'backup-damaged': { severities: ['warning'], meaning:
-    'Files on the scheduled target have changed. `backup verify` has found them, or a run could not replace them.' },
+    'Files on the scheduled target are damaged. Either `backup verify` has found them, or a backup has and could not replace them.' },
   'backup-failed': { severities: ['warning'], meaning:
     'The last scheduled backup has failed.' },
   'backup-late': { severities: ['warning'], meaning:
-    'A scheduled backup should have ended by now: it still runs, or the member with its folder is down.' },
+    'A scheduled backup should have ended by now: it still runs, or the member that has the target folder is down.' },
   'backup-prune-failed': { severities: ['warning'], meaning:
     'The last scheduled run could not remove old backups, so the target grows.' },
   'backup-unreadable': { severities: ['warning'], meaning:
-    'The last scheduled run could not read files back from the target. They may be whole.' },
+    'The last scheduled run could not read files back from the target. The files may still be intact.' },
   certificate: { severities: ['warning'], alarm: 'member', meaning:
     'The certificate of `--tls-cert` has expired or will soon, or its renewed files cannot be used.' },
   'clock-wrong': { severities: ['warning'], check: 'clocks', meaning:
     "A member's wall clock differs from that of the others by more than two seconds." },
   clone: { severities: ['critical'], alarm: 'cluster', meaning:
-    'In the last minute a process was refused that has the node key of another: a data directory was copied.' },
+    'In the last minute a process was refused because it has the same key as another node: a data directory was copied.' },
   'collection-held': { severities: ['warning'], meaning:
-    'Since a restore or recovery no chunk is deleted, until `raft-p2p files resume-collection`.' },
+    'Since a restore or recovery no chunk is deleted, until you run `raft-p2p files resume-collection`.' },
   'copies-missing': { severities: ['warning', 'notice'], meaning:
-    'Chunks have fewer reachable copies than they should. It is a notice while all members are up, and repair advances or each chunk has two.' },
+    'Chunks have fewer reachable copies than they should. It is a notice if all members are up, and either repair makes progress or each chunk has two copies.' },
   'details-withheld': { severities: ['warning', 'critical'], meaning:
     'Only for a named user: there is a finding in a part of the status that its grants do not cover.' },
   'disk-full': { severities: ['warning'], alarm: 'member', meaning:
@@ -83,15 +83,15 @@ export const KINDS = {
   'founders-differ': { severities: ['warning'], alarm: 'member', check: 'founders', meaning:
     'Before the cluster forms: nodes were started with different `--founders`.' },
   'frame-too-large': { severities: ['warning'], alarm: 'member', meaning:
-    'The node had to send more than a link carries, and stepped down if it led. This is a bug: report it.' },
+    'The node had to send a message that is too large for a link, and stepped down if it was the leader. This is a bug: report it.' },
   'function-down': { severities: ['warning'], alarm: 'member', meaning:
-    'The host beside the node serves no version of some function, a function keeps exiting or throwing there, or its `changed` handler may have missed changes.' },
+    'The host beside the node serves no version of some function. Or a function keeps exiting or throwing on that host, or a function\'s `changed` handler may have missed changes.' },
   'https-down': { severities: ['warning'], meaning:
     'The cluster has domains, and no member that is up was started with `--https`.' },
   'limit-clients': { severities: ['warning'], alarm: 'member', meaning:
-    'The node has 80% of the clients that it admits.' },
+    'The node has 80% of the clients that `--max-clients` allows.' },
   'limit-idempotency-keys': { severities: ['warning'], alarm: 'cluster', meaning:
-    '80% of the room for idempotency keys is used.' },
+    '80% of the room for the `Idempotency-Key` headers of recent HTTP writes is used.' },
   'limit-leases': { severities: ['warning'], alarm: 'cluster', meaning:
     '80% of the 131,072 leases are granted.' },
   'limit-members': { severities: ['warning'], alarm: 'cluster', meaning:
@@ -123,7 +123,7 @@ export const KINDS = {
   'not-founded': { severities: ['notice', 'warning'], check: 'founders', meaning:
     'The cluster has not formed yet. It is a warning if missing links between its nodes prevent that.' },
   'not-invited': { severities: ['warning'], alarm: 'cluster', meaning:
-    'A node was refused because it has no invitation, or one that has ended.' },
+    'A node was refused because it has no invitation, or one that is no longer valid.' },
   'objects-disk-failed': { severities: ['warning', 'critical'], meaning:
     "A member's disk for chunks is dead, read-only, hung or unmounted. It is critical if uploads fail." },
   'objects-disk-full': { severities: ['warning', 'critical', 'notice'], meaning:
@@ -131,7 +131,7 @@ export const KINDS = {
   'objects-state-full': { severities: ['warning'], meaning:
     "Uploads fail, because the metadata of files has filled its share of `max-state`, or the rest of a member's disk is reserved for the log." },
   'objects-unreadable': { severities: ['critical', 'notice'], meaning:
-    'This node reaches no copy of some chunks, so their objects cannot be read. It is a notice while the node lists its disk after a restore or recovery.' },
+    'This node reaches no copy of some chunks, so their objects cannot be read. It is a notice while the node searches its disk for chunks after a restore or recovery.' },
   'other-cluster': { severities: ['warning'], alarm: 'member', check: 'topic', meaning:
     'This new node sees a cluster, but not the one of its invitation.' },
   'points-evicted': { severities: ['warning'], meaning:
@@ -153,9 +153,9 @@ export const KINDS = {
   'snapshot-unreadable': { severities: ['warning'], alarm: 'member', meaning:
     'A new snapshot cannot be read back. The node keeps its log and the older snapshot, so the log grows.' },
   'start-pending': { severities: ['warning'], alarm: 'member', meaning:
-    'The disk has no room to count this start. The node makes no links until it has.' },
+    'A node records each of its starts on disk, and the disk has no room for that. The node makes no links until the start is recorded.' },
   'timeouts-short': { severities: ['notice', 'warning'], check: 'timeouts', meaning:
-    'The election timeout is less than four round trips to another voter. Below two it is a warning.' },
+    'The election timeout is less than four round trips to another voter. Below two round trips it is a warning.' },
   'two-clusters': { severities: ['warning'], alarm: 'member', check: 'topic', meaning:
     'This new node sees more than one cluster on its topic, and waits for an invitation.' },
   'unknown-members': { severities: ['warning'], alarm: 'member', meaning:
@@ -167,13 +167,13 @@ export const KINDS = {
   version: { severities: ['warning'], alarm: 'cluster', meaning:
     'A peer was refused because its version or feature level does not fit.' },
   'visitors-refused': { severities: ['warning'], alarm: 'member', meaning:
-    'In the last five minutes, connections to apps were refused or closed for lack of room.' },
+    'In the last five minutes, connections to apps were refused or closed because the limit of connections was reached.' },
   'voter-lost': { severities: ['warning'], alarm: 'member', meaning:
-    'A voter came back without its data. A learner that has caught up must replace it. Its finding is usually `disk-lost`.' },
+    'A voter came back without its data. A learner that has caught up must replace it. `status` usually shows this alarm as `disk-lost`.' },
   'voter-unreachable': { severities: ['warning'], alarm: 'member', meaning:
-    'A voter has been unreachable for `replace-after`. The alarm says why no learner replaced it. Its finding is usually `member-down`.' },
+    'A voter has been unreachable for `replace-after`. The alarm says why no learner replaced it. `status` usually shows this alarm as `member-down`.' },
   'zone-copies-missing': { severities: ['warning', 'notice'], meaning:
-    'Some files have no reachable copy outside one zone. It is a notice while repair can make them.' },
+    'Some files have no reachable copy outside one zone. It is a notice while repair can make such copies.' },
   'zone-missing': { severities: ['notice'], meaning:
     'Some members have a zone, and others have none.' },
 } as const satisfies Record<string, KindSpec>

@@ -95,7 +95,7 @@ const OPTIONS = {
     ...list('KEY', 'node keys of 64 hex digits', (key) =>
       /^[0-9a-f]{64}$/i.test(key) ? key.toLowerCase() : null,
     ),
-    help: 'only the nodes with these keys may found it',
+    help: 'only the nodes with these public keys may found the cluster',
   },
   /** The default of 5 voters survives the loss of two; more voters slow every write. */
   maxVoters: {
@@ -147,7 +147,7 @@ const OPTIONS = {
   data: {
     flag: 'data',
     ...text('DIR'),
-    help: "data directory; without it the topic's first free one on this machine",
+    help: "data directory; without it, the first of this topic's default directories that no other node is using",
   },
   /**
    * If the default port is in use, the node falls back to a free one. There is no fallback if the
@@ -159,27 +159,27 @@ const OPTIONS = {
     wanted: 'HOST:PORT',
     read: (address: string) => parseHostPort(address, '0.0.0.0'),
     absent: { host: '0.0.0.0', port: 0 },
-    help: 'the one port for peers and clients; a free port if the default is in use. Unless you name a host, also on IPv6',
+    help: 'the one port for peers and clients; a free port if the default is in use. Unless you name a host, the node also listens on IPv6',
     default: '0.0.0.0:7700',
   },
   /** The URLs to announce to other nodes. If empty, the node guesses its own addresses. */
   advertise: {
     flag: 'advertise',
     ...list('URL', 'ws:// or wss:// URLs of at most 512 characters', parseNodeUrl),
-    help: 'ws:// or wss:// addresses of this node for others; without it the node finds them',
+    help: 'ws:// or wss:// addresses at which others reach this node; without it the node detects its addresses',
   },
   tlsCert: { flag: 'tls-cert', ...text('FILE'), help: 'certificate chain, PEM; turns on TLS' },
   tlsKey: { flag: 'tls-key', ...text('FILE'), help: 'private key of the certificate, PEM' },
   tlsClientCa: {
     flag: 'tls-client-ca',
     ...text('FILE'),
-    help: 'authorities of client certificates, PEM; a common name selects a user',
+    help: "authorities of client certificates, PEM; a certificate's common name is the name of its user",
   },
   /** Off by default, so that the user's local programs need no secret. */
   requireToken: {
     flag: 'require-token',
     ...SWITCH,
-    help: "programs of the node's own user need a token too",
+    help: 'programs of the OS user that runs the node need a token too',
   },
   /** If the option is null, access is `open`, as in the releases before 0.6.0. */
   access: {
@@ -187,7 +187,7 @@ const OPTIONS = {
     ...choice<AccessSetting>(...ACCESS_SETTINGS),
     takes: 'LEVEL',
     absent: null,
-    help: 'strict: every caller needs a token or a user, and apps and roaming users get only their grants; without it open',
+    help: 'strict: every caller needs a token or a user, and apps and roaming users get only their grants. The default is open',
   },
   /**
    * This option is for clients that cannot send a password without TLS. The first network that has
@@ -205,7 +205,7 @@ const OPTIONS = {
   stayLeft: {
     flag: 'stay-left',
     ...SWITCH,
-    help: 'after leave or a removal, idle and do not exit; later starts under this host name idle too',
+    help: 'once the node has left or was removed, idle instead of exiting; later starts under this host name idle too',
   },
   /**
    * A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads
@@ -290,7 +290,7 @@ const OPTIONS = {
   maxStateBytes: {
     flag: 'max-state',
     ...size(64 * KIB, 1024 * GIB),
-    help: 'quota of the state; beyond it writes that would grow it fail. Unless it is set, the memory of the voters may lower it',
+    help: 'size limit of the replicated state; writes that would exceed it fail. The default is lowered if a voter has too little memory',
     default: '1GiB',
   },
   memoryBytes: {
@@ -396,12 +396,12 @@ const OPTIONS = {
   dnsHook: {
     flag: 'dns-hook',
     ...text('FILE'),
-    help: 'program that sets the TXT record of a DNS challenge; it gets present or cleanup, the name and the value',
+    help: "program that sets the TXT record of a DNS challenge; its arguments are `present` or `cleanup`, the record's name and its value",
   },
   dnsTimeoutMs: {
     flag: 'dns-timeout',
     ...duration(1000, HOUR_MS),
-    help: 'longest wait for that program, and then for its record to reach the name servers',
+    help: 'longest wait for the program of --dns-hook, and then for its record to reach the name servers',
     default: '2m',
   },
   objectsDir: {
@@ -412,7 +412,7 @@ const OPTIONS = {
   zone: {
     flag: 'zone',
     ...ZONE,
-    help: 'the home or rack of this member; copies and votes are spread over zones',
+    help: 'where this member is, such as a home or a rack; copies and votes are spread over zones',
   },
   capacity: {
     flag: 'capacity',
@@ -424,7 +424,7 @@ const OPTIONS = {
     flag: 'repair-after',
     ...duration(1000, 365 * 24 * HOUR_MS),
     absent: null,
-    help: 'the copies of a member that is out of reach for this long are made elsewhere; without it 24h, or replace-after if that was changed',
+    help: 'the copies of a member that is out of reach for this long are made again on other members; by default 24h, or the value of replace-after if you have changed that',
   },
   repairBytesPerSecond: {
     flag: 'repair-rate',
@@ -496,7 +496,7 @@ const OPTIONS = {
   allowPhrase: {
     flag: 'allow-phrase',
     ...SWITCH,
-    help: 'accept a topic that can be guessed at an address that the internet may reach',
+    help: 'accept a phrase as the topic, which can be guessed, even if the internet may reach this node',
   },
   logFormat: {
     flag: 'log',

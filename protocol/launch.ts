@@ -16,14 +16,14 @@ export interface Launch {
   /** What starts raft-p2p in a shell of that machine, such as `npx raft-p2p`. */
   readonly program?: string | undefined
   /**
-   * The name of its container, or of its systemd unit if `service install` has not written that.
+   * The name of its container, or of its systemd unit unless `service install` wrote that unit.
    */
   readonly name?: string | undefined
   /** The user whose systemd runs a `user-service`. */
   readonly user?: string | undefined
 }
 
-/** The launch of a member that is out of reach, as it has last reported it. */
+/** How a member that is out of reach was run, according to its last report. */
 export interface LastLaunch extends Launch {
   /** The member's id. */
   readonly memberId: number

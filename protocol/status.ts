@@ -111,8 +111,8 @@ export interface NodeStatus {
    */
   readonly reports?: readonly MemberReport[]
   /**
-   * How the members without a report were run when this node last heard them. Absent if it knows of
-   * none, and up to 0.6.0.
+   * How each member that is missing from `reports` was run when this node last heard from it.
+   * Absent if this node knows of none, and on nodes up to 0.6.0.
    */
   readonly lastLaunches?: readonly LastLaunch[]
   /**
@@ -125,12 +125,13 @@ export interface NodeStatus {
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
   /**
-   * The setting `access` on this node, and the names of what it leaves open. Absent on older nodes.
+   * The setting `access` on this node, and in `open` the names of the permissions that it still
+   * gives and `strict` would not, such as `local-programs`. Absent on older nodes.
    */
   readonly access?: { readonly setting: string; readonly open: readonly string[] }
   /**
-   * Present while the node replays its log after a start. Until then the members, files and backups
-   * in this status are those of an earlier time.
+   * Present while the node replays its log after a start. Until the replay ends, the members, files
+   * and backups in this status are those of an earlier time.
    */
   readonly entriesToReplay?: number | undefined
   /** The objects and their copies. Absent until the first bucket or restore point. */
@@ -184,15 +185,16 @@ export interface ObjectsStatus {
   /** How many copies each chunk should have: three, or one on each member of a smaller cluster. */
   readonly copiesWanted: number
   /**
-   * The fewest copies that any chunk has. The data survives the loss of one member less than this.
+   * The fewest copies that any chunk has. With 3, for example, the data survives the loss of any 2
+   * members.
    */
   readonly fewestCopies: number
   /** How many copies are missing, over all chunks. */
   readonly missingCopies: number
   /**
    * The size of the missing copies, and the rate at which they are made, which is 0 at first.
-   * Absent if none is missing, and on older nodes. It is also absent if for two minutes none was
-   * made, or the chunks with one copy have not become fewer.
+   * Absent if none is missing, and on older nodes. It is also absent if repair has stalled: for two
+   * minutes it has made no copy, or has not reduced the chunks that have only one copy.
    */
   readonly repair?: { readonly bytesLeft: number; readonly bytesPerSecond: number }
   /**
@@ -205,8 +207,8 @@ export interface ObjectsStatus {
    */
   readonly oneCopyBytes?: number
   /**
-   * The members whose copy is enough for an upload if no second one can be made. Only a cluster
-   * with one voter has any. Absent on older nodes.
+   * The members whose single copy is enough to acknowledge an upload if no second copy can be made.
+   * Only a cluster with one voter has any. Absent on older nodes.
    */
   readonly soleHolders?: readonly number[]
   /** The number of chunks without any copy. */
@@ -214,8 +216,8 @@ export interface ObjectsStatus {
   /** True from a restore or recovery until an operator lets garbage collection resume. */
   readonly isCollectionHeld: boolean
   /**
-   * Set after a restore that did not pause garbage collection. A disk from before the restore then
-   * keeps the chunks that the catalog does not know for 7 days.
+   * Set after a restore that did not pause garbage collection. For 7 days, a disk from before the
+   * restore then keeps the chunks that are not in the catalog.
    */
   readonly keepsFoundChunks?: boolean
   /** Set while this node finds the chunks on its disk, after a restore or recovery. */
@@ -223,8 +225,9 @@ export interface ObjectsStatus {
   /** Each member's disk for chunks. */
   readonly disks: readonly DiskStatus[]
   /**
-   * False in a store of 0.3.0 until a capacity is set: all members then get equal shares. Absent on
-   * older nodes.
+   * Whether members get chunks in proportion to their capacities. In a store that version 0.3.0 has
+   * created, it is false until a capacity is set, and all members get equal shares meanwhile.
+   * Absent on older nodes.
    */
   readonly isWeighted?: boolean
   /** The free space for further files. Absent on older nodes. */
@@ -263,8 +266,8 @@ export interface FolderRisks {
 /** The last backup, and the schedule. */
 export interface BackupStatus extends FolderRisks {
   /**
-   * The age of the data in the last complete backup on the scheduled target, or without a schedule
-   * on any; null before the first.
+   * The age of the data in the last complete backup on the scheduled target, or on any target if
+   * there is no schedule. It is null before the first backup.
    */
   readonly ageMs: number | null
   /**
@@ -272,7 +275,10 @@ export interface BackupStatus extends FolderRisks {
    * none, and on older nodes.
    */
   readonly others?: readonly (FolderRisks & { readonly target: string; readonly ageMs: number })[]
-  /** The schedule's cron expression, in UTC. It and the following are absent without a schedule. */
+  /**
+   * The schedule's cron expression, in UTC. This field and the following ones are absent without a
+   * schedule.
+   */
   readonly cron?: string
   /** Where scheduled backups go. */
   readonly target?: string
@@ -295,7 +301,10 @@ export interface BackupStatus extends FolderRisks {
   readonly pruneFailure?: string
   /** Why files could not be read back after the last run, if so. */
   readonly readFailure?: string
-  /** Whether the last run lacked the space for all second copies of keys and metadata. */
+  /**
+   * Whether the last run lacked the space to store all keys and metadata twice, as backups normally
+   * do.
+   */
   readonly lacksRoom?: boolean
   /** Whether the schedule's prunes free no space, because the bucket keeps old versions. */
   readonly isVersioned?: boolean
@@ -311,7 +320,10 @@ export interface DomainStatus {
   readonly kind: 'app' | 's3' | 'bucket'
   /** The name of that app or bucket. */
   readonly to: string
-  /** The members' ports for HTTPS. It is present for a user who may not read their reports. */
+  /**
+   * The members' ports for HTTPS. It is present only for a user who may not read the members'
+   * `reports`, which have these ports too.
+   */
   readonly ports?: readonly number[]
   /** Whether its certificate comes by ACME. */
   readonly isAutomatic: boolean
@@ -341,7 +353,10 @@ export interface FunctionLoad {
   readonly sumMs: number
   /** How often its process has crashed, or was killed at a limit. */
   readonly restarts: number
-  /** Its best address on this machine, and the one under `/fn/`. Absent on older nodes. */
+  /**
+   * Its preferred URL on the member's machine, and its URL under the path `/fn/`. Absent on older
+   * nodes.
+   */
   readonly urls?: readonly string[]
 }
 
@@ -351,7 +366,7 @@ export interface DiskStatus {
   readonly memberId: number
   /** The size of its copies. */
   readonly bytes: number
-  /** The size of those that no other member in reach has. Absent on older nodes. */
+  /** The size of its chunks that no other member in reach has. Absent on older nodes. */
   readonly soleBytes?: number
   /** Whether it has no space for more chunks. */
   readonly isFull: boolean
@@ -371,8 +386,8 @@ export interface RoomStatus {
   readonly bytes: number | null
   /**
    * Which limit is reached first. `chunks`: the disks or capacities of `memberIds`. `log`: the
-   * disks of their logs. `max-state`: its share for metadata, if further files are like the present
-   * ones.
+   * disks of their logs. `max-state`: the share of that setting that metadata may take, assuming
+   * that further files are like the present ones.
    */
   readonly limit: 'chunks' | 'log' | 'max-state'
   /** The members that set the limit. */
@@ -382,8 +397,8 @@ export interface RoomStatus {
 }
 
 /**
- * What would remain if a zone were lost now. Only members that this node reaches remain, and none
- * without a zone, because such a member may be in the lost zone.
+ * What would remain if a zone were lost now. Only members that this node reaches count as
+ * remaining. A member without a zone does not, because it may be in the lost zone.
  */
 export interface ZoneStatus {
   /** The name of the zone. */
@@ -537,9 +552,15 @@ export interface MemberReport extends Load {
   readonly chunkRoomBytes?: number | undefined
   /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
   readonly routerAddress?: string | undefined
-  /** The round trip in which it reaches a majority of the voters. Absent if it reaches none. */
+  /**
+   * The round-trip time within which a majority of the voters answers it. Absent if it reaches
+   * none.
+   */
   readonly majorityRttMs?: number | undefined
-  /** The last term whose leader was chosen by a `leader transfer` while this member led. */
+  /**
+   * If this member has handled a `leader transfer` as the leader: the term in which the chosen
+   * voter leads.
+   */
   readonly chosenTerm?: number | undefined
   /** The memory of its machine or cgroup, or its `--memory`. Absent up to 0.4.0. */
   readonly memoryBytes?: number | undefined
@@ -641,7 +662,8 @@ export interface MemberStatus {
   /** Whether it votes. A learner replicates the log, and has no vote. */
   readonly role: 'voter' | 'learner'
   /**
-   * Whether it is marked as often away, as a laptop is, and so never votes. Absent if it never was.
+   * Whether it is marked as often away, as a laptop is, and so never votes. Absent if it was never
+   * marked.
    */
   readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */

@@ -55,7 +55,8 @@ export interface NodeHooks {
 /**
  * Starts a node. Resolves when it listens; `node.ready()` waits for the cluster. An option that is
  * not given has the value of the environment (RAFT_P2P_...), or the default of `raft-p2p join`.
- * Errors have a `code`: `usage` for a wrong option or topic, else one such as those of StartError.
+ * Errors have a `code`: `usage` for a wrong option or topic, and otherwise a start error, such as
+ * those of StartError.
  */
 export async function createNode(
   { topic, ...options }: ProgramOptions & { readonly topic: string },

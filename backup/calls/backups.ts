@@ -144,8 +144,8 @@ export class Backups {
   }
 
   /**
-   * Prepares a target, and has the cluster back up now and then regularly. Omitted settings keep
-   * their values.
+   * Prepares a target, and has the cluster back up at once, and on a schedule from then on. Omitted
+   * settings keep their values.
    */
   schedule(options: ScheduleBackupsOptions = {}): Promise<ScheduledBackups> {
     const rules = { ...INIT, cron: STRING, keep: STRING, bytesPerSecond: RATE, prune: BOOLEAN }

@@ -137,7 +137,10 @@ export interface BackupDamage {
   readonly problem: string
   /** `BUCKET/KEY`, or null if the damage is not to one object. */
   readonly file: string | null
-  /** Whether the damage is to the state or the manifest, which every restore needs. */
+  /**
+   * Whether the damage is to the backup's keys and metadata, or to its manifest, the file that
+   * describes it. Every restore needs those.
+   */
   readonly isFatal?: true
 }
 
@@ -148,7 +151,10 @@ export interface VerifiedBackups {
   readonly backups: number
   /** How many chunks of files were read. */
   readonly chunks: number
-  /** The damage that no second copy covers. */
+  /**
+   * The damaged files that have no intact second copy. A target stores keys and metadata twice, and
+   * chunks once.
+   */
   readonly damaged: readonly BackupDamage[]
   /** The problems of files whose other copy is intact. */
   readonly damagedCopies: readonly string[]
@@ -186,11 +192,11 @@ export interface Exported {
   readonly backup: number | null
   /** Whether an earlier call began this export. */
   readonly isResumed: boolean
-  /** How many files the manifest lists. */
+  /** How many files the export has, according to its manifest. */
   readonly files: number
   /** The total size of those files. */
   readonly bytes: number
-  /** How many files are in `renamed/`. */
+  /** How many files are in the export's folder `renamed/`, because their names cannot be paths. */
   readonly renamed: number
   /** How many secrets of apps were left out. */
   readonly omittedSecrets: number

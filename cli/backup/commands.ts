@@ -9,7 +9,8 @@ import { RESTORE_ACTIONS } from './restore-commands.ts'
 
 const KINDS = Object.values(TARGET_KINDS).map(({ help }) => help)
 const TARGET = `<target> is ${KINDS.join(', or ')}.`
-const SCHEDULED = 'Without one, the scheduled target is used, with its keys.'
+const SCHEDULED =
+  'Without <target>, the scheduled one is used, with its stored key and credentials.'
 const PREPARING = {
   ...TAKE_OVER,
   new: 'begin anew where the cluster had backups before, as on a replaced disk',
@@ -41,13 +42,14 @@ const ACTIONS: readonly CommandSpec[] = [
   },
   {
     usage: 'backup schedule [target]',
-    help: 'let the cluster back up now and then regularly, or with the target `off` no longer',
+    help: 'let the cluster back up at once, and on a schedule from then on; the target `off` ends the schedule',
     flags: {
       ...KEY,
       'cron EXPR': `when, in UTC (default: as before, or ${DEFAULTS.cron})`,
       ...KEEP,
       ...RATE,
-      'prune MODE': 'on, or off for S3 keys that may not delete (default: as before, or on)',
+      'prune MODE':
+        'whether to remove old backups: on, or off for S3 keys that may not delete (default: as before, or on)',
       ...PREPARING,
       ...CLIENT,
     },

@@ -30,7 +30,7 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
   },
   {
     usage: 'backup downgrade <target>',
-    help: 'let 0.4.0 open a target again, and name the newest backup that it can restore',
+    help: 'let version 0.4.0 open a target again, and name the newest backup that it can restore',
     flags: { ...KEY },
     load: async () => (await import('./downgrade.ts')).downgrade,
   },

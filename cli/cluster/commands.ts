@@ -65,7 +65,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'members add <id>',
-        help: 'admit a waiting node as a stand-by; only its whole key is safe',
+        help: "admit a waiting node as a stand-by; name it by its whole key, since a stranger can imitate a name or a key's start",
         flags: { ...CHANGE, ...CLIENT },
         ...memberChange('add', 'MEMBERS ADD id [--dry-run]'),
       },
@@ -88,7 +88,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'members replace <id> [stand-by]',
-        help: 'remove a voter for good; this stand-by, or the best one, votes instead',
+        help: 'remove a voter for good; the stand-by that you name, or that the leader picks, votes instead',
         flags: {
           'with ID': 'the stand-by that votes instead',
           ...LOSE_DATA,
@@ -179,7 +179,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
   },
   {
     usage: 'key [name]',
-    help: "print the public key of this machine's node; made if there is none",
+    help: "print the public key of this machine's node, and create the key if there is none",
     flags: { ...DATA, ...TOPIC, ...COMMON },
     load: async () => (await import('./secrets.ts')).key,
   },
@@ -208,7 +208,7 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
         usage: 'token rotate',
         help: 'renew the secret of the cluster, and with it all tokens',
         flags: {
-          'grace D': 'the old tokens stay valid for this time (default: 10m, with --revoke 0)',
+          'grace D': 'the old tokens stay valid for this time (default: 10m, or 0 with --revoke)',
           revoke: 'shut out every client with an old token; no client is told the new secret',
           ...REPLACE_KEYS,
           ...DESTRUCTIVE,
@@ -248,7 +248,8 @@ export const ALERTS: CommandGroup = {
       usage: 'alerts set <url>',
       help: 'test this webhook of ntfy, Slack, Discord or your own, and send the alerts to it',
       flags: {
-        'after D': 'how long a finding must last, or be gone (default: as before, or 1m)',
+        'after D':
+          'how long a finding must last, or be gone, before a message is sent (default: as before, or 1m)',
         ...CLIENT,
       },
       load: async () => (await import('./alerts.ts')).set,

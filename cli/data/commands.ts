@@ -59,7 +59,8 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'on a stopped node that waits for a founder that is lost for good: start over',
         flags: {
           ...DATA,
-          'confirm DIGITS': 'confirm with the first 8 digits of the promised clusterId',
+          'confirm DIGITS':
+            'confirm with the first 8 digits of the clusterId that the node has pledged to',
           ...DRY_RUN,
           ...TOPIC,
           ...COMMON,
@@ -93,7 +94,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'make a data directory that begins a new cluster from a snapshot file',
         notes: [
           'The file - is stdin: gunzip < snapshot.raft.gz | raft-p2p snapshot restore - --data DIR',
-          'To move to a new topic, name the old one here, without which no app runs until its next deploy, and give join the new one.',
+          'To move to a new topic, give this command the old topic, and start the node with the new one. Without the old topic, no app runs until its next deploy.',
         ],
         flags: {
           'objects-dir DIR': "write the assets of large sites here, for join's --objects-dir",
@@ -105,7 +106,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         usage: 'snapshot from-etcd <file>',
         help: 'make a snapshot file from a running etcd, with its revisions, leases, roles and users',
         notes: [
-          'The flags from --expect to --history-size configure the new cluster. The file - is stdout.',
+          'The flags of `join`, such as --expect, configure the new cluster. The file - is stdout.',
         ],
         flags: {
           'endpoint URL': 'http:// or https:// address of one member of etcd',

@@ -18,14 +18,15 @@ export const DOMAIN: CommandGroup = {
       usage: 'domain add <name>',
       help: 'add or change a domain, and wait for its certificate',
       flags: {
-        'app NAME': 'it leads to this app (default: the only one, or that with this --host)',
+        'app NAME':
+          'it leads to this app (default: the only app, or the one deployed with this name as --host)',
         s3: 'it leads to the S3 API',
         'bucket NAME': 'it leads to the public files of this bucket',
         'challenge TYPE':
           'http, or dns, which needs no open port (default: dns for a wildcard, else http)',
         'email ADDRESS': 'the contact for the certificate authority',
         'acme URL':
-          "the authority's directory (default: that of the other domains, or Let's Encrypt)",
+          "the authority's ACME directory (default: that of the other domains, or Let's Encrypt)",
         'cert FILE': 'your own certificate chain, PEM; no authority is asked',
         'key FILE': 'its private key, PEM',
         ...CLIENT,

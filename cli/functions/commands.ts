@@ -7,8 +7,8 @@ const PROJECT: Flags = {
   'env NAME': 'use this environment of the wrangler file',
   'engine NAME': 'workerd or built-in (default for a new project: workerd, if it is installed)',
   'kind KIND': 'site or server, for a folder that could be either',
-  'cron EXPR': 'run `scheduled` at these times, on one machine; may be repeated',
-  'watch PREFIX': 'run `changed` for each change of these keys',
+  'cron EXPR': 'run the `scheduled` handler at these times, on one machine; may be repeated',
+  'watch PREFIX': 'run the `changed` handler for each change of these keys',
   'retries N': 'run a failed `scheduled` or `changed` again, up to N times (default 0)',
 }
 
@@ -32,9 +32,9 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       ...PROJECT,
       'keep-running':
         "start it without a request, and never stop it when idle, as a server's timers need",
-      'no-keep-running': 'turn that off; later versions keep either choice',
+      'no-keep-running': 'turn --keep-running off; later versions keep either choice',
       'share-with NAME':
-        "use this function's D1 databases and R2 buckets of the same names; none: its own",
+        'use the D1 databases and R2 buckets of the function NAME where their names match; `none` gives it its own',
       'without-point': 'take no restore point before a Durable Object class is deleted',
       rollback: 'without a file: deploy the previous code again',
       ...DESTRUCTIVE,
@@ -89,13 +89,13 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'functions vacuum <name>',
-        help: 'erase what was deleted from its databases, Durable Objects, queues and Workflows; it stops meanwhile',
+        help: "erase deleted data from a function's databases, Durable Objects, queues and Workflows; the function stops meanwhile",
         flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('../d1/vacuum.ts')).vacuumFunction,
       },
       {
         usage: 'functions mend <name> <id>',
-        help: "let a database or Durable Object open whose log has a gap; a host runs this by itself, and the function's log has the id",
+        help: 'repair a database or Durable Object whose log of writes has a gap; a host runs this by itself, and `functions logs` shows the id',
         flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('../d1/mend.ts')).mend,
       },
@@ -139,13 +139,13 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       },
       {
         usage: 'functions allow <name> <addresses>',
-        help: 'let a function reach HOST:PORT,... on its own machine; or none',
+        help: 'let a function reach HOST:PORT,... on its own machine; `none` clears the list',
         flags: CLIENT,
         load: async () => (await import('./functions.ts')).allow,
       },
       {
         usage: 'functions memory <name> <size>',
-        help: 'limit the memory of a function, such as 2GiB; or default',
+        help: 'limit the memory of a function, such as 2GiB; `default` resets the limit',
         flags: CLIENT,
         load: async () => (await import('./functions.ts')).memory,
       },

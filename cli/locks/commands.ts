@@ -7,13 +7,13 @@ import type { BreakArguments } from './queues.ts'
 
 const HOLDING: Flags = {
   'ttl D': 'others wait this long after the holder has vanished (default: 10s)',
-  'wait D': 'give up when it is not free by then',
+  'wait D': 'give up after waiting this long',
 }
 
 export const LOCK_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'lock <name> [command...]',
-    help: 'run a command while no other process holds the lock, and end it when the lock is lost',
+    help: 'run a command while no other process holds the lock, and end the command if the lock is lost',
     forms: {
       'lock <name> -- <command> <args...>': 'the command finds its token in RAFT_P2P_LOCK_TOKEN',
       'lock <name>': 'print the token, and hold the lock until this process ends',

@@ -90,7 +90,7 @@ export const START: CommandSpec = {
   examples: ['start', 'start <invitation> --name cellar --objects-dir /mnt/disk/raft-p2p'],
   notes: [
     'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the secret.',
-    '--s3=false and --functions=false turn those off. A later start keeps the flags that it omits.',
+    '--s3=false and --functions=false turn those off. A later start reuses the earlier flags that you omit.',
   ],
   load: async () => (await import('./start.ts')).start,
 }
@@ -109,7 +109,7 @@ export const ENDING_COMMANDS: readonly CommandSpec[] = [
     flags: {
       drain: "first move the node's chunks to the other members",
       'one-voter':
-        'if two voters would be left, make the newer one a stand-by, so that it may be off',
+        'if two voters would be left, make the newer one a stand-by, so that writes go on while it is off',
       ...DATA,
       ...DESTRUCTIVE,
       ...TIMEOUT,

@@ -35,7 +35,8 @@ export const BUCKET: CommandGroup = {
       flags: {
         'format rclone|aws|env': 'for rclone.conf, for ~/.aws/config, or for sh (default: rclone)',
         'user NAME': 'the user (default: one for exactly this access, such as s3_films)',
-        'secret-file FILE': 'keep an existing S3 secret, with its access key as --user; - is stdin',
+        'secret-file FILE':
+          'reuse the S3 secret in this file, and give its access key as --user; - is stdin',
         'read-only': 'grant only reading and listing',
         'endpoint URL': "print this address, such as a proxy's, in place of a node's",
         ...DESTRUCTIVE,
@@ -104,7 +105,7 @@ export const FILES: CommandGroup = {
       help: 'store a file or a folder in a bucket, in place of any object with the same key',
       notes: [
         PATH,
-        "After BUCKET or BUCKET/FOLDER/, the file's name is added. The file - is stdin.",
+        "If <path> is BUCKET or BUCKET/FOLDER/, the file's name is appended. The file - is stdin.",
         "A folder's contents go below the path. Unchanged files are skipped, and nothing is deleted.",
         DATES,
       ],
@@ -123,8 +124,8 @@ export const FILES: CommandGroup = {
       help: 'fetch an object or a folder; a file is replaced only when all of it has arrived',
       notes: [
         PATH,
-        "In a folder (default: .), the file is named after the key's last part. The file - is stdout.",
-        'The contents of BUCKET or BUCKET/FOLDER/ go into the named folder, or into one of that name.',
+        "If [file] is a folder (default: .), the file is named after the key's last part. The file - is stdout.",
+        'The contents of BUCKET or BUCKET/FOLDER/ go into the folder [file], by default one named BUCKET or FOLDER.',
         'Unchanged files of a folder are skipped, and nothing is deleted.',
         DATES,
       ],
@@ -151,7 +152,7 @@ export const FILES: CommandGroup = {
     },
     {
       usage: 'files unshare <link>',
-      help: 'revoke one link to a file that the dashboard has made',
+      help: 'revoke one link that the dashboard has made to share a file',
       flags: { ...DRY_RUN, ...CLIENT },
       load: async () => (await import('./unshare.ts')).unshare,
     },
@@ -207,7 +208,7 @@ export const LAYOUT: CommandGroup = {
       usage: 'layout set <ids...>',
       help: 'change the zone or capacity of members, after showing how much data that moves',
       flags: {
-        'zone NAME': 'the home or rack of these members, or none',
+        'zone NAME': 'where these members are, such as a home or a rack; `none` removes their zone',
         'capacity BYTES': "most data of files on each; 0 for none, or disk for the disk's size",
         ...MOVING,
       },

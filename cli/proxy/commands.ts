@@ -7,8 +7,8 @@ export const PROXY: Entry = {
   usage: 'proxy',
   help: "serve the cluster's S3, apps, APIs and dashboard on 127.0.0.1, from any network",
   notes: [
-    'It needs the topic or a roaming token. Its callers bring their own keys or tokens.',
-    'A PORT of 0 takes a free one, and none leaves the service out.',
+    'It needs the topic or a roaming token. Its callers need their own S3 keys or tokens.',
+    'As a PORT, 0 takes a free port, and `none` leaves the service out.',
   ],
   flags: {
     'api-port PORT': `for the HTTP and etcd APIs and the dashboard (default: ${PROXY_PORTS.api})`,

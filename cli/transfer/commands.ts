@@ -10,7 +10,7 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
     help: 'write keys as JSON Lines to a file or stdout, or with --all everything to a folder',
     flags: {
       'prefix PREFIX': 'only keys that begin with this',
-      inconsistent: 'read each page at its own revision; needs no watch history',
+      inconsistent: 'read each batch of keys at its own revision; needs no watch history',
       all: 'write keys, files, databases and apps to a folder; repeat it to resume',
       secrets: "with --all: also write the apps' secrets, unencrypted",
       'from TARGET': 'with --all: read a backup on this target, and need no cluster',
@@ -30,7 +30,8 @@ export const TRANSFER_COMMANDS: readonly CommandSpec[] = [
     flags: {
       'namespace ID':
         "the file is wrangler's KV bulk file: load it into the KV namespace of this id",
-      'binding NAME': 'the same for the namespace that deployed functions bind under this name',
+      'binding NAME':
+        'like --namespace, for the namespace that deployed functions bind under this name',
       ...DESTRUCTIVE,
       ...CLIENT,
     },

@@ -76,7 +76,7 @@ function undoOf(kind: UndoKind, flags: Flags): Pick<CommandSpec, 'notes' | 'flag
   return {
     notes: [
       "WHEN is a point's number, a time such as 2027-01-31T14:00, or a duration before now such as 2h.",
-      'Without --at, a scheduled point that would only remove something is not used. The points are listed instead.',
+      'Without --at, if the default point is a scheduled one and the undo would only remove data, nothing is changed. The points are listed instead.',
     ],
     flags: {
       'at WHEN': 'use the last point or backup up to then (default: the newest)',

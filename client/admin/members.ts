@@ -103,8 +103,8 @@ export async function promoteMember(
 }
 
 /**
- * Marks a member as often away: it has no vote, its copies of files do not count, and its absence
- * is no finding. `off` ends the mark. It needs feature level 5.
+ * Marks a member as often away: it has no vote, its copies of files do not count, and `status` does
+ * not report its absence as a fault. `off` ends the mark. It needs feature level 5.
  */
 export async function markMemberAway(
   client: AdminClient,
@@ -207,8 +207,8 @@ export async function rotateTokens(
 
 /**
  * Creates the invitation key that a new node needs to join a cluster whose secret was rotated.
- * `key` is null while the topic alone is enough. The invitation is valid for `validMs`, one day by
- * default.
+ * The result's `key` is null while the topic alone is enough. The invitation is valid for
+ * `validMs`, one day by default.
  */
 export async function makeInvitation(
   client: AdminClient,

@@ -56,7 +56,10 @@ export type CallRequest =
   | { readonly type: 'openSession'; readonly key: Uint8Array }
 
 export interface CallResult {
-  /** The log index that the answer reflects; 0 for JSON answers. */
+  /**
+   * The log index that the answer reflects. It is 0 if the node answered in JSON, as it does for a
+   * status.
+   */
   readonly index: number
   /** The answer as the state machine encoded it. */
   readonly body: Uint8Array

@@ -14,9 +14,12 @@ export interface FileStat {
   readonly mediaType?: string
 }
 
-/** A file whose data can be read once, in one of three ways. */
+/** A file whose data can be read once: through `body`, `bytes` or `text`. */
 export interface FileContent extends FileStat {
-  /** The data, or its range. It is fetched as it is read. Cancel it if you do not read it all. */
+  /**
+   * The data, or the range of it that was requested. It is fetched as it is read. Cancel it if you
+   * do not read it all.
+   */
   readonly body: ReadableStream<Uint8Array>
   /** Reads `body` into memory. */
   bytes(): Promise<Uint8Array>

@@ -46,7 +46,10 @@ export interface DeployOptions extends AppChangeOptions {
 export interface AppInfo {
   /** The name of the app. */
   readonly name: string
-  /** It is 0 if no code is deployed, or if no administrator has signed it. */
+  /**
+   * It is 0 if no code is deployed, or if the stored version lacks a valid signature by the admin
+   * token, so that no host runs it.
+   */
   readonly version: number
   /** Its own port, if it has one. */
   readonly port: number | null
@@ -66,7 +69,10 @@ export interface AppInfo {
 export interface AppChange extends AppInfo {
   /** The addresses at which the hosts serve the new version. */
   readonly urls: readonly string[]
-  /** One for each host that does not serve it. The version is stored all the same. */
+  /**
+   * A message for each host that does not serve the new version. The version is stored all the
+   * same.
+   */
   readonly problems: readonly string[]
   /** What the command would print as warnings and notes. */
   readonly warnings: readonly string[]

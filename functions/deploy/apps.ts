@@ -72,8 +72,8 @@ const DEPLOY: Rules<DeployOptions> = {
 }
 
 /**
- * `deploy` and the `functions` commands as calls. They never ask: see what would be lost with
- * `dryRun`. An unknown option is a TypeError.
+ * `deploy` and the `functions` commands as calls. They never ask for confirmation, so use `dryRun`
+ * to see what would be lost. An unknown option is a TypeError.
  */
 export class Apps {
   readonly #client: Client
@@ -91,8 +91,9 @@ export class Apps {
   }
 
   /**
-   * Builds a project's folder or a module in this process, and waits until the hosts serve it. If a
-   * server ends before it listens, the earlier code goes on, and it rejects with `not-started`.
+   * Builds a project's folder or a module in this process, and waits until the hosts serve it. If
+   * the app is a server that exits before it listens, the earlier code keeps running, and the call
+   * rejects with `not-started`.
    */
   async deploy(path: string, options: DeployOptions = {}): Promise<AppChange> {
     checkFields('apps.deploy', options, DEPLOY)
@@ -136,7 +137,10 @@ export class Apps {
     return served(access, record, options, warnings)
   }
 
-  /** Starts a copy that an undo has made, or ends a pause. */
+  /**
+   * Starts a copy that an undo has made, or an app that an interrupted vacuum or import has left
+   * stopped.
+   */
   async start(name: string, options: AppOptions = {}): Promise<AppChange> {
     const { access, present } = await this.#find('start', name, options, CALL)
     const isRunning = present.version > 0 && !present.stopped

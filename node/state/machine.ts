@@ -173,22 +173,22 @@ export interface StateMachine {
    */
   useLevel?(level: number): void
   /**
-   * Tells the machine that log time has advanced to `timeMs`. For an operation that `needsLogTime`,
-   * the last call gives the current time.
+   * Tells the machine that log time has advanced to `timeMs`. If `needsLogTime` is true for an
+   * operation, the last call before that operation gives the current time.
    */
   advance?(timeMs: number): void
   /** True when the operation reads the log time: the leader then advances that time first. */
   needsLogTime?(operation: Uint8Array): boolean
   /**
-   * The numbers of keys and granted leases, for monitoring. A leader also reports an outage in a
-   * time entry only if `leases` is above 0.
+   * The numbers of keys and granted leases, for monitoring. Only if `leases` is above 0 does a
+   * leader record in the log how long an outage has kept clients from renewing their leases.
    */
   readonly counts?: { readonly keys: number; readonly leases: number }
   /** The history of changes. A machine without one cannot be watched. */
   readonly changes?: ChangeHistory
   /**
-   * Answers a read-only question about the present state. `logTimeMs` is the node's best estimate.
-   * Throws MalformedError on a malformed query.
+   * Answers a read-only question about the present state. `logTimeMs` is the node's best estimate
+   * of the current log time. Throws MalformedError on a malformed query.
    */
   query(query: Uint8Array, logTimeMs?: number): Uint8Array
   /**
@@ -202,8 +202,8 @@ export interface StateMachine {
    */
   clone(): StateMachine
   /**
-   * Called once on a clone whose snapshot is written or given up. The original may stop copying for
-   * it.
+   * Called once on a clone whose snapshot is written or given up. The original machine then no
+   * longer needs to copy data on write to keep the clone unchanged.
    */
   release?(): void
   /** @internal Whether a backup may take a clone while that of a snapshot is in use. */
@@ -237,8 +237,9 @@ export interface StateMachine {
 }
 
 /**
- * Takes the pieces in order, each as it was given. Both methods throw MalformedError on damaged or
- * hostile pieces; drop the restorer then.
+ * Rebuilds a state machine from a snapshot. It gets the pieces that `StateMachine.pieces` has
+ * yielded, unchanged and in order. Both methods throw MalformedError on damaged or hostile pieces;
+ * drop the restorer then.
  */
 export interface Restorer {
   /**

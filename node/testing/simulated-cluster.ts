@@ -229,8 +229,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Sends an encoded Command (protocol/protocol.ts), as a client with sessions or keys of its own
-   * would, and returns the encoded Outcome. Throws SimulatedRequestError.
+   * Sends a write in the encoding of the client protocol (protocol/protocol.ts), and returns the
+   * encoded answer. Unlike with `apply`, the caller supplies the session or idempotency key. Throws
+   * SimulatedRequestError.
    */
   command(node: number, command: Uint8Array, timeoutMs = REQUEST_MS): Uint8Array {
     return this.#request(node, { type: 'command', command, timeoutMs }).body

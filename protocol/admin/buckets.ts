@@ -87,7 +87,8 @@ export const BUCKET_OPERATIONS = {
   },
   'buckets.cors': {
     ...CHANGING,
-    summary: 'add or remove origins for CORS, and return all',
+    summary:
+      'allow these origins for CORS, or remove them if `isAllowed` is false, and return all allowed ones',
     command: 'bucket cors',
     filesType: 'origins',
     args: {
@@ -99,7 +100,8 @@ export const BUCKET_OPERATIONS = {
   },
   'buckets.set': {
     ...ADMIN_WRITE,
-    summary: 'change the given limits, of which null removes one, and return all that are set',
+    summary:
+      'change the given limits of a bucket, and return all that are set. The value null removes a limit',
     command: 'bucket set',
     filesType: 'limitBucket',
     level: LAYOUT_LEVEL,
@@ -198,7 +200,7 @@ export const LAYOUT_OPERATIONS = {
   },
   'layout.accept-disk': {
     ...ADMIN_WRITE,
-    summary: 'let a member use the disk that is now at its folder of chunks',
+    summary: 'let a member store chunks on the disk that has replaced its failed one',
     command: 'layout accept-disk',
     filesType: 'acceptDisk',
     hasPlan: true,

@@ -35,17 +35,17 @@ const CONDITIONS = {
   ifConfig: lenient(
     optional(
       whole('the index of a configuration', 1),
-      'only if the configuration is still the one at this index',
+      'make the change only if this is still the `configIndex` that `config.get` returns',
     ),
   ),
 }
 const OF_MEMBER = {
-  id: described(MEMBER, 'a member: its id, name, or start of its key'),
+  id: described(MEMBER, 'the node to act on'),
   ...CONDITIONS,
 }
-const LOSE_DATA = lenient(optional(FLAG, 'even if the member has the last copy of an object'))
+const LOSE_DATA = lenient(optional(FLAG, 'go on even if the member has the last copy of an object'))
 const ROTATION = {
-  revoke: lenient(optional(FLAG, 'renew the secret, and give it to no client')),
+  revoke: lenient(optional(FLAG, "renew the cluster's secret, and tell no client the new one")),
   graceMs: lenient(optional(PERIOD, 'how long the old tokens stay valid')),
 }
 
@@ -106,7 +106,7 @@ export const MEMBER_OPERATIONS = {
     summary: 'this node leaves the cluster and stops',
     command: 'leave',
     hasPlan: true,
-    args: { oneVoter: optional(FLAG, 'if two voters would be left, take the vote of one') },
+    args: { oneVoter: optional(FLAG, 'if two voters would be left, make one of them a stand-by') },
   },
   'token.rotate': {
     ...CHANGING,

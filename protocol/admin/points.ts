@@ -80,11 +80,11 @@ export const POINT_OPERATIONS = {
     command: 'points remove',
     filesType: 'removePoint',
     hasPlan: true,
-    args: { blob: described(BLOB, 'as in the list of points') },
+    args: { blob: described(BLOB, 'the `blob` of the point in the result of `points.list`') },
   },
   'points.acknowledge': {
     ...WRITE,
-    summary: 'end the warning that a point was evicted',
+    summary: 'end the warning that a restore point was removed early to free space',
     command: 'points acknowledge',
     filesType: 'acknowledgeEviction',
     args: {},

@@ -30,7 +30,7 @@ const GRANTS = {
   read: optional(GRANT_LIST, 'prefixes, ranges and buckets to read'),
   write: optional(GRANT_LIST, 'prefixes, ranges and buckets to read and write'),
 }
-const ROAMING = optional(FLAG, 'make a token that also finds the cluster (default: as before)')
+const ROAMING = optional(FLAG, 'make a roaming token (default: only if the user has one now)')
 const USER: Field<UserInfo> = object<UserInfo>({
   name: TEXT,
   isRevoked: FLAG,
@@ -52,7 +52,7 @@ export const USER_OPERATIONS = {
     ...READING,
     summary: 'the named users',
     command: 'user list',
-    args: { stale: optional(FLAG, 'as this node knows them, also without a majority') },
+    args: { stale: optional(FLAG, "answer from this node's own state, even without a majority") },
     result: object({ users: list(USER) }),
   },
   'users.show': {
@@ -70,7 +70,7 @@ export const USER_OPERATIONS = {
       ...NAME,
       ...GRANTS,
       roaming: ROAMING,
-      admin: optional(FLAG, 'give it the role root, which may do everything'),
+      admin: optional(FLAG, 'let the user do everything, by giving it the role `root`'),
     },
     result: WITH_TOKEN,
   },
@@ -97,7 +97,8 @@ export const USER_OPERATIONS = {
   },
   'users.secret': {
     ...CHANGING,
-    summary: 'give a user an S3 secret of your choice, until its next token',
+    summary:
+      'give a user an S3 secret of your choice, which is valid until the user gets a new token',
     command: 'bucket access',
     args: {
       ...NAME,

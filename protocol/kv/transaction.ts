@@ -34,8 +34,8 @@ export type RangeLike =
   | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
 
 /**
- * The metadata that a put sets besides the value. Without it the key does not expire and has no
- * media type.
+ * The metadata that a put sets besides the value. Without these attributes the key does not expire
+ * and has no media type.
  */
 export interface PutAttributes {
   /** The key is deleted when this lease ends. */

@@ -18,6 +18,23 @@ const JOIN = present(
 )
 const LISTED_ONCE: Flags = { ...CLIENT, ...DESTRUCTIVE }
 
+/** The words that the help texts use without explaining them. */
+const TERMS = [
+  'A *function* is a deployed [app](../guide/workers.md). It is a Workers project, a [site](../guide/sites.md), a [server](../guide/servers.md) or a single module. Its *wrangler file* is the [configuration](apps.md#configuration) of a Workers project, and all apps are served on one [shared port](apps.md#addresses).',
+  '[D1 and R2](../guide/databases.md) are the SQL databases and the file storage of apps. An app keeps both in [a bucket of its own](../guide/databases.md#r2-over-s3).',
+  'An *object* is a file in a bucket.',
+  'A [named user](../guide/users.md) has a token of its own, and its *grants* say which keys and buckets it may use.',
+  'A [zone](../operating/storage.md#zones) is a group of members that may fail together, such as those in one home.',
+  'To [scrub](../operating/storage.md#repair-and-scrubbing) is to check the stored copies of files for damage.',
+  'The [history](semantics.md#history) is the record of recent changes that watches read. A *cursor* is a position in it.',
+  'The token of a lock or an election is its [fencing token](../guide/locks.md#fencing).',
+  'A *point* is a [restore point](../operating/undo.md#restore-points). A *hold* keeps deleted files while a backup reads them.',
+  'A *target* is the folder or bucket that holds [backups](../operating/backups.md), and the *scheduled target* is the one of `backup schedule`. It has a *second copy* of keys and metadata.',
+  '`EVERY:FOR` is a [retention](../operating/backups.md#retention): `1d:14d` keeps one backup or restore point a day, for 14 days.',
+  'A *phrase* is a topic that a person has made up, unlike one that `raft-p2p topic` generates.',
+  'The *shell* is [the REPL](#the-repl).',
+]
+
 function flagTable(flags: readonly Flag[]): string {
   return table(
     ['flag', 'meaning'],
@@ -137,6 +154,8 @@ export function commandsPage(source: Source): Page {
     blocks: [
       '`raft-p2p <command> [action] --help-all` prints all flags of one command. Commands have [other spellings](../guide/commands.md#actions-and-spellings) too. The commands of [the REPL](#the-repl) are at the end. Exit codes: [errors.md](errors.md#exit-codes).',
       linkTable('command', TABLE),
+      '## Terms',
+      TERMS.map((term) => `- ${term}`).join('\n'),
       '## Common flags',
       'Every command takes these flags, unless its section says otherwise. Most of them [choose the cluster](../guide/commands.md#choose-a-cluster).',
       flagTable(Object.entries(CLIENT)),
@@ -151,6 +170,10 @@ export function commandsPage(source: Source): Page {
           ['`N`', 'a whole number'],
           ['`X,...`', 'a list: separate the items by commas, or repeat the flag'],
           ['`<id>`', "a member's number, its name, or the first digits of its key"],
+          [
+            '`[name]`',
+            'for `stop`, `leave`, `key`, `rejoin` and `recover`: which node, if this machine has several',
+          ],
         ],
       ),
       '## Commands',

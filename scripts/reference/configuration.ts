@@ -41,7 +41,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   SSL_CERT_DIR: null,
   NODE_OPTIONS: 'Apps inherit `--use-openssl-ca` and `--use-system-ca` from it.',
   NO_PROXY:
-    'A node requests certificates through `$HTTPS_PROXY`, if that is set. It calls the host names, addresses and ranges in this list directly.',
+    'A node requests certificates through `$HTTPS_PROXY`, if that is set. It bypasses that proxy for the host names, addresses and ranges that `NO_PROXY` lists.',
   NO_COLOR: 'Any value turns colours off.',
   TERM: '`dumb` turns progress bars off.',
   UV_THREADPOOL_SIZE:
@@ -98,13 +98,14 @@ export function configurationPage(source: Source): Page {
     blocks: [
       '## Node options',
       'You can give each option as a flag of `raft-p2p join`, as an environment variable, or in the JSON file of `--config FILE`. A flag overrides a variable, and a variable overrides the file. ' +
-        'An empty variable counts as unset. `--print-config` prints the resulting options and exits. You can use its output as a config file. The masked `topic` in it is then ignored, and so is any value that equals its entry under `defaults`.',
+        'An empty variable counts as unset. `--print-config` prints the resulting options and exits. You can use its output as a config file. The output shows `topic` masked, and lists default values under the key `defaults`. When it is read as a config file, that `topic` is ignored, and so is any option whose value equals its entry under `defaults`.',
       'A duration `D` is `250ms`, `2s`, `10m`, `1h30m` or `7d`; a bare number is milliseconds. `BYTES` is `1048576`, `512KiB`, `64MiB` or `1GiB`; ' +
         '`64M` and `64Mi` are `64MiB`, and `64MB` is 64,000,000.',
+      '`EVERY:FOR` is a [retention](../operating/backups.md#retention): `1d:14d` keeps one backup or restore point a day, for 14 days. A *phrase* is a topic that a person has made up, unlike one that `raft-p2p topic` generates. A *function* is a deployed [app](../guide/workers.md). An *object* is a file in a bucket. A [named user](../guide/users.md) has a token of its own, and its *grants* say which keys and buckets it may use. A [zone](../operating/storage.md#zones) is a group of members that may fail together, such as those in one home. To [scrub](../operating/storage.md#repair-and-scrubbing) is to check the stored copies of files for damage.',
       table(['flag', 'meaning', 'default', 'range'], meaningRows()),
       '## Variables, config keys and createNode names',
       'A flag that takes no value is `true` or `false` in a variable or a file. A list is separated by commas, or is an array in a file or a program. ' +
-        'An option of `createNode` overrides the environment. It takes the same text as the flag, or a number in milliseconds or bytes.',
+        'An option of `createNode` overrides the environment. Such an option takes the same text as the flag, or a number in milliseconds or bytes.',
       table(['flag', 'environment variable', 'config key', '`createNode` option'], nameRows()),
       'The topic cannot be in the config file. Give it as the argument of `join`, in `RAFT_P2P_TOPIC` or in a topic file. ' +
         '`createNode` takes it as `topic`, and takes a state machine in its [second argument](library.md#nodehooks).',
@@ -131,7 +132,7 @@ export function configurationPage(source: Source): Page {
         [
           [
             '`data`, `topic-file`',
-            'every command that acts on a cluster or a node. They override the current context, but not a flag that names a cluster',
+            'every command that acts on a cluster or a node. They override the current [context](commands.md#context), but not a flag that names a cluster',
           ],
           [
             '`default-topic-file`',

@@ -35,10 +35,10 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   locked: 'Another running process is using the data directory.',
   machine: 'Your state machine crashed or hung. The message names the command.',
   'native-code':
-    'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or it was [bundled](bundlers.md#bundlers). `connect` with a topic also rejects with this.',
+    'The native code of encrypted links cannot be loaded: the system is [not supported](../guide/install.md#requirements), or raft-p2p was [bundled](bundlers.md#bundlers). `connect` with a topic also rejects with this.',
   'no-answer': 'A simulated request got no answer within its virtual time.',
   'no-bundler':
-    '`deploy` or `dev` cannot run esbuild: the optional dependencies are not installed, or the system has no binary.',
+    '`deploy` or `dev` cannot run esbuild: the optional dependencies are not installed, or esbuild has no binary for this system.',
   'no-data': 'The node, data directory or file that the command needs does not exist.',
   'no-leader': 'The cluster has no leader, or this node is cut off from it or has not caught up.',
   'no-pledge':
@@ -53,29 +53,32 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'not-ready': '`ready`: the node does not listen, knows no leader, or has not caught up.',
   overloaded: 'Too many requests or clients, or another configuration change is in progress.',
   'not-started':
-    '`deploy`: the new version of a server ended before it listened, so the previous version was deployed again.',
+    '`deploy`: the new version of a [server app](../guide/servers.md) exited before it listened on its port, so the previous version was deployed again.',
   'not-transferred': 'Leadership went to a different member than the one that you named.',
   platform: 'This operating system cannot run a node, or cannot run it as a service.',
   service: 'systemd has refused a step, or the service does not start.',
   webhook: 'The webhook did not accept the test message.',
   'port-in-use': 'The port of `--listen`, or of `dev --port`, is taken.',
   memory: 'The machine has too little memory for the stored data.',
-  'preview-data': 'The data directory was written by the preview version, and must be imported.',
+  'preview-data':
+    'The data directory was written by the preview, the version before 0.1.0, and must be imported.',
   quota:
     "The write would grow the cluster's state beyond `max-state`, or beyond what fits into the memory of its smallest voter.",
   removed: 'The cluster has removed this node. `raft-p2p rejoin` lets it enter as a new member.',
   'rolled-back-or-cloned':
-    'While the cluster formed, another node remembered a step of this node that its disk does not show. So the data directory was copied, or restored to an earlier state.',
+    "While the cluster formed, another node remembered a step that this node took, but this node's disk has no record of it. So the data directory was copied, or restored to an earlier state.",
   'session-expired':
     "The cluster has dropped the client's session, and with it the record of whether this write was applied. Read the key to find out.",
-  state: 'In `demo`: the command does not fit the node, such as killing one that is not running.',
+  state:
+    'In `demo`: the node is in the wrong state for the command, as when you kill one that is not running.',
   'storage-lost': "The data directory has a member's identity, but its log is missing.",
   timeout: 'No answer in time, or a lock was not free in time.',
   'too-large': 'A key, value, request or result is over its [limit](limits.md).',
   'topic-file': 'The topic file is missing or empty, or cannot be created.',
   unauthorised:
     'The token is missing, wrong or revoked, or its role or grants do not allow the request.',
-  unfinished: 'The function of `once` was started earlier, and did not finish.',
+  unfinished:
+    'The function that was passed to [`once`](../guide/locks.md#once) was started earlier, and did not finish.',
   unreachable: 'No node could be reached.',
   unsupported:
     'The write needs a higher feature level than the cluster uses. Upgrade every member.',

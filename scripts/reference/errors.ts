@@ -91,7 +91,7 @@ export function errorsPage(source: Source): Page {
           return [`${exitCode}`, EXIT_MEANINGS[name] ?? '', shown]
         }),
       ),
-      '`overloaded` exits with 4 when a full node refuses the connection. `lock` and `elect` exit with the code of the command ' +
+      '`overloaded` exits with 4 when a node at its `--max-clients` refuses the connection. `lock` and `elect` exit with the code of the command ' +
         'that they ran, or with 128 plus the number of the signal that ended it.',
     ],
     problems: [

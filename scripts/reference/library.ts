@@ -92,6 +92,7 @@ export function libraryPage(source: Source): Page {
         Object.values(TARGETS).map(({ heading, what }) => [linkTo(heading), what]),
       ),
       'Error codes: [errors.md](errors.md). The options of `createNode`: [configuration.md](configuration.md).',
+      'A *function* is a deployed [app](../guide/workers.md). A [named user](../guide/users.md) has a token of its own, and its *grants* say which keys and buckets it may use. The [history](semantics.md#history) is the record of recent changes that watches read. A [zone](../operating/storage.md#zones) is a group of members that may fail together, such as those in one home. A *target* is the folder or bucket that holds [backups](../operating/backups.md), and the *scheduled target* is the one of `backup schedule`. Its [retention](../operating/backups.md#retention) says which backups stay. A *tick* is one of the times at which a [schedule](../guide/locks.md#schedules) is due. An *older node* runs an earlier release of raft-p2p, which lacks the field.',
       ...sections,
       '## Other types',
       'The signatures above name these types. The package does not export them.',

@@ -88,11 +88,11 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
     'An old log entry that a follower needs cannot be read. The follower gets a snapshot instead.',
   'machine.encoding': 'The module of `--machine` is not valid UTF-8.',
   'machine.no-second-process':
-    'A second process of the `--machine-exec` program could not be started.',
+    'The [second process](../guide/any-language.md#queries-that-change-the-state) of the `--machine-exec` program, which answers queries, could not be started.',
   'machine.query-changed-state': 'A query of the `--machine-exec` program changed its state.',
   'machine.restarting': 'The `--machine-exec` program failed, and is started again.',
   'machine.skipped':
-    'The `--machine-exec` program answered a command with an error and `undo`: its changes are dropped.',
+    'The `--machine-exec` program answered a command with an error and the field [`undo`](../guide/any-language.md#failures), so the changes of that command are dropped.',
   'member.regressed':
     'A `member` no longer has log entries that it had acknowledged, as after a restore of its disk. This raises the alarm `restored-copy`.',
   'memory.short':

@@ -85,6 +85,7 @@ function findingBlocks(): string[] {
       '[Troubleshooting](../operating/troubleshooting.md) covers the faults that `status` cannot report.',
     '`critical` means that writes fail or data is in danger, and `warning` that you should act soon. Both make the cluster ' +
       'degraded, and go to the [webhook](../guide/production.md#4-alerts). A `notice` is only for your information. If a finding can have several severities, the usual one is listed first.',
+    'The column *alarm* says whether the finding is an [alarm](#alarms). Names such as `max-state` are [cluster settings](configuration.md#cluster-settings). A *target* is the folder or bucket that holds [backups](../operating/backups.md), and the *scheduled target* is the one of `backup schedule`. A *run* makes one backup. A *function* is a deployed [app](../guide/workers.md). A [named user](../guide/users.md) has a token of its own, and its *grants* say which keys and buckets it may use. A [zone](../operating/storage.md#zones) is a group of members that may fail together, such as those in one home.',
     table(['kind', 'severity', 'alarm', 'meaning'], rows),
     '## Alarms',
     "An alarm is a finding that a node detects by itself. Alarms also appear in the field `alarms` of that node's status, " +
@@ -140,6 +141,7 @@ export function monitoringPage(source: Source): Page {
       '## Status fields',
       '`GET /v1/status` and the method `status` of a client or a node give a `NodeStatus`. ' +
         '`raft-p2p status --json` prints one object with its fields and those of a `Diagnosis`.',
+      'An *older node* runs an earlier release of raft-p2p, which lacks the field.',
       ...statusBlocks(source),
     ],
     problems: mismatches(

@@ -205,7 +205,7 @@ const OPTIONS = {
   stayLeft: {
     flag: 'stay-left',
     ...SWITCH,
-    help: 'once the node has left or was removed, idle instead of exiting; later starts under this host name idle too',
+    help: 'once the node has left or was removed, idle instead of exiting; later starts of that node idle too',
   },
   /**
    * A phrase (a topic that a person made up) defaults to a private DHT, because anyone who reads

@@ -78,7 +78,7 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'save the replicated state in a snapshot file, while writes go on',
         notes: [
           'The file - is stdout: raft-p2p snapshot save - | gzip > snapshot.raft.gz',
-          'A snapshot has the code and assets of apps. It lacks the data of larger objects in buckets, also of Durable Objects, D1 and R2. `raft-p2p backup` holds everything.',
+          'A snapshot has the code and assets of apps. It lacks the data of larger objects in buckets, so it cannot bring back Durable Objects, D1 or R2 completely. `raft-p2p backup` holds everything.',
         ],
         flags: CLIENT,
         load: async () => (await import('./snapshot-save.ts')).save,

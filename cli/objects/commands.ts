@@ -176,7 +176,7 @@ export const FILES: CommandGroup = {
       usage: 'files salvage [bucket]',
       help: 'go back to the newest complete version of each file and database that has lost a chunk; exit code 1 if some have none',
       flags: {
-        'without-point': 'take no restore point first, although a member is down',
+        'without-point': 'skip the restore point that is taken first while a member is down',
         ...DESTRUCTIVE,
         ...CLIENT,
       },

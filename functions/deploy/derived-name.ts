@@ -21,8 +21,8 @@ export function withOrigin(project: Project, { isNameDerived, job }: Plan): Proj
 }
 
 /**
- * Returns null for a Worker, a module or a new app. Every release that deploys sites and servers
- * has stored these fields.
+ * Returns null for a Worker, a module or a new app. It also works on the records that earlier
+ * versions of raft-p2p have stored, because they all have `workerd`, `recognised` and `assets`.
  */
 export function kindOf({ version, bindings }: FunctionRecord): Kind | null {
   if (version === 0) return null

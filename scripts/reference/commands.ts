@@ -29,7 +29,7 @@ const TERMS = [
   'The [history](semantics.md#history) is the record of recent changes that watches read. A *cursor* is a position in it.',
   'The token of a lock or an election is its [fencing token](../guide/locks.md#fencing).',
   'A *point* is a [restore point](../operating/undo.md#restore-points). A *hold* keeps deleted files while a backup reads them.',
-  'A *target* is the folder or bucket that holds [backups](../operating/backups.md), and the *scheduled target* is the one of `backup schedule`. It has a *second copy* of keys and metadata.',
+  'A *target* is the folder or bucket that holds [backups](../operating/backups.md), and the *scheduled target* is the one of `backup schedule`. Every backup stores keys and metadata twice on its target, and the extra files are its *second copies*.',
   '`EVERY:FOR` is a [retention](../operating/backups.md#retention): `1d:14d` keeps one backup or restore point a day, for 14 days.',
   'A *phrase* is a topic that a person has made up, unlike one that `raft-p2p topic` generates.',
   'The *shell* is [the REPL](#the-repl).',

@@ -1,6 +1,11 @@
 /**
  * Remembers when this node began its latest writes of each row. Another member asks for that when
  * one of its own writes was delayed and overtaken (fenced-write.ts). Nothing here is replicated.
+ *
+ * A *row* is one entry of the catalog, such as that of an object, a part of an upload or a bucket.
+ * A write *replaces* a row if it is an unconditional PUT or DELETE of that one object and does
+ * nothing else, so that an earlier write of the object leaves no trace (`replacesWhole` in
+ * node/state/catalog/fences.ts).
  */
 import type { Outcome } from '../node/state/catalog/changes.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
@@ -16,15 +21,15 @@ export interface WriteReport {
   /** It has begun no write of these rows for at least this long. */
   readonly quietMs: number
   /**
-   * It has replaced the whole of the first row that was asked about, in an attempt that began at
-   * most this long ago.
+   * It has replaced the first row that was asked about, in an attempt that began at most this long
+   * ago.
    */
   readonly replacedAgoMs?: number
 }
 
 interface Row {
   begunMs: number
-  /** It resolves when the latest attempt has its outcome. */
+  /** It resolves when the latest attempt to replace the row has its outcome. */
   settled?: Promise<unknown>
   replaced?: Moment
 }
@@ -57,7 +62,7 @@ export class RecentWrites {
     }
   }
 
-  /** Runs an attempt to replace the row whole, and notes its start if it succeeds. */
+  /** Runs an attempt to replace the row, and notes its start if it succeeds. */
   replace(key: string, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
     const replaced = momentOn(this.#host)
     const result = attempt()

@@ -85,8 +85,10 @@ export class Packs {
   }
 
   /**
-   * Looks for new packs on a failed disk. A disk that is mounted late and read-only still counts as
-   * failed, so repair's full pass would never find its packs.
+   * Looks for new packs on a failed disk. Normally repair finds new packs when it compares all
+   * files on the disk with the catalog (upkeep/repair.ts), but repair does not run on a failed
+   * disk. A disk that is mounted late and read-only still counts as failed, so without this search
+   * its packs would never be found.
    */
   #searched(): Promise<void> {
     const load = this.#load

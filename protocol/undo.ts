@@ -12,7 +12,7 @@ export interface UndoResult {
   readonly added: number
   /** How many get their earlier content. */
   readonly changed: number
-  /** How many are removed, because they are newer. */
+  /** How many are removed, because they were added after the restore point or backup. */
   readonly removed: number
   /** How many stay as they are. */
   readonly same: number

@@ -27,7 +27,10 @@ export interface BackupProgress {
 export interface InitBackupsOptions extends BackupTarget {
   /** Continues the backups of the cluster that this one replaces. */
   readonly takeOver?: boolean | undefined
-  /** Begins anew where the cluster had backups before, as on a replaced disk. */
+  /**
+   * Accepts a target on which the cluster's earlier backups are missing, such as a replaced disk,
+   * and starts again with an empty one.
+   */
   readonly new?: boolean | undefined
   /** Only returns what would happen. */
   readonly dryRun?: boolean | undefined

@@ -68,12 +68,15 @@ const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly' | 'exact'>> = {
   onProgress: FUNCTION,
 }
 
-/** Brings back the keys that begin with `prefix`, and removes newer ones. Needs the admin role. */
+/**
+ * Brings back the keys that begin with `prefix`, and removes those added since. Needs the admin
+ * role.
+ */
 export function undoKeys(db: Client, prefix: string, options?: UndoOptions): Promise<UndoResult> {
   return undo(db, 'keys', prefix, options)
 }
 
-/** Brings back the files at `BUCKET` or `BUCKET/PREFIX`, and removes newer ones. */
+/** Brings back the files at `BUCKET` or `BUCKET/PREFIX`, and removes those added since. */
 export function undoFiles(db: Client, path: string, options?: UndoOptions): Promise<UndoResult> {
   return undo(db, 'files', path, options)
 }

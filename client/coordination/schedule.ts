@@ -25,8 +25,8 @@ export interface Tick {
   /** When the tick was due. */
   readonly at: Date
   /**
-   * The last tick before it that a process took, or else when the schedule's key was created. Ticks
-   * between the two were skipped.
+   * The due time of the last tick that any process started before this one, or else the time when
+   * the schedule was first recorded. Ticks between that time and `at` were skipped.
    */
   readonly previous: Date
   /**

@@ -12,7 +12,10 @@ export interface AppChangeOptions extends AppOptions {
 }
 
 export interface RollbackOptions extends AppChangeOptions {
-  /** The kept version whose code is deployed again. With it, a repetition changes nothing. */
+  /**
+   * The number of the earlier version whose code is deployed again. With this option, repeating the
+   * call changes nothing.
+   */
   readonly to?: number | undefined
 }
 
@@ -21,13 +24,19 @@ export interface RollbackOptions extends AppChangeOptions {
  * Null or an empty list clears one.
  */
 export interface DeployOptions extends AppChangeOptions {
-  /** A single module needs it. A project has its own. */
+  /**
+   * The app's name. It is required if the path is a single module, while a project has a name of
+   * its own.
+   */
   readonly name?: string | undefined
   /** The environment of the wrangler file. */
   readonly env?: string | undefined
   /** By default that of the deployed version, or the one that the project needs. */
   readonly engine?: 'workerd' | 'built-in' | undefined
-  /** For a folder that could be either. By default that of the deployed version. */
+  /**
+   * Whether a folder that could be either is deployed as a site or as a server. By default the app
+   * keeps the kind of its deployed version.
+   */
   readonly kind?: 'site' | 'server' | undefined
   /** A port of its own on each host. */
   readonly port?: number | null | undefined
@@ -59,7 +68,7 @@ export interface AppInfo {
   readonly crons: readonly string[]
   /** The variables of `env` that are no secrets. */
   readonly settings: Readonly<Record<string, string>>
-  /** Only their names. */
+  /** The names of its secrets, without their values. */
   readonly secrets: readonly string[]
   /** Whether it waits for `start`, or for the end of an undo. */
   readonly isStopped: boolean

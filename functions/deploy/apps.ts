@@ -242,8 +242,10 @@ function requireWanted({ signal }: AppOptions): void {
 }
 
 /**
- * Waits until the hosts serve the version, and reports any failure as a problem instead of
- * throwing. The version is already stored, and after an error the caller might repeat a rollback.
+ * Waits until the hosts serve the version. A failure is returned in `problems` instead of thrown,
+ * because the version is already stored, and after an error the caller might repeat a rollback. The
+ * exception is `not-started`, which is thrown: the new code did not start, and the earlier code has
+ * been deployed again.
  */
 async function served(
   access: Access,

@@ -213,7 +213,7 @@ export interface StateMachine {
   /** @internal Called on a clone whose snapshot is of an earlier level. Throws LevelError. */
   lowerTo?(level: number): void
   /**
-   * The whole state, for a snapshot, in pieces of any size up to RECORD_BYTES_MAX (pieces.ts).
+   * The whole state, for a snapshot, in pieces of any size up to 64 MiB (pieces.ts).
    * Called on a clone that does not change. Other work runs between two pieces, so each should be
    * quick to make (64 KiB, say). The next piece may use the same memory.
    */

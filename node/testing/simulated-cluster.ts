@@ -48,7 +48,11 @@ export interface SimulatedClusterOptions {
   readonly heartbeatMs?: number
   /** The election timeout; default 1000. */
   readonly electionMs?: number
-  /** The defaults of the autopilot. With null, the default, members change only on request. */
+  /**
+   * Turns on the leader's automatic membership changes, with these values of the settings
+   * `maxVoters`, `replaceAfterMs` and `admit`. With null, the default, members change only on
+   * request.
+   */
   readonly autopilot?: RuntimeParts['autopilot']
 }
 

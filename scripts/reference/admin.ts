@@ -17,7 +17,7 @@ export function adminPage(): Page {
       'A program runs an operation with `administer(db, name, args)`, and HTTP takes the same arguments as a JSON body. [The guide](../guide/admin.md) has examples. An argument with `?` is optional, and an unknown one is refused. For an operation on a bucket, a named user also needs a grant on that bucket.',
       'With `dryRun`, nothing is changed. A change of members or settings then returns its usual result, and any other operation returns `{dryRun, losses}`. Each [loss](library.md#loss) has a `kind` and a `text`.',
       '*Role* is the weakest role of a token that may run the operation: `read`, `write` or `admin`. A [named user](../guide/users.md) has a token of its own, and its *grants* say which keys and buckets it may use. An *object* is a file in a bucket. The [history](semantics.md#history) is the record of recent changes that watches read.',
-      "With `consistency`, `stale` answers from the node's own state, which may be behind. `fallback` does so only when no majority answers, and only for a bucket with `staleReads`. The limits `quotaBytes`, `quotaObjects`, `zonesMin` and `staleReads` are the flags `--max-size`, `--max-objects`, `--zones` and `--stale-reads` of [`bucket set`](commands.md#bucket-set).",
+      "The argument `consistency` has two values. With `stale`, the node answers from its own state, which may be behind. With `fallback`, it does so only when no majority answers, and only for a bucket with `staleReads`. The limits `quotaBytes`, `quotaObjects`, `zonesMin` and `staleReads` are the flags `--max-size`, `--max-objects`, `--zones` and `--stale-reads` of [`bucket set`](commands.md#bucket-set).",
       ...PUBLIC_NAMES.flatMap(blocksOf),
     ],
     problems: [],

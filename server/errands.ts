@@ -63,7 +63,7 @@ async function rollBack(access: Access, name: string, ifVersion: number | undefi
   const { rollout } = await import('../functions/deploy/rollout.ts')
   const record = await rollBackApp(access, name, { ifVersion })
   // The rollback is stored by now, so problems become warnings. After an error the user would
-  // repeat it, and go back one more version.
+  // repeat the rollback, and go back one more version.
   const warnings = await rollout(access, record).then(
     (hosts) =>
       hosts.flatMap(({ node, reason }) => (reason ? `It does not run on ${node}: ${reason}` : [])),

@@ -38,7 +38,10 @@ export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIO
   }
 }
 
-/** Runs the operation of any feature, if the cluster has the feature level of its row. */
+/**
+ * Runs the operation of any feature, if the cluster has the feature level that the operation's row
+ * in ADMIN_TABLE requires.
+ */
 export async function runFeatureOperation(
   runtime: Runtime,
   features: Features,
@@ -47,7 +50,7 @@ export async function runFeatureOperation(
 ): Promise<unknown> {
   const { level = 0 } = isOperationName(name) ? ADMIN_TABLE[name] : {}
   const present = (): number => featureLevelOf(runtime.replica?.committed ?? null)
-  // A node that replays its log still sees an earlier level.
+  // A node that replays its log still sees an earlier level, so it catches up before it refuses.
   if (present() < level && runtime.replica !== null)
     await catchUp(runtime).catch((error) => Promise.reject(inNativeForm(error)))
   if (present() < level)

@@ -54,8 +54,8 @@ const SWEEP_MS_MAX = 10_000
 const BACK_OFF_MS = 2_000
 const BACK_OFF_MS_MAX = 30_000
 /**
- * If pledges are still missing this long after this node's own, a notice tells the operator whose
- * they are.
+ * If pledges are still missing this long after this node's own, a notice tells the operator which
+ * founders have not pledged.
  */
 const PLEDGE_PATIENCE_MS = 10_000
 /**

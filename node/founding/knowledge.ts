@@ -20,7 +20,7 @@ import type { MembershipClaim } from './rules.ts'
 /**
  * The size limit of the tables of records, cluster ids and last sightings in `Knowledge`. When
  * full, the latter two take no new entry. The table of records evicts its oldest disk without a
- * link, which will send its record again.
+ * link, whose node will send the record again.
  */
 const DISKS_MAX = 256
 

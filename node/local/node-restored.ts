@@ -27,7 +27,10 @@ const isFormerLayout = listOf(
 )
 const isOrdered = objectOf({ acme: text(4096) })
 
-/** Removes the digits of the key from a default name, because a new node has another key. */
+/**
+ * A default name ends with four digits of the node's key. This removes them, because a new node has
+ * another key.
+ */
 export function lastingName(name: string, nodeKey: string): string {
   return name.endsWith(`-${nodeKey.slice(0, 4)}`) ? name.slice(0, -5) : name
 }

@@ -197,9 +197,9 @@ const isAccess = objectOf({
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
   /**
-   * From feature level 4. The functions still have the keys of `sinceEpoch` or a later epoch, until
-   * a node has replaced them (functions/in-node/rekeying.ts). `isRevoked` says whether one was
-   * revoked.
+   * From feature level 4. The functions still have the keys of `sinceEpoch` or a later
+   * epoch, until a node has replaced them (functions/in-node/rekeying.ts). `isRevoked` says whether
+   * a rotation since then was a revocation.
    */
   rekeying: optional(objectOf({ sinceEpoch: integer(0), isRevoked: flag })),
 })

@@ -25,8 +25,8 @@ import type { Requester } from './answers.ts'
 import { RenewalTable } from './renewal-table.ts'
 
 /**
- * With this many leases in the table, the next renewal goes through the log, and its time entry
- * records all the others too.
+ * With this many leases in the table of unlogged renewals (renewal-table.ts), the next renewal goes
+ * through the log, and its time entry records all the others too.
  */
 const UNLOGGED_MAX = 1024
 const WAITING_MAX = 4096

@@ -416,14 +416,18 @@ export class Replica {
     this.#pace.tick()
     this.#autopilot.tick(this.#tick)
     if (this.#raft.leader === null) this.#answers.forgetFullVoters()
-    // A few times a second is exact enough for time-outs of seconds.
+    // Timeouts are checked only at every second tick, which is exact enough for timeouts of
+    // seconds.
     if (this.#tick % 2 === 0) {
       for (const pending of this.#requests.expired(this.#tick)) this.#answers.timeOut(pending)
       this.#resendForwards()
     }
   }
 
-  /** `fullVoters` names the full disks if they leave no majority. See `Answers.failStalled`. */
+  /**
+   * Fails the requests that wait because of full disks (`Answers.failStalled`). `fullVoters` names
+   * those disks if they leave no majority.
+   */
   failStalled(fullVoters: string | null): void {
     this.#answers.failStalled(fullVoters, this.#raft.diskFull)
   }

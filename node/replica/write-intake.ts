@@ -120,9 +120,9 @@ export class WriteIntake {
   }
 
   /**
-   * Returns the refusal, or null if the command is accepted. It then enters the log with its batch
-   * (see `endTurn`), and the requester is answered when it is applied. Most renewals of leases are
-   * answered without the log.
+   * Returns the refusal, or null if the command is accepted. The command then enters the log with
+   * its batch (see `endTurn`), and the requester is answered when it is applied. Most renewals of
+   * leases are answered without the log.
    */
   gather(
     bytes: Uint8Array,

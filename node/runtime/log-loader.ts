@@ -52,7 +52,7 @@ export class LogLoader {
     const { raft, storage, unreadable, wake } = this.#parts
     this.#reading.add(from)
     // The range includes applied entries that are still in memory, because they may be dropped from
-    // it during the read.
+    // memory during the read.
     const to = Math.min(raft.log.appliedIndex, raft.log.stableIndex)
     storage.read({ from, to }, (result) => {
       this.#reading.delete(from)

@@ -177,7 +177,10 @@ export class MemberAdmin {
     await this.#isRenewed((report as ChangeResult).configIndex)
   }
 
-  /** Ends `access.rekeying`, unless the secret has been renewed since this epoch. */
+  /**
+   * Records that the functions have received the keys of this epoch, by clearing `access.rekeying`
+   * in the configuration. That field stays if the secret has been renewed since this epoch.
+   */
   async noteRekeyed(epoch: number): Promise<void> {
     await this.#change('token.rotate', { verb: 'access', access: { type: 'rekeyed', epoch } })
   }

@@ -171,9 +171,9 @@ export class MemoryBudget {
   /**
    * Returns the limit of the smallest voter that the state still fits on. A minority that the state
    * has already outgrown sets no limit. Example: n3 comes back on a smaller machine. Refusing
-   * writes would not make the state fit there, and n1 and n2 have enough memory. If the noted limit
-   * is above a voter's memory, that voter does not count as outgrown while the state stays within
-   * that limit.
+   * writes would not make the state fit there, and n1 and n2 have enough memory. The leader also
+   * stores the limit in a note (automatic-limit.ts). If that limit is above a voter's memory, that
+   * voter does not count as outgrown while the state stays within that limit.
    */
   #votersLimit(stateBytes: number): MemoryLimit | null {
     if (this.#parts.record() !== this.#record) this.refresh()

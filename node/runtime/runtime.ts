@@ -339,8 +339,8 @@ export class Runtime implements Service, TransportEvents {
   }
 
   /**
-   * On the leader, updates the notes of the memory budget. A change that fails is made again after
-   * the next report.
+   * On the leader, updates the notes that record the members' memory and the state's limit
+   * (memory-budget.ts). A change that fails is made again after this node's next health report.
    */
   #reviewMemory(replica: Replica): void {
     const change = this.#budget?.review(replica.quota.size.bytes)
@@ -569,7 +569,8 @@ export class Runtime implements Service, TransportEvents {
   readClaim(request: ClaimRequest): ClaimStatus | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
-    // The entry that is being applied may have yet to put the claim, or to end its lease.
+    // The entry that is being applied may still put the claim or end its lease, so the claim's
+    // status is not known yet.
     if (this.#replica?.isMidEntry) return 'waiting'
     const status =
       history.claimStatusOf?.(request) ??

@@ -503,8 +503,8 @@ export class SnapshotDriver {
   // --- installing --------------------------------------------------------------------------------
 
   /**
-   * Whether the offered snapshot fits into memory, and raises an alarm if not. The old state stays
-   * in memory until the new one is verified, so both must fit.
+   * Returns whether the offered snapshot fits into memory, and raises an alarm if not. The old
+   * state stays in memory until the new one is verified, so both must fit.
    */
   #hasMemoryFor({ id, sizeBytes }: SnapshotOffer): boolean {
     const memory = this.#parts.memory?.()

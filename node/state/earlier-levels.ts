@@ -37,7 +37,8 @@ const STEPS: Readonly<Record<number, StepDown>> = {
         const { staleReads: _, ...bucket } = objects.catalog.bucket(name) ?? {}
         objects.set(`b${name}`, encodeMessage(bucket))
       }
-      // 0.5.0 would never remove this field, whereas this version does.
+      // `keepsFound` is dropped here, because 0.5.0 would never remove that field, whereas this
+      // version does.
       updateStore(objects.catalog, { keepsFound: undefined as never })
     },
   },
@@ -60,7 +61,8 @@ const STEPS: Readonly<Record<number, StepDown>> = {
     keyspace({ users, sorted, leases }) {
       const user = users.list('user').find(({ roaming, state }) => roaming && state === 'active')
       if (user) throw new LevelError(`the roaming token of the user ${user.name}`)
-      // The key of a deployed version has no further slash, and its bindings are plain JSON.
+      // An app's deployed version is under the key `functions/NAME`, with no further slash. Its
+      // bindings are plain JSON, so a text search finds a shared one.
       for (const { key, value } of sorted.entries(rangeOf(unpackBytes('functions/')))) {
         const [, name, below] = packBytes(key).split('/')
         if (below === undefined && packBytes(value).includes('{"type":"shared","declared":'))

@@ -21,7 +21,10 @@ import type { Member } from '../raft/types.ts'
 import type { AppliedState } from './applied-state.ts'
 import { reserveBytesOf } from './state-limits.ts'
 
-/** A command that is admitted now lands within this many entries of the current end of the log. */
+/**
+ * A command that is admitted now enters the log within this many entries of its current end. That
+ * bounds `#denseIndex`.
+ */
 const ENTRIES_AHEAD = 8
 /** Roughly how much the largest write that a gateway admits grows the state. */
 const LARGEST_GROWTH_BYTES = KEY_BYTES_MAX + VALUE_BYTES_MAX + 64

@@ -25,7 +25,10 @@ export const TRANSPORT_LIMITS = {
   hintFailuresMax: 8,
   /** The longest pause between dials of an address whose node is linked over a worse carrier. */
   upgradeMsMax: 10_000,
-  /** The relay bandwidth of this node, over all circuits together. 0 turns relaying off. */
+  /**
+   * The relay bandwidth of this node, over all *circuits* (the connections that it relays)
+   * together. 0 turns relaying off.
+   */
   relayBytesPerSecond: 64 * 1024 * 1024,
   circuitsMax: 2048,
   /**

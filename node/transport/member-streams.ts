@@ -19,7 +19,10 @@ export interface StreamsParts {
   /** Returns false when there is no link, or its queue is full. */
   readonly send: (to: PeerIdentity, frame: StreamFrame) => boolean
   readonly memberIdOf: (peer: PeerIdentity) => number | null
-  /** Receives the frames of posts, and is told of lost links. */
+  /**
+   * Receives the frames of *posts*, the one-way messages of member-posts.ts, and is told of lost
+   * links.
+   */
   readonly posts?: MemberPosts
 }
 

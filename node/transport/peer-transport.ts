@@ -211,8 +211,8 @@ export class PeerTransport implements Transport {
   }
 
   /**
-   * Lets clients in before `start`. A node on a full disk cannot save its count of starts, which no
-   * peer may see until then (rule 39), but it can still answer reads.
+   * Lets clients in before `start`. A node on a full disk cannot save its boot counter (its count
+   * of starts), which no peer may see until it is saved (rule 39), but it can still answer reads.
    */
   startForClients(events: TransportEvents): void {
     this.#acceptsClients = true

@@ -44,7 +44,7 @@ export interface Link {
 
 /** The load of this node as a relay. */
 export interface RelayLoad {
-  /** The circuits that are open. */
+  /** The open *circuits*, the connections between two other nodes that this node relays. */
   readonly circuits: number
   /** The bytes forwarded since the node started. */
   readonly forwardedBytes: number

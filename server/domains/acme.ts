@@ -140,8 +140,9 @@ async function begin(authority: Authority, ordering: Ordering, thumbprint: strin
   const created = await authority
     .post(newOrder, { identifiers, ...(replaces && { replaces }) })
     .catch((error: AcmeError) => {
-      // The CA may refuse `replaces` as `alreadyReplaced`, or because the certificate is unknown or
-      // belongs to a former account. The order is then made without it.
+      // `replaces` names the certificate that this order renews. The CA may refuse that field as
+      // `alreadyReplaced`, or because the certificate is unknown or belongs to a former account.
+      // The order is then made without it.
       if (replaces && error.isFinal) return authority.post(newOrder, { identifiers })
       throw error
     })

@@ -22,8 +22,8 @@ export interface AppConnectionsParts {
   /** Starts that host if it waits for its first work, and returns whether it did. */
   readonly wakeHost: () => boolean
   /**
-   * Called when a visitor arrives at the connection limit, with the origin that has the most
-   * connections.
+   * Called when a visitor arrives at the connection limit, with the `origin` (where visitors
+   * connect from) that has the most connections.
    */
   readonly crowded: (place: string, origin: string) => void
 }
@@ -107,8 +107,8 @@ export class AppConnections {
 
   async #toOwnHost(head: string): Promise<Duplex | null> {
     // Until there is an app, the host is not started. It is started for a visitor of
-    // `raft-p2p proxy`, whom it answers even then. It is not for a visitor of a domain, whom it
-    // would refuse anyway.
+    // `raft-p2p proxy`, whom it answers even then. It is not started for a visitor of a domain,
+    // whom it would refuse anyway.
     if (head.startsWith(`${ANY_APP} `)) {
       if (this.#parts.wakeHost()) this.#hostStarting = this.#untilHostReports()
       await this.#hostStarting

@@ -211,7 +211,7 @@ function isInExemptRange(url: string): boolean {
 }
 
 /**
- * Finishes the TLS handshake before a request gets the socket. Node 24.24 closes one that has
+ * Finishes the TLS handshake before a request gets the socket. Node 24.24 closes a socket that has
  * unread bytes, even if they are the server's part of the handshake.
  */
 class ProxyAgent extends HttpsProxyAgent<string> {

@@ -135,8 +135,8 @@ export class DnsHook {
       await runHook(this.#parts, 'cleanup', record, this.#closed.signal)
       if (!this.#closed.signal.aborted) nodeDisk.replace(this.#file, encodeJson({}))
     } catch {
-      // A failed cleanup leaves the file in place, so it is repeated before the next record and at
-      // the next start.
+      // A failed cleanup leaves the file in place, so the cleanup is repeated before the next
+      // record and at the next start.
     }
   }
 }

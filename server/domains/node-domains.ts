@@ -129,7 +129,7 @@ export class NodeDomains implements Feature {
     const { runtime } = this.#parts
     const state = runtime.replica?.isMidEntry === false ? runtime.replica.keyHistory : null
     // Skip the check until this node has caught up, because it may know a domain before it knows
-    // its app.
+    // that domain's app.
     if (state === null || this.#table.all.size === 0 || !runtime.readiness().ready) return
     this.#orphans = [...this.#table.all.values()].filter(({ domain: { kind, to } }) =>
       kind === 'app'

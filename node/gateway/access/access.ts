@@ -46,9 +46,9 @@ export interface Caller {
   /** Set when the caller has only a client certificate without a name. */
   readonly isNameless?: true
   /**
-   * Set when the caller watches with a ticket. Returns a signed extension of the ticket's lifetime,
-   * to append to the id of each server-sent event. The browser sends the last id back when it
-   * reconnects (tickets.ts).
+   * Set when the caller watches with a *ticket*, a signed expiry time that stands in for a token.
+   * Returns a signed extension of the ticket's lifetime, to append to the id of each server-sent
+   * event. The browser sends the last id back when it reconnects (tickets.ts).
    */
   readonly idSuffix?: () => string
 }

@@ -15,8 +15,8 @@ const SMALL_REQUEST_BYTES = 4096
 const KEPT_WRITER_BYTES_MAX = 64 * 1024
 const FIELDS_MAX = 50_000
 /**
- * The protobuf fields allowed per unit of `stepsMax`: enough for a transaction's comparison and one
- * operation in each of its two branches.
+ * The protobuf fields allowed per unit of `stepsMax`, the limit on the steps of a transaction:
+ * enough for a transaction's comparison and one operation in each of its two branches.
  */
 const FIELDS_PER_STEP = 32
 /**

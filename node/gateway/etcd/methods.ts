@@ -122,7 +122,10 @@ const BY_JSON_PATH = new Map(
   ),
 )
 
-/** Some clients ask for the members before they authenticate, so an operator may allow that. */
+/**
+ * With `opensMembers`, replaces MemberList by a form that needs no credentials, because some
+ * clients ask for the members before they authenticate.
+ */
 export function asServed(method: Method, { opensMembers }: FrontParts): Method {
   return opensMembers && method === MEMBER_LIST ? OPEN_MEMBER_LIST : method
 }

@@ -190,7 +190,10 @@ export class Call {
     }, false)
   }
 
-  /** Waits for the turn of a large request, one of at least BULK_BYTES_MIN. */
+  /**
+   * Waits in the queue that the large requests of all clients share. A request is large from
+   * BULK_BYTES_MIN on.
+   */
   bulkTurn(sizeBytes: number): Promise<void> {
     return this.wait((resolve) => this.reader.queueBulk(sizeBytes, resolve), false)
   }

@@ -5,8 +5,8 @@ import { refuse } from './refusal.ts'
 
 const VALUES_MAX = 50_000
 /**
- * The JSON values allowed per unit of `stepsMax`: enough for a transaction's comparison and one
- * operation in each of its two branches.
+ * The JSON values allowed per unit of `stepsMax`, the limit on the steps of a transaction: enough
+ * for a transaction's comparison and one operation in each of its two branches.
  */
 const VALUES_PER_STEP = 24
 

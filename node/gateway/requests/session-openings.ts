@@ -14,7 +14,7 @@ export const OPENING_LIMITS = {
   sessionsAtOnce: 8,
   /**
    * A connection earns one more opening per this time (a token bucket). A client without a leader
-   * asks every 4 s, and each try may open one.
+   * asks every 4 s, and each try may open a session.
    */
   sessionEveryMs: 5000,
 }

@@ -1,11 +1,12 @@
 /**
  * Finds out that this node runs on a copy of a data directory, because members refuse its links for
  * that reason, and stops it from linking for good. Members forget a refusal when they restart, and
- * would not recognize the restarted copy. So the copy records it in its identity file.
+ * would not recognize the restarted copy. So the copy records in its identity file that it is a
+ * copy.
  *
- * It believes only a majority of the voters (of two, the other one), as with a removal (rule 56).
- * Example: n3 and its copy start at once, n1 accepts one and n2 the other. Neither takes itself for
- * the copy.
+ * This node believes only a majority of the voters (of two, the other one), as with a removal
+ * (rule 56). Example: n3 and its copy start at once, n1 accepts one and n2 the other. Neither takes
+ * itself for the copy.
  */
 
 import { advice, joined, onNode } from '../../../base/pure/advice.ts'

@@ -35,7 +35,10 @@ export interface OwnSuccessorParts {
   readonly peers: Pick<PeerBook, 'linkTo'>
 }
 
-/** The error message of such a node, when it meets its successor and at every later start. */
+/**
+ * The error message of a voter whose cluster was replaced, when it meets its successor and at every
+ * later start.
+ */
 export function replacedText(successor: string): Text {
   return joined([
     `A recovery or restore has replaced the cluster of this node with ${successor}, so this node takes no writes any more. `,
@@ -102,9 +105,9 @@ export class OwnSuccessor {
   }
 
   /**
-   * Whether to believe a node that shows a successor. If it is a member that is still linked, only
-   * a copy of its directory was recovered. A node that is not a member is believed only in epoch 0,
-   * when the topic alone makes it an administrator (rule 56).
+   * Whether to believe a node that shows a successor. If it is a member that is still linked, it is
+   * not believed, because then only a copy of its directory was recovered. A node that is not a
+   * member is believed only in epoch 0, when the topic alone makes it an administrator (rule 56).
    */
   #believes({ raft }: Replica, nodeKey: string): boolean {
     const member = raft.tracker.configuration.members.find((one) => one.nodeKey === nodeKey)

@@ -197,8 +197,9 @@ export class ReachMonitor {
       const isAwaited = name !== null || members.length === 0
       if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
       // `isOverdue` raises the alarm. A node that does not answer may be stopped, or may run on Bun
-      // or Deno, which never answer through the DHT. It raises the alarm only while this node knows
-      // no members. In a cluster, `status` reports a missing member and names both possibilities.
+      // or Deno, where versions before 0.7.0 never answer through the DHT. Such a node raises the
+      // alarm only while this node knows no members. In a cluster, `status` reports a missing
+      // member and names both possibilities.
       const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
       const where = {
         nat: nat.kind,

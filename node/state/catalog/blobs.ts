@@ -9,7 +9,7 @@
  *   garbage      chunks, garbage          the end of its last reference or restore point
  *   unknown      none                     `freeBlobs`, or `abandonBlobs` for a pending blob
  *
- * The segment of a restore point goes from pending to kept.
+ * A blob that holds a segment of a restore point's snapshot goes straight from pending to kept.
  *
  * Nodes delete the files of unknown blobs. That needs no grace period, because a PUT of a blob that
  * is not pending is refused.

@@ -51,10 +51,16 @@ export const ABSORBING_LEVEL = 5
 /** The feature level from which one change can begin several blobs. */
 export const SPARE_BLOBS_LEVEL = 5
 
-/** The feature level from which a change that was overtaken is refused (fences.ts). */
+/**
+ * The feature level from which a change is refused if a later change of the same thing was applied
+ * first (fences.ts).
+ */
 export const FENCES_LEVEL = 6
 
-/** The feature level from which a replaced version can stay as a fallback (fallbacks.ts). */
+/**
+ * The feature level from which a replaced version can stay as a *fallback* while its successor has
+ * only one copy (fallbacks.ts).
+ */
 export const FALLBACKS_LEVEL = 6
 
 /** The feature level from which a delete can name all objects of a folder as its condition. */

@@ -211,8 +211,8 @@ export const MARKS = Object.keys(MARK_LEVELS) as readonly Mark[]
  */
 export interface StoreRecord extends Readonly<Record<Mark, readonly number[]>> {
   /**
-   * Names the folder of the chunks. A restored cluster keeps it, and any other cluster has another,
-   * so none deletes foreign chunks.
+   * Names the folder of the chunks. A restored cluster keeps this id, and any other cluster has
+   * another, so no cluster deletes foreign chunks.
    */
   readonly id: string
   /**

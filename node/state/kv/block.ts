@@ -29,8 +29,8 @@ const SPARES = Array.from({ length: BLOCK_BYTES_MAX / STEP_BYTES }, (): Uint8Arr
 const SPARES_MAX = 8
 
 /**
- * Recovers, for a clone, the old content of a block whose memory the original map has taken over
- * and changed (undo-log.ts).
+ * Recovers, for a clone, the old content of a block whose memory the original map of items
+ * (packed-items.ts) has taken over and changed (undo-log.ts).
  */
 export interface Past {
   /** Writes the old content into another block. */

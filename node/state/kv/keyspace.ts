@@ -49,7 +49,10 @@ export class Keyspace implements Source {
    * machine last reset this counter.
    */
   copiedBytes = 0
-  /** Shared by all operations, so that many small ones in one entry yield as one large one does. */
+  /**
+   * Decides when an operation yields to the event loop. All operations share it, so that many small
+   * ones in one entry yield as one large one does.
+   */
   readonly pace = new Pace()
 
   /** Creates an empty keyspace, or a copy-on-write clone of `from`. */

@@ -285,7 +285,8 @@ export class KvMachine implements StateMachine, ChangeHistory {
     if (!this.#hasEnvelope(given)) return this.#applyToKey(given)
     const decoded = orNull(() => decodeKvOperation(given, headBytesOf(given)))
     const isAllowed = decoded !== null && authorizeDecoded(this.#keyspace, given, decoded) !== null
-    // Failures take the general path, so that they get the same result on both paths.
+    // A malformed or denied operation is left to `applyInSlices`, so that both methods give it the
+    // same result.
     return isAllowed
       ? encodeKvResult(runOnKey(this.#keyspace, decoded))
       : runWhole(this.applyInSlices(given))

@@ -457,7 +457,8 @@ export class Leases {
 
   /**
    * Whether every deadline belongs to a lease that is being renewed in memory. A restart renews
-   * those anyway, so log time needs no checkpoints for them.
+   * those anyway, so they need no *checkpoints*, the periodic time entries that keep a restart from
+   * delaying deadlines (log-clock.ts).
    */
   areAllRenewed(nowMs: number): boolean {
     for (const id of this.#leases.keys()) {

@@ -299,7 +299,7 @@ class Wal implements LogStorage {
     const active = this.#active
     if (active !== null && !pending.startsSegment) return this.#write(pending, active)
     const [spare] = this.#spares
-    // A batch that is larger than a segment makes the file of the next one grow.
+    // The spare takes even a batch that is larger than a segment: its file then grows.
     if (spare !== undefined) return this.#write(pending, spare)
     // `#tended` continues the save when the segment is ready.
     mark('wal: a batch waits for its segment')

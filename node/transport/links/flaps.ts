@@ -17,7 +17,7 @@ const UNANSWERED_MS = 800
  * how long the first dial after the stall takes.
  */
 const RETURN_MS = 750
-/** The same for a punch, or when dials back off because the last link was short-lived. */
+/** The same for a punched link, or when dials back off because the last link was short-lived. */
 const LATE_RETURN_MS = 3500
 const CALM_MS_MIN = 20_000
 const PEERS_MAX = 256

@@ -3,7 +3,7 @@
  * data (send-window.ts) is written in one instant and takes up to a second to arrive, more when the
  * link also carries the relayed links of other nodes. Without a heartbeat in between, the peer
  * would hear nothing for that long. To Raft this is a network that duplicates a message. It must
- * never repeat an old one: its sender may not lead any more.
+ * never repeat an old heartbeat: its sender may not lead any more.
  */
 import type { WireFrame } from './codec.ts'
 

@@ -306,7 +306,7 @@ export class LinkTable implements LinkEvents {
     this.#reasons.delete(link)
   }
 
-  // --- one link a peer ---------------------------------------------------------------------------
+  // --- one link per peer -------------------------------------------------------------------------
 
   /**
    * Returns false if the peer looks like a copy, which gets no link. If the boot counter of a data

@@ -1,8 +1,8 @@
 /**
  * A link's send queue for byte streams and snapshots, which is one of its *lanes* (send-queue.ts).
  * They take turns in it, as flows do in FQ-CoDel (RFC 8290). A stream that had nothing waiting is
- * *sparse*, and goes first for one quantum. After that it joins the round of the *heavy* ones. The
- * frames of one stream stay in order.
+ * *sparse*, and goes first for one quantum (QUANTUM_BYTES). After that it joins the round of the
+ * *heavy* ones. The frames of one stream stay in order.
  */
 import { frameBytes, type WireFrame } from './codec.ts'
 

@@ -61,7 +61,10 @@ export const LINK_OPERATION: Operation = {
   errors: ['not-found', 'too-large'],
 }
 
-/** Returns the scope that this request's ticket must have (access/tickets.ts). */
+/**
+ * Returns the scope that this request's *ticket*, the signed expiry time in a link, must have. The
+ * scope names the file (access/tickets.ts).
+ */
 export function ticketScopeOf(exchange: Exchange): string {
   return exchange.operation === FILE_OPERATION ? JSON.stringify(objectInQuery(exchange)) : ''
 }

@@ -1,4 +1,7 @@
-/** The route that issues tickets (access/tickets.ts), and the check of a request that shows one. */
+/**
+ * The route that issues *tickets*, and the check of a request that shows one. A ticket is a signed
+ * expiry time, which a URL carries in place of a token (access/tickets.ts).
+ */
 
 import { isInteger } from '../../../../base/pure/shapes.ts'
 import { BY_NAME } from '../../../../protocol/users.ts'

@@ -194,9 +194,9 @@ export class EtcdStore {
       let printed: Printed | typeof MISROUTED | typeof LONG
       if (isLogged) {
         const body = await write(call, encoded)
-        // `revisions` goes through the log only to move an empty store to revision 1. Ask again as
-        // a query: the logged answer also reports history dropped for any key as compacted, even if
-        // the watched keys lost none.
+        // A `revisions` request goes through the log only to move an empty store to revision 1. Ask
+        // again as a query: the logged answer also reports history dropped for any key as
+        // compacted, even if the watched keys lost none.
         if (request.type === 'revisions') continue
         printed = await (sendLong === undefined || body.length <= BRIEF_BYTES_MAX
           ? call.convert('write', body.length, () => finish(body))

@@ -282,8 +282,9 @@ export class History implements KnownEvents {
     const blocks = this.blocksFrom(from)
     let left = skip
     for (const block of blocks) {
-      // `mayTouch` scans a block to build its outline, which pays off only if reused. Skip it for
-      // an up-to-date watch, which reads at most two blocks.
+      // `mayTouch` scans a block to build its *outline*, a summary with its lowest and highest key,
+      // which pays off only if reused. Skip it for an up-to-date watch, which reads at most two
+      // blocks.
       if (blocks.length > 2 && !block.mayTouch(range)) continue
       if (left > 0 && block.lastRevision === from) {
         const { lowestKey, highestKey, firstRevision, count } = block.outline()

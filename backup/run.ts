@@ -349,7 +349,8 @@ export class BackupRun {
   }
 
   async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
-    // Below this level, a member of 0.4.0 may have to make the next backup, so keep format 1.
+    // Below this feature level, a member of 0.4.0 may have to make the next backup, so keep
+    // format 1.
     if (
       (await currentStatus(this.#client, { signal: this.#options.stop })).featureLevel <
       SEGMENTS_LEVEL

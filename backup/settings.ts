@@ -1,6 +1,7 @@
 /**
- * A target's retention, its cron expression and its limit on upload bandwidth. They are stored on
- * it, so that they outlast the schedule, the cluster and a change of the path.
+ * The settings of a backup target: its retention, its cron expression and its limit on upload
+ * bandwidth. They are stored on the target, so that they outlast the schedule, the cluster and a
+ * change of the target's path.
  */
 import { CommandError } from '../base/command-error.ts'
 import { decodeJson, encodeJson } from '../base/json.ts'
@@ -10,7 +11,7 @@ import { DamagedFileError, damageIn } from './damage.ts'
 import { copiesOf, PATHS, type Repository } from './repository.ts'
 import { BACKUP_NOTES, isSchedule, isSettings, type Settings } from './schedule.ts'
 
-/** Returns null for a target that has none. Throws `bad-file` if they are damaged. */
+/** Returns null for a target that has no settings. Throws `bad-file` if they are damaged. */
 export async function settingsOn(repository: Repository): Promise<Settings | null> {
   const found = await repository.read(PATHS.settings).then(decodeJson, damageIn)
   if (found instanceof DamagedFileError && found.fault === 'missing')

@@ -85,7 +85,10 @@ export function nodeWords(status: NodeStatus, name: string): string {
   return shellWord(name, '<name>') + (directories.length === 1 ? directories[0] : '')
 }
 
-/** `words` select the node. If it is running, `rejoin` stops it after asking for confirmation. */
+/**
+ * `words` are the arguments that select the node (`nodeWords`). If it is running, `rejoin` stops it
+ * after asking for confirmation.
+ */
 export function rejoinCommand(words: string): Text {
   return locally(`rejoin ${words}`)
 }

@@ -53,8 +53,8 @@ import type {
 import { noteDamage, verifyBackups } from './verify.ts'
 
 /**
- * Unlike FLAG and TEXT, these rules do not convert other types. Otherwise `secrets: 'no'` would
- * count as true, and export the secrets.
+ * Unlike the general rules FLAG and TEXT (base/options/check.ts), these rules accept no value of
+ * another type. Otherwise `secrets: 'no'` would count as true, and export the secrets.
  */
 const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
 const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }

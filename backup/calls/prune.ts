@@ -60,7 +60,8 @@ export async function plannedPrune(
       return prune(repository, await planPrune(repository, tiersOf(keep), planning), turn)
     })
     onPruned?.()
-    // Storing the retention fails on a full target, so try again now that space is freed.
+    // Storing the retention may have failed because the target was full, so try again now that
+    // space is freed.
     if (!isRemembered) await remember()
     const left = await repository.names()
     const gone = removed.filter(({ name }) => !left.includes(name))

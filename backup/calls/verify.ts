@@ -155,7 +155,8 @@ async function checkBackup(
   const damaged = [...unseen].filter((one) => seen.get(one) !== null)
   if (options.repairs) await replaceChunks(options, repository, damaged, checks)
   const unexplained = new Set(chunks.flatMap((chunk) => seen.get(chunk.name) ?? []))
-  // Damage to the list of blobs is reported but not fatal, because a restore does not need it.
+  // Damage to the backup's list of the blobs that it needs is reported but not fatal, because a
+  // restore does not need it.
   await repository.blobsOf(backup).catch((error) => unexplained.add(damageIn(error).message))
   const found: Omit<BackupDamage, 'backup'>[] = []
   for await (const [file, { extents }] of unexplained.size > 0

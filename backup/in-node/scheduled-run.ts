@@ -73,7 +73,7 @@ export async function runScheduled(
     const inTurn = (work: (turn: Turn) => Promise<Error | undefined>) =>
       exclusively(client, repository, stop, work).then((error) => error && textOf(error), textOf)
     // If damage is known, read back all segments that the new backup shares with the previous one,
-    // because it may have hit other files too.
+    // because the same cause may have damaged other files too.
     const readsShare = !before.readBack?.damaged.length && !before.readFailure
     const options = { stop, bytesPerSecond, isAppendOnly, tickMs: before.nextMs, readsShare }
     const running = new BackupRun(client, repository, options)

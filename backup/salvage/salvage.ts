@@ -71,7 +71,8 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
   const file = await partialSnapshot(repository, backup)
   const [head, losses] = await headFor(repository, backup, file)
   const record = decodeConfigurationRecord(head.meta.configuration.payload)
-  // Only the backups of the key-value store have tokens.
+  // Only the backups of the key-value store have admin tokens in their manifest, so a backup
+  // without any is of a custom state machine.
   if (record === null || record.settings.machine !== undefined || backup.tokens.length === 0)
     throw new CommandError(
       'unsupported',

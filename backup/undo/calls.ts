@@ -59,8 +59,8 @@ const APP_RULES: Rules<Omit<UndoOptions, 'missingOnly' | 'exact'>> = {
   },
   to: TEXT,
   from: { wanted: 'an object such as { target, key }', fits: (value) => typeof value === 'object' },
-  // Strict, because FLAG would read the string 'false' as true, and no restore point would be
-  // taken.
+  // Accept only a boolean. The general rule FLAG tolerates the string 'false', which would count as
+  // true, and no restore point would be taken.
   withoutPoint: { wanted: FLAG.wanted, fits: FLAG.fits },
   dryRun: FLAG,
   ifPlan: TEXT,

@@ -105,8 +105,8 @@ class Batch {
     else this.#olds.push({ key, row, version })
     this.#bytes += row?.length ?? 0
     if (row && !now?.isPublic && decodeObject(row).attributes.isPublic) this.#published.add(key)
-    // A small file may be stored in the state now and on the disks afterwards, so assume that its
-    // size is freed.
+    // A small file may be stored inline in the state now, and as a chunk after the undo. So assume
+    // that replacing it frees its size in the state.
     const freedBytes = now && now.size <= INLINE_BYTES_MAX ? now.size : 0
     const rows = Number(row !== null) - Number(now !== null)
     this.#growths.set(key, rows * (ROW_BYTES + key.length) - freedBytes)

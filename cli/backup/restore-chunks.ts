@@ -44,8 +44,8 @@ interface Restoring {
   /** The member id that the restored node will have. */
   readonly member: number
   /**
-   * Packs are written only if this level allows them, because an earlier release may still run on
-   * the restored directory.
+   * Packs are written only if this feature level allows them, because an earlier release may still
+   * run on the restored directory.
    */
   readonly featureLevel: number
   readonly advance: (bytes: number) => void

@@ -41,7 +41,7 @@ export const watchStatus: Run = (invocation) => repeat(invocation, statusScreen)
 export const top: Run = (invocation) =>
   repeat(invocation, (status, look) => {
     // The node hides `state` and the reports from a user who may not read all keys. So a missing
-    // `state` shows that the user is such a one, unless the node has not applied any entry yet.
+    // `state` identifies such a user, unless the node has not applied any entry yet.
     if (status.state !== null || status.appliedIndex === 0) return topScreen(status, look)
     throw new CommandError(
       'unauthorised',

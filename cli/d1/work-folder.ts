@@ -14,7 +14,8 @@ export async function withWorkFolder<T>(work: (folder: string) => Promise<T>): P
     return await work(folder)
   } catch (error) {
     const { message } = error as Error
-    // A member's full disk comes as a failed request, whose code is in lower case.
+    // Tell an error of this machine's disk, such as ENOSPC, from a member's full disk. The latter
+    // comes as a failed request, whose code is in lower case.
     const isLocal = !/^[a-z]/.test(`${(error as NodeJS.ErrnoException).code ?? ''}`)
     if (!(isLocal && isDiskFull(error as Error)) && !/^SQLite: .*disk (is full|I\/O)/.test(message))
       throw error

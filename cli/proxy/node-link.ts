@@ -71,7 +71,7 @@ export class NodeLink {
     return this.#silentTicks >= SILENT_TICKS.suspect
   }
 
-  /** Call this every NOTE_MS. */
+  /** Call this once a second (NOTE_MS). */
   tick(): void {
     const { receivedBytes = 0 } = this.#socket
     this.#silentTicks = receivedBytes === this.#receivedBytes ? this.#silentTicks + 1 : 0

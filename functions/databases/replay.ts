@@ -35,7 +35,7 @@ export function sessionIn(owner: Uint8Array | null, path: string): number {
 }
 
 export class Replay {
-  /** The changes before this one are applied. */
+  /** The number of the next frame, a numbered change in the log. All earlier frames are applied. */
   end = 0
   /** Whether a batch after a gap is applied too. The databases may then be corrupt. */
   bridgesGaps = false

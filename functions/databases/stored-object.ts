@@ -14,9 +14,10 @@
  *    (FINAL_END). That PUT is the commit.
  * 3. It deletes the earlier files, and starts the function again.
  *
- * The command holds no lock, because SQLite blocks its event loop for seconds. Instead it checks
- * the function's version before and after the commit. If another command has started the function
- * meanwhile, the database runs in a new session, which ignores the late snapshot.
+ * The command holds no lock, because SQLite blocks the command's event loop for seconds, during
+ * which it could not renew a lock's lease. Instead it checks the function's version before and
+ * after the commit. If another command has started the function meanwhile, the database runs in a
+ * new session, which ignores the late snapshot.
  *
  * objects/databases/format.ts describes the stored files, and defines *session*, *batch* and the
  * *end* of a file.
@@ -45,7 +46,10 @@ import { findFile, listFiles } from '../workerd/files.ts'
 import { type LaneFile, Replay, sessionIn } from './replay.ts'
 
 export interface Workplace {
-  /** Its connection must carry no other file transfer meanwhile. */
+  /**
+   * This client's connection must carry no other file transfer while the object is read or
+   * replaced.
+   */
   readonly client: Client
   /** A private folder on this machine. */
   readonly folder: string

@@ -46,7 +46,10 @@ import { rolloutOfCode } from './server-start.ts'
 import { migrationWarnings } from './unapplied.ts'
 import { changeVariables, checkVariableName, exposureWarning, type Variable } from './variables.ts'
 
-/** Unlike FLAG and TEXT these tolerate no other type. */
+/**
+ * Unlike the general rules FLAG and TEXT (base/options/check.ts), these rules for options accept no
+ * value of another type.
+ */
 const BOOLEAN: Kind = { wanted: FLAG.wanted, fits: FLAG.fits }
 const STRING: Kind = { wanted: TEXT.wanted, fits: TEXT.fits }
 const STRINGS: Kind = { wanted: 'a list of strings', fits: listOf(text(Infinity), Infinity) }

@@ -8,11 +8,14 @@ import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf } from '../workerd/account.ts'
 
 /**
- * A new version uploads each database again. Below this size, that takes about as long as the
- * deploy itself.
+ * The instances of a new version upload each database to the app's bucket again. Below this size,
+ * that takes about as long as the deploy itself.
  */
 const LARGE_BYTES_MIN = 16 * 2 ** 20
-/** An app with very many objects must not slow each deploy, so only the first pages count. */
+/**
+ * An app with very many Durable Objects must not slow each deploy, so only the first pages of its
+ * bucket's listing are read.
+ */
 const PAGES_MAX = 5
 
 export async function pauseWarning(

@@ -1,6 +1,7 @@
 /**
- * A deploy in three steps, between which a front end connects and asks: `buildApp` needs no
- * cluster, `planDeploy` changes nothing, and the plan's `apply` stores the version.
+ * A deploy in three steps, between which the caller can connect to the cluster and ask the user for
+ * confirmation: `buildApp` needs no cluster, `planDeploy` changes nothing, and the plan's `apply`
+ * stores the version.
  */
 
 import type { Text } from '../../base/pure/advice.ts'

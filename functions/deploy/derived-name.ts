@@ -22,7 +22,8 @@ export function withOrigin(project: Project, { isNameDerived, job }: Plan): Proj
 
 /**
  * Returns null for a Worker, a module or a new app. It also works on the records that earlier
- * versions of raft-p2p have stored, because they all have `workerd`, `recognised` and `assets`.
+ * versions of raft-p2p have stored, because it reads only fields that those versions wrote too:
+ * `workerd`, `recognised` and `assets`.
  */
 export function kindOf({ version, bindings }: FunctionRecord): Kind | null {
   if (version === 0) return null
@@ -30,7 +31,7 @@ export function kindOf({ version, bindings }: FunctionRecord): Kind | null {
   return bindings.recognised !== undefined && bindings.assets !== null ? 'site' : null
 }
 
-/** Returns a warning if the plan changes the app's kind without the flag. Throws UsageError. */
+/** Returns a warning if the plan changes the app's kind without `--kind`. Throws UsageError. */
 export function checkReplacement(
   plan: Plan,
   present: FunctionRecord,

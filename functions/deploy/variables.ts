@@ -11,11 +11,14 @@ import { requireAsPlanned } from './losses.ts'
 const VARIABLE = /^(?!(kv|lock|once)$)[A-Za-z][A-Za-z0-9_]{0,63}$/
 const VARIABLES_BYTES_MAX = 32_000
 
-/** It does not quote the invalid KEY, because the user may have typed the secret there. */
+/**
+ * This message does not quote the invalid variable name, because the user may have typed the secret
+ * there.
+ */
 export const VARIABLE_NAME_RULE =
   'a KEY must begin with a letter, have at most 64 letters, digits or "_", and must not be kv, lock or once'
 
-/** It has one of the two fields. Null removes the variable. */
+/** A variable has exactly one of the two fields. Null removes the variable. */
 export type Variable = { readonly value?: string; readonly secret?: string | Uint8Array } | null
 
 export interface VariableChange {

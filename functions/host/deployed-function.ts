@@ -86,7 +86,7 @@ interface Version {
   hasRun?: boolean
   assets?: IdleAssets
   startCheck?: StartCheck
-  /** These exist from its first start on. */
+  /** `failures` and `delay` exist from the version's first start on. */
   failures?: Failures
   delay?: RestartDelay
 }

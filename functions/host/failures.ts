@@ -9,7 +9,10 @@ const WINDOW_MS = 5 * 60_000
 const REPEATS_MIN = 3
 /** The share of errors is computed over at least this many of the latest requests. */
 const REQUESTS_MIN = 20
-/** It also counts as down if this many requests have failed, and they are this share of all. */
+/**
+ * An app also counts as down if at least ERRORS_MIN requests have failed, and they are at least
+ * ERROR_SHARE_MIN of all its requests.
+ */
 const ERRORS_MIN = 5
 const ERROR_SHARE_MIN = 0.25
 /**
@@ -23,7 +26,10 @@ const ERROR_LINE = /^(?!\s+at ).*(Uncaught|Error\b|Exception\b|\berror:|the prog
 const ECHO = /^Caused by: |the server has ended|Network connection lost/
 
 export interface Failing {
-  /** It quotes no output of the function, because any read token can see it in the status. */
+  /**
+   * How the function fails. This text quotes no output of the function, because any read token can
+   * see it in the status.
+   */
   readonly symptom: string
   readonly error: string | undefined
 }
@@ -36,7 +42,10 @@ export interface Totals {
 
 interface Sample extends Totals {
   readonly atMs: number
-  /** It is 0 or 1, because one error may be printed several times. */
+  /**
+   * Whether there was an uncaught error, as 0 or 1. Errors are not counted, because one error may
+   * be printed several times.
+   */
   readonly uncaught: number
 }
 

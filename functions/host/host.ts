@@ -74,8 +74,8 @@ const RECONNECT_MS = 500
 const LOADED_POLL_MS = 50
 const CLOSE_MS_MAX = 2000
 /**
- * After CLOSE_MS_MAX, this is the time for killed processes to end, and for the release of their
- * lease.
+ * A closing host waits up to CLOSE_MS_MAX for its processes to end, and then kills them. It then
+ * waits at most this long for them to end, and for the release of their lease.
  */
 const KILL_MS_MAX = 500
 /** For at most this long after the start, requests wait for the host to load the functions. */

@@ -24,7 +24,7 @@ export interface LogBatch {
 
 export interface WantedLines {
   readonly name: string
-  /** Without it, each host begins with its last lines. */
+  /** The time of the first wanted line. If it is omitted, each host begins with its last lines. */
   readonly sinceMs?: number | undefined
 }
 
@@ -47,7 +47,10 @@ const SILENT_MS = 10_000
 
 interface Reader extends LogRequest {
   readonly end: AbortController
-  /** The newest lines that it has not got yet, and the number of all such lines. */
+  /**
+   * `fresh` has the newest lines that the reader has not got yet, and `count` is the number of all
+   * such lines.
+   */
   fresh: LogLine[]
   count: number
 }

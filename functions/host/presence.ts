@@ -28,7 +28,10 @@ export interface FunctionStatus {
   readonly urls: readonly string[]
   /** The newest version, if it does not start here. */
   readonly failed: { readonly version: number; readonly reason: string } | null
-  /** The first start of a server's new code (start-check.ts). It is absent once that listens. */
+  /**
+   * The first start of a server's new code (start-check.ts). The field is absent once the server
+   * listens.
+   */
   readonly start?: 'pending' | { readonly error: string } | undefined
   /** It is set while the function has no version that starts, or keeps failing. */
   readonly lastError?: string | undefined

@@ -127,8 +127,8 @@ function toLoopback([address = '']: string[]): Duplex | null {
 }
 
 /**
- * Reads the header of TUNNEL_HEAD_BYTES from a connection, and passes its words to `dial`. Then it
- * joins the connection to the one that `dial` has opened.
+ * Reads a connection's fixed-size header (TUNNEL_HEAD_BYTES), and passes its words to `dial`. Then
+ * it joins the connection to the one that `dial` has opened.
  */
 async function relay(
   near: Duplex,

@@ -64,8 +64,8 @@ export function tokenOfFunction(access: Access, name: string): string {
 }
 
 /**
- * Apps are confined only from ACCESS_LEVEL on, because an older member would refuse the token of a
- * function's user.
+ * Apps are confined only from the feature level ACCESS_LEVEL on, because an older member would
+ * refuse the token of a function's user.
  */
 async function adminAccessOf(client: Client): Promise<{ token: string; confinesApps: boolean }> {
   const { token, isStrict = false } = await tokenOf(client, 'admin')

@@ -24,9 +24,12 @@ export const ENDED = 'the function ended before it answered'
  */
 const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'content-length']
 
-/** For the answers that may be an asset that no function has touched, the lookup of its hash. */
+/** Maps an answer that may be an unchanged asset to a function that looks up the asset's hash. */
 export const KNOWN_HASHES = new WeakMap<ServerResponse, KnownHash>()
-/** For the answers of a function that has assets, their correction (asset-fallback.ts). */
+/**
+ * Maps each answer of an app with assets to the function that corrects it, as when index.html was
+ * served for a missing script (../bindings/asset-fallback.ts).
+ */
 export const CORRECTIONS = new WeakMap<
   ServerResponse,
   (status: number, answered: HeaderOf) => Correction | null

@@ -2,9 +2,10 @@
  * Keeps the large assets of a large site in the object store, because every member holds all keys
  * in memory. The caller holds the function's deploy lock.
  *
- * That lock cannot fence the delete of a file (rule 65), so a version does. Suppose that n1 deletes
- * the unused file F, and its request is delayed. The next deploy, on n2, needs F again and finds it
- * stored. It gives F a new version, and n1's delete, which names the old one, is refused.
+ * That lock cannot fence the delete of a file (rule 65), so the file's version number does. Suppose
+ * that n1 deletes the unused file F, and its request is delayed. The next deploy, on n2, needs F
+ * again and finds it stored. It gives F a new version, and n1's delete, which names the old one, is
+ * refused.
  */
 
 import { hash } from 'node:crypto'

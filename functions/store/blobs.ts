@@ -65,8 +65,9 @@ export async function loadBlob(client: Client, name: string, id: BlobId): Promis
           { sizeBytes: id.sizeBytes, consistency },
         ),
     })
-  // The hash verifies the bytes, so try a stale read first, which also works without a leader. A
-  // member that is cut off would wait for one in vain if it lacks the chunks.
+  // The hash verifies the bytes, so try a stale read first, which also works without a leader. If
+  // the file is unreadable, no linearizable read follows: a member that is cut off and lacks the
+  // chunks would wait for a leader in vain.
   const bytes = await read('stale').then(
     (found) => found ?? read('linearizable'),
     (error) =>

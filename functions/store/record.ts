@@ -61,8 +61,8 @@ export interface Bindings {
   /** For each binding that throws when it is used, the name of Cloudflare's product. */
   readonly unavailable?: Variables
   /**
-   * Whether a request may run on the machine that has its database. No version of 0.4.0 allows
-   * that.
+   * Whether a request may run on the machine that has its database. A version that raft-p2p 0.4.0
+   * has deployed never allows that.
    */
   readonly mayMove?: true
   /** What `deploy` recognised, if the project had no wrangler file that gave it a name. */

@@ -5,7 +5,7 @@ import type { Store } from '../store/workerd-bindings.ts'
 
 /** Each Durable Object, database, queue and Workflow has a folder NAMESPACE/ID/ below this. */
 export const OBJECTS_PREFIX = 'v1/do/'
-/** workerd derives it from the `uniqueKey` of the D1 service (config/services.ts). */
+/** workerd derives this NAMESPACE from the `uniqueKey` of the D1 service (config/services.ts). */
 const D1_NAMESPACE = 'aCbXd75O5DhRRdvSdxDszA'
 
 export function prefixOfStore(store: Store): string {

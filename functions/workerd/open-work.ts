@@ -1,7 +1,10 @@
 /** What a workerd process has yet to finish, as far as its host knows. */
 import { decodeJsonObject } from '../../base/json.ts'
 
-/** The answer to a ping (inside/background.ts). A service worker gives none. */
+/**
+ * The answer to a ping (inside/background.ts). A script in the older service-worker format gives
+ * none.
+ */
 export interface WorkReport {
   /** The number of unfinished `waitUntil` tasks. */
   readonly tasks: number
@@ -57,7 +60,7 @@ export class OpenWork {
     return this.requests + this.sockets > 0 ? -1 : this.#unusedMs
   }
 
-  /** Whether a `waitUntil` task may be running within its time. */
+  /** Whether a `waitUntil` task may still be running, and has not used up WAIT_UNTIL_MS. */
   get hasTasks(): boolean {
     const { tasks, newestAgeMs = 0 } = this.#report
     if (this.#reports < 2) return true

@@ -120,7 +120,10 @@ export class Output {
   }
 }
 
-/** Inside an object, a secret is printed with the escapes of JSON or of `util.inspect`. */
+/**
+ * When a function prints a JavaScript object that contains a secret, the secret appears with the
+ * escapes of JSON or of `util.inspect`.
+ */
 function withEscapes(secrets: Variables): Variables {
   const forms = Object.values(secrets).flatMap((secret) => {
     const json = secret.replace(/.+/g, (line) => JSON.stringify(line).slice(1, -1))
@@ -130,7 +133,10 @@ function withEscapes(secrets: Variables): Variables {
   return Object.fromEntries([...new Set(forms)].entries())
 }
 
-/** The message is the last field of an entry. The cut may have hit an escape such as \u0001. */
+/**
+ * The message is the last field of a JSON log entry. Where an overlong line was cut, the cut may
+ * have hit an escape such as \u0001.
+ */
 function cutEntryIn(raw: string): ReturnType<typeof decodeJsonObject> {
   for (let end = raw.length; end > raw.length - 6; end--) {
     const entry = decodeJsonObject(Buffer.from(`${raw.slice(0, end)}"}`))
@@ -152,7 +158,7 @@ function ownMessage(message: string, level: unknown): string | null {
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
   if (exception !== null && message.includes(PASSED_ON_FRAME)) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
-  // The host has logged why it resets the objects.
+  // The host has logged why it resets the Durable Objects.
   if (message.includes('Application called abortAllDurableObjects')) return null
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null
   return message.replace(/\nstack: .*/g, '')

@@ -5,8 +5,10 @@ import type { Assets } from '../store/record.ts'
 type Refusal = readonly [status: number, text: string]
 
 /**
- * workerd joins `Host` and the target to a URL without checking them. A delimiter would change the
- * path, and words would be quoted in an error that output.ts may take for a file error.
+ * workerd joins `Host` and the request's path into a URL without checking them. A delimiter in
+ * `Host` would change the path. With spaces, `Host` could hold words such as "No such file or
+ * directory". workerd would quote them in an error, which output.ts may take for a failure of the
+ * instance's files.
  */
 const NOT_IN_HOST = /[/\\?# \t]/
 /**

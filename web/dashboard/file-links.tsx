@@ -1,4 +1,6 @@
-/** Links that expire: one to pass on, and one by which the browser downloads a file. */
+/**
+ * Links that expire: one to share with other people, and one by which the browser downloads a file.
+ */
 
 import { useEffect, useState } from 'preact/hooks'
 import { staysOnMachine } from '../../base/pure/loopback.ts'

@@ -11,7 +11,10 @@ import { ownPrefixOf, userOf } from '../account.ts'
 import { type FromHost, lineOf, messageIn, OPTIONS_AT, type ToHost } from './call-messages.ts'
 
 const CALL_BYTES_MAX = 64 * 1024 * 1024
-/** In these methods the argument before the options is the work. */
+/**
+ * In these methods the argument before the options is the *work*: the function's callback, which
+ * runs under the lock.
+ */
 const WITH_WORK = ['lock', 'semaphore', 'once']
 
 export class ClientCalls {

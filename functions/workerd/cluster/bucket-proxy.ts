@@ -68,8 +68,9 @@ export async function serveBucket({
     const [, id, claim] = (method === 'PUT' && OBJECT_FILE.exec(key)) || []
     if (claim) claimed?.()
     if (id !== undefined) await (claim ? child.files.claimed(id) : child.files.confirm(id))
-    // Hold writes back while the lease may have expired. A restore brings back the owner record of
-    // a former owner, so workerd's own fencing would then accept this instance's late write.
+    // Hold writes back while the lease may have expired. workerd's own fencing is not enough: a
+    // restore may bring back an old owner record that names this instance, and its late write would
+    // then be accepted.
     if (method !== 'GET' && !gate.isOpen && !key.startsWith(RECORDS_PREFIX)) await gate.opened()
     child.failed.throwIfAborted()
     return 'pass'

@@ -1,7 +1,7 @@
 /**
  * Relays HTTP/1.1 from workerd to its node, and lets a caller judge each request. It reads only the
- * heads, because a proxy on `node:http` costs a durable write far more. That relies on this client:
- * it gives each body a length, and sends no request before it has the last answer.
+ * heads, because a proxy on `node:http` costs a durable write far more. That relies on how workerd
+ * behaves: it gives each body a length, and sends no request before it has the last answer.
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'

@@ -101,8 +101,9 @@ export class NodeRecords {
     const addresses = await registered()
     for (const { key, text, address } of records) {
       if (addresses.includes(address)) continue
-      // The instance's number is cleared. An instance that still runs would take a record with its
-      // own number for a write of its own whose answer was lost, and renew it.
+      // Also clear the field `instance`, the number by which an instance recognises its own record.
+      // Otherwise an instance that still runs would take the marked record for a write of its own
+      // whose answer was lost, and renew it.
       const marked = withExpiry(text, 0).replace(/"instance"\s*:\s*\d+/, '"instance":0')
       await putFile(this.#client(), { bucket: this.#bucket, key }, Buffer.from(marked))
     }

@@ -15,7 +15,7 @@ import type { Membership } from './membership.ts'
 import { STAGES } from './registry.ts'
 
 const CHECK_MS = 5000
-/** After each page it pauses this many times as long as the page has taken. */
+/** After each page of objects, a sweep pauses this many times as long as the page has taken. */
 const PAUSE_FACTOR = 4
 /** An empty object takes up to this much of the state. */
 const OBJECT_BYTES = 1200
@@ -26,7 +26,8 @@ const OBJECT_BYTES = 1200
 const OWNED_SHARE_MAX = 0.1
 /**
  * Several hosts create objects. So each counts the empty ones again after its own instance has
- * *claimed* (become the owner of) this share of the allowed number.
+ * *claimed* (become the owner of) this share of the number of empty objects that OWNED_SHARE_MAX
+ * allows.
  */
 const RECOUNT_SHARE = 0.25
 
@@ -56,7 +57,8 @@ export class Sweeper {
     const { end } = this.#parts
     while (!end.aborted) {
       const instances = this.#instances
-      // The records of the instances that have ended are marked during this pause.
+      // During this pause, the hosts mark the records of ended instances as expired
+      // (node-records.ts).
       await SYSTEM_CLOCK.wait(CHECK_MS, end)
       if (instances !== null && instances === this.#instances)
         await this.#sweepIfDue(instances).catch(() => {})

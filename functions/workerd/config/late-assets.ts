@@ -9,7 +9,7 @@ import { counted } from '../../../base/pure/amounts.ts'
 const RETRY_MS = { min: 500, max: 5000 }
 
 export class LateAssets {
-  /** By their paths, such as `/photos/a.jpg`. */
+  /** The missing assets by their paths, such as `/photos/a.jpg`. */
   readonly #late = new Map<string, { readonly reason: string; write(): Promise<void> }>()
 
   get isEmpty(): boolean {

@@ -1,6 +1,7 @@
 /**
- * A service worker has no modules, so it cannot have the bindings of inside/extension.ts. Its
- * script makes them itself, from their inner bindings.
+ * A *service worker* is a script in the older format of Workers. It has no modules, so it cannot
+ * have the bindings that the module inside/extension.ts makes by wrapping other, *inner* bindings.
+ * So its script gets the inner bindings, and wraps them itself.
  */
 
 import { ALLOWED_EXTENSION } from './allowed.ts'

@@ -64,7 +64,7 @@ async function entryAt(path: string): Promise<Entry | null> {
 
 /**
  * A stateful instance remembers its entries, and fails a lookup whose file is missing. So the file
- * becomes a link to an empty, expired entry, which takes no block.
+ * becomes a link to an empty, expired entry, which takes no disk block.
  */
 async function bury(root: string, path: string): Promise<void> {
   const tombstone = join(root, TOMBSTONE)

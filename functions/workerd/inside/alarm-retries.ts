@@ -1,7 +1,7 @@
 /**
  * Runs inside workerd, and retries the failed alarms of a function's Durable Objects. workerd's own
- * count starts again whenever a cluster opens the object, as it does after 10 s of backoff. So here
- * each retry is a new alarm, and its number is stored beside it.
+ * count starts again whenever a workerd cluster reopens the object, as it does after 10 s of
+ * backoff. So here each retry is a new alarm, and its number is stored beside it.
  */
 import { fullStackOf } from './causes.ts'
 

@@ -199,7 +199,10 @@ export class Engine extends DurableObject {
     return this.#using(() => new ExpiryList(this.#ctx.storage).add(id, atMs))
   }
 
-  /** The list calls this. If this machine's clock is behind, the Workflow is listed again. */
+  /**
+   * The object that holds the Workflow's expiry list calls this. If this machine's clock is behind,
+   * the Workflow is listed again.
+   */
   async expire(): Promise<void> {
     const { history } = this.#used
     if (history.meta?.isListed) history.update({ isListed: false })

@@ -18,7 +18,10 @@ export interface Greeting {
   readonly proof: string
 }
 
-/** In an answer to a guest, this header holds a Usage as JSON, or DECLINED. */
+/**
+ * In an answer to a guest, this header holds the counts of the request's database queries as JSON
+ * (`Usage` in query-counts.ts), or DECLINED if the instance has not run the request.
+ */
 export const REPORT_HEADER = 'x-raft-p2p-queries'
 export const DECLINED = 'declined'
 const GUEST_SOCKET = 'guest'

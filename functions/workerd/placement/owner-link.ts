@@ -24,14 +24,17 @@ export interface OwnerLinkParts {
 }
 
 export interface Reply {
-  /** The value of REPORT_HEADER, or '' if the request has failed. */
+  /**
+   * The header in which the owner reports the request's queries (REPORT_HEADER in guests.ts), or ''
+   * if the request has failed.
+   */
   readonly report: string
   readonly isStreamed: boolean
 }
 
 /**
- * All functions together use at most this many tunnels to one member, which leaves the other half
- * to workerd.
+ * All functions together use at most this many tunnels to one member. That is half of what a member
+ * allows, and leaves the other half to workerd.
  */
 const SOCKETS_MAX = 64
 const socketsByMember = new Map<number, number>()

@@ -40,7 +40,9 @@ export function contextOf({ name, count, attempts }: StepRecord, config: StepCon
 export class Attempts {
   readonly #parts: AttemptsParts
   readonly #record: StepRecord
-  /** It exists while the function's code is being called. */
+  /**
+   * The time limit of the running call. It is set only while the function's code is being called.
+   */
   #limit: { readonly atMs: number; readonly expire: () => void } | null = null
   #isRunning = false
   #isExcused = false

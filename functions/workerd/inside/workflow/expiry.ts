@@ -42,8 +42,8 @@ export class ExpiryList {
   }
 
   /**
-   * Calls `remove` for the entries that are due. It must check that the Workflow has expired,
-   * because that may have been restarted since it was listed.
+   * Calls `remove` for the entries that are due. `remove` must check that the Workflow has expired,
+   * because the Workflow may have been restarted since it was listed.
    */
   async expire(remove: (id: string) => Promise<void>): Promise<void> {
     const { kv } = this.#storage

@@ -16,7 +16,9 @@ export const SNAPSHOT_FOLDER = 'snapshots'
  * program keeps in the data directory, whose names may not have one.
  */
 export const OBJECTS_FOLDER = 'objects.d'
-/** What the node knows of its disk for chunks. Like the chunks, it is never archived. */
+/**
+ * The file with what the node knows of its disk for chunks. Like the chunks, it is never archived.
+ */
 export const OBJECTS_NOTES_FILE = 'objects.json'
 /**
  * The folder of workerd's working files, which last only as long as their process, and of the

@@ -307,7 +307,7 @@ export function searchFromRelays(
     const nodes = unused.get(hex(target)) ?? []
     unused.delete(hex(target))
     if (nodes.length === 0) return findPeer(target, options)
-    // If all are dead, the query goes on with the routing table after one retry.
+    // If all these relays are dead, the query goes on with the routing table after one retry.
     const query = findPeer(target, { ...options, nodes, retries: 1 })
     query._open = (done) => done(null)
     return query

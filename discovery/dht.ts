@@ -261,10 +261,10 @@ export class DhtDiscovery implements Discovery {
     // this one differs.
     const clear = this.#stored !== formatRecord(record)
     this.#stored = formatRecord(record)
-    // Hyperswarm renews its record by itself, and only nodes without hole punching read it. So it
-    // is refreshed here only if this node's record has changed, this node does not punch, or the
-    // DHT is small. In a small DHT the holders change with each node that joins, and a query costs
-    // little.
+    // Hyperswarm renews its own record by itself, and only nodes without hole punching read that
+    // one. So it is refreshed here only if the record with this node's WebSocket endpoints has
+    // changed, this node does not punch, or the DHT is small. In a small DHT the holders change
+    // with each node that joins, and a query costs little.
     if (clear || punches === null || !watch.hasAllHolders) swarm?.refresh()
     // A query that starts at the holders takes one round trip instead of several.
     const start = { nodes: watch.hasAllHolders ? watch.holders : this.#sources }

@@ -12,7 +12,7 @@ export const NAT_KINDS = ['unknown', 'open', 'keeps-ports', 'random-ports'] as c
 export interface Nat {
   /**
    * `open`: no address translation; there may still be a firewall. `keeps-ports`: one outside port
-   * for all destinations.
+   * for all destinations. `random-ports`: a different port for each.
    */
   readonly kind: (typeof NAT_KINDS)[number]
   /** The IPv4 address that the outside sees. */

@@ -198,8 +198,8 @@ function zoneOf(name: string, layout: Layout, catalog: Catalog, sight: Sight): Z
   const matched = sight.members.flatMap(({ memberId, matchIndex }) =>
     remains(memberId) ? (matchIndex ?? []) : [],
   )
-  // If the remaining voters are a majority, one of them has each committed entry, because any two
-  // majorities overlap.
+  // If the voters outside this zone are a majority, one of them has each committed entry, because
+  // any two majorities overlap.
   const waitingEntries = quorumSurvives
     ? 0
     : matched.length === 0

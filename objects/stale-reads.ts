@@ -52,7 +52,10 @@ export class StaleReads {
   }
 }
 
-/** Returns the test of whether the bucket's setting allows a fallback. */
+/**
+ * Returns the test of whether the bucket's setting lets a request fall back to stale reads when no
+ * leader answers.
+ */
 export function allowedBy(bucket: unknown): (catalog: Catalog) => boolean {
   return (catalog) => typeof bucket === 'string' && catalog.bucket(bucket)?.staleReads === true
 }

@@ -1,7 +1,7 @@
 /**
  * Refuses to run a node whose topic is a phrase (text that a person made up) where the internet may
  * reach it, unless `--allow-phrase` is given: an attacker that guesses the phrase becomes a member.
- * It checks the node's own addresses. It does not know what a router forwards to them.
+ * It checks the node's own addresses. It does not know what a router forwards to those addresses.
  */
 import { advice, joined, locally, type Text } from '../base/pure/advice.ts'
 import { LOOPBACK, urlOf } from '../discovery/addresses.ts'

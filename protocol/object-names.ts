@@ -22,5 +22,5 @@ export function isChunkName(name: unknown): name is string {
   return typeof name === 'string' && /^[0-9a-f]{24}-[0-9a-f]{4}$/.test(name)
 }
 
-/** An origin or a header of a rule is printable ASCII with at most one star. */
+/** An origin or a header in a bucket's CORS rule is printable ASCII with at most one star. */
 export const CORS_PATTERN = /^[!-)+-~]*(\*[!-)+-~]*)?$/

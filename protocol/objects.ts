@@ -119,7 +119,10 @@ export function staleHeadersOf(stale: Staleness | null | undefined): Record<stri
   return { 'raft-stale': 'true', ...(stale.ageMs !== null && { 'raft-lag-ms': `${stale.ageMs}` }) }
 }
 
-/** The objects that a caller may read and write, as prefixes of `bucket/key` in packed UTF-8. */
+/**
+ * The objects that a caller may read and write, as prefixes of `bucket/key`. Each prefix is a
+ * string with one character for each byte of its UTF-8 encoding.
+ */
 export type ObjectRights = Readonly<Record<'read' | 'write', readonly string[]>>
 
 /** The state of one app, such as its databases, or the large assets of all apps. */

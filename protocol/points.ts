@@ -60,8 +60,8 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
 }
 
 /**
- * Returns the name by which an operator knows a restore point that has no snapshot, and so no
- * number.
+ * Returns the name by which an operator knows a backup's *hold*: a restore point that only keeps
+ * chunks from being collected. It has no snapshot, and so no number.
  */
 export function holdName(blob: string): string {
   return `hold-${blob.slice(0, 8)}`

@@ -8,8 +8,8 @@ export const PURGE_NOTE = 'purge'
 export const isPurge = objectOf({
   id: hex(16),
   /**
-   * When a member applies the note, it empties its watch history if that still has this revision,
-   * or an earlier one.
+   * When a member applies the note, it empties its watch history if the history still has this
+   * revision, or an earlier one.
    */
   revision: integer(0),
   /** The members that may still have older data in their logs and snapshots. */

@@ -19,7 +19,7 @@ const LAST_LINES = 100
 const isLine = objectOf({ at: text(32), text: text(LINE_CHARS_MAX) })
 export type LogLine = Checked<typeof isLine>
 
-/** Returns the lines from that time on, or without a time the last hundred. */
+/** Returns the lines from the given time on, or the last hundred if no time is given. */
 export function linesSince(lines: readonly LogLine[], sinceMs: number | undefined): LogLine[] {
   return sinceMs === undefined
     ? lines.slice(-LAST_LINES)

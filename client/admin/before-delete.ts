@@ -40,8 +40,9 @@ export interface BulkDelete {
 }
 
 /**
- * Cuts a name before its first character that a printed command cannot contain. The shorter prefix
- * is safe in the advised `undo`, which only brings data back.
+ * Cuts a name before its first character that a printed command cannot contain. The result is the
+ * prefix in the `undo` command that the message advises. A shorter prefix is safe there, because
+ * that command only brings data back.
  */
 export function undoPrefixOf(name: string): string {
   const chars = [...name]

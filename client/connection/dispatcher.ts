@@ -78,13 +78,16 @@ const PASSING: ReadonlySet<RaftErrorCode> = new Set<RaftErrorCode>([
 
 /**
  * A call that waited this long was part of a backlog, so its answer shows that the backlog is
- * moving (see PATIENT).
+ * moving. With the option `isPatient`, such an answer restarts the timeouts of later calls.
  */
 const BACKLOG_MS = 250
 
 interface DispatcherOptions extends ConnectorOptions {
   readonly timeoutMs: number
-  /** See PATIENT. */
+  /**
+   * If true, a call's timeout starts anew whenever an earlier call is answered (PATIENT in
+   * call.ts).
+   */
   readonly isPatient?: boolean
   /** Called at each new connection. */
   readonly connected?: () => void

@@ -23,8 +23,8 @@ export interface LeaseClient {
   /** Aborts when the client is closed. */
   readonly closed: AbortSignal
   /**
-   * Aborts when the clean-up after `close` has ended. Until then, calls that are marked with
-   * CLEAN_UP still run.
+   * Aborts when the clean-up after `close` has ended. Until then, calls that are marked as
+   * clean-up, such as the release of a lock, still run (CLEAN_UP in ../connection/call.ts).
    */
   readonly ended: AbortSignal
   leader(): { readonly term: number } | null

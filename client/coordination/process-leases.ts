@@ -11,7 +11,10 @@ const TOLD_MAX = 1_000
 
 export class ProcessLeases {
   readonly #pid: number
-  /** Sends a report. Resolves with true or HOLDS_CHANGES if the node can see this process. */
+  /**
+   * Sends a report. If the node can see this process, it resolves with true, or with HOLDS_CHANGES
+   * if later reports may list only the changes.
+   */
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
   /** Maps each lease to the ids of the other processes that must also exit before it ends. */
   readonly #leases = new Map<number, readonly number[]>()

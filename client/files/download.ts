@@ -70,7 +70,7 @@ export class Download {
     return piece
   }
 
-  /** Hands each remaining piece to `write`, and waits for it. */
+  /** Hands each remaining piece to `write`, and awaits each call. */
   async writeTo(write: (piece: Uint8Array) => unknown): Promise<void> {
     try {
       while (!this.isDone) await write(await this.read())

@@ -272,7 +272,7 @@ function mediaTypeOf(body: FileBody): string {
   return typeof type === 'string' && isMediaType(type) ? type : ''
 }
 
-/** Returns the size that a Blob reports, until its data proves that wrong (sources.ts). */
+/** Returns the size that a Blob reports, until its data proves that size wrong (sources.ts). */
 function likelySize(body: FileBody, sentBytes: number): number | null {
   const { size = -1 } = body as Partial<Blob>
   return size >= sentBytes ? size : null

@@ -15,7 +15,9 @@ export function findCluster(wanted: Wanted): Promise<Target> {
     // The DHT and the encrypted link need the native addons. Load them first, or a failure would
     // look like an empty search.
     await loadNativeCode()
-    // Only commands have `stderr`. A program keeps its search open, and writes no files.
+    // A command caches the results of its search in a file, for the next command. A program that
+    // uses the library needs no cache, because its search stays open. Only a command passes
+    // `stderr`, so that field tells the two apart.
     const caches = wanted.io.stderr === undefined ? null : cachesFolder(wanted.io.env)
     return (await import('./discover-cluster.ts')).discoverCluster(...search, caches)
   })

@@ -162,8 +162,8 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
     if (textFlag(wanted, 'token') !== null) {
       warn(wanted.io, '--token is not sent to nodes that were only discovered: the topic is used')
     }
-    // Version 0.1.0 parses some topics differently. Each reading has its own discovery key, so the
-    // successful search tells which one the cluster uses.
+    // Version 0.1.0 parses some topics differently. Each way of parsing gives another discovery
+    // key, so the successful search tells which way the cluster uses.
     const { index, ...found } = discovered
     const reading = named.settle(candidates[index] as string)
     return { ...found, token: null, proof: proofOf(reading, env) }
@@ -233,8 +233,8 @@ export async function topicHere(wanted: Wanted): Promise<string | null> {
 }
 
 /**
- * Returns the link capability for `urls`. A topic from the environment may be another cluster's, so
- * with `--connect` alone it is used only if those nodes accept it.
+ * Returns the link capability (see `proof` above) for `urls`. A topic from the environment may be
+ * another cluster's, so with `--connect` alone it is used only if those nodes accept it.
  */
 async function proofAt(urls: readonly string[], wanted: Wanted): Promise<Uint8Array | null> {
   const own = await topicNamed(wanted)

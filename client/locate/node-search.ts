@@ -41,8 +41,8 @@ export interface SearchOptions {
 }
 
 /**
- * A reference-counted search. It starts with one holder, and closes when the last one calls
- * `release`.
+ * A reference-counted search. It starts with one *holder*, a user of the search, and closes when
+ * the last holder calls `release`.
  */
 export class NodeSearch implements NodeFinder {
   /** Resolves shortly after the first address is found, or when the search times out. */

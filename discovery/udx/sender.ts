@@ -1,7 +1,7 @@
 /**
  * Cuts what is written to a UDX stream into packets, paces them, and repeats the lost ones. A
- * packet is lost if a later one has arrived and its own time is up (RFC 8985). If nothing arrives
- * at all, the oldest is repeated as a probe. Pure.
+ * packet is lost if a later one has arrived and its own acknowledgement is overdue (RFC 8985). If
+ * nothing arrives at all, the oldest is repeated as a probe. Pure.
  */
 import { Congestion, type Departure } from './congestion.ts'
 import { DATA_BYTES_MAX, FLAGS, HEADER_BYTES, nextSeq, type Packet, seqDistance } from './packet.ts'

@@ -31,8 +31,8 @@ import { SLOW_DISK } from './watched-disk.ts'
 
 /**
  * The most concurrent chunk writes to one member, by kind. Files then fill at most a quarter of the
- * link's send queue, and the state of apps another quarter. Below PACKS_LEVEL each write takes one
- * of the link's streams, and some streams must stay free for reads.
+ * link's send queue, and the state of apps another quarter. Below the feature level PACKS_LEVEL
+ * each write takes one of the link's streams, and some streams must stay free for reads.
  */
 const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
 /**

@@ -1,6 +1,7 @@
 /**
  * Decides whether a new restore point or database snapshot may reuse a stored chunk. The chunk's
- * holders must read it first, because the catalog may not learn of damage until the next scrub.
+ * holders must read it first, because the catalog may not learn of damage until the next scrub, the
+ * periodic reading of all copies.
  */
 import type { Host } from '../host.ts'
 import type { Copies } from './copies.ts'

@@ -206,9 +206,9 @@ export class Layout {
   }
 
   /**
-   * Returns how many copies must be synced before an upload is acknowledged, unless a sole holder
-   * has one. The chunk of an app must survive as many failures as the keys, unless too few members
-   * can take a copy.
+   * Returns how many copies must be synced before an upload is acknowledged, unless one of
+   * `soleHolders` has a copy. The chunk of an app must survive as many failures as the keys, unless
+   * too few members can take a copy.
    *
    *   voters        1  2  3  5  7
    *   a file        1  2  2  2  2

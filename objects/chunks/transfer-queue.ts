@@ -7,7 +7,10 @@ import type { Host } from '../host.ts'
 
 /** The waiting transfers are refused if no running one ends for this long. */
 const STALL_MS_MAX = 120_000
-/** Each user and app may run this share of the limit, even if others have taken all of it. */
+/**
+ * Each user and app may run this share of the limit on concurrent transfers, even if others have
+ * reached that limit.
+ */
 const OWN_SHARE = 1 / 8
 
 interface Transfer {

@@ -34,7 +34,8 @@ export async function putBatch(
     return await store.put(caller, { ...request, condition }, payload)
   } catch (error) {
     if (!(error instanceof ObjectError) || error.code !== 'PreconditionFailed') throw error
-    // Only one owner writes the log of a session, so the stored batch has these changes too.
+    // Only one owner writes the log of a session, so the batch that is stored under this key
+    // already has the changes of the one being put.
     const stored = await store.read(caller, 'write', request, (catalog) =>
       catalog.summary(bucket, key),
     )

@@ -1,8 +1,8 @@
 /**
  * Commits the deletes of database files in groups. After a snapshot workerd deletes each file of
  * the database's log with a request of its own, which would double the Raft log operations that a
- * write to the database costs. A request is still answered only after its commit, and no write
- * waits for that answer.
+ * write to the database costs. A request is still answered only after its commit, but no write to
+ * the database waits for that answer.
  */
 
 import type { Change, Outcome } from '../../node/state/catalog/changes.ts'

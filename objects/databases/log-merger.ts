@@ -6,8 +6,9 @@
  * A merged batch has the newest version of each page. It takes the key of the last batch, and the
  * same change deletes the others, so the bucket holds the complete log at every moment.
  *
- * That change is refused if one of the batches has changed. The node of the database's owner
- * merges, from feature level 5, and merges the result again until that exceeds SMALL_BYTES_MAX.
+ * That change is refused if one of the batches has changed. From feature level 5, the node beside
+ * the database's owner does the merging. A merged batch is merged again with later ones until it
+ * exceeds SMALL_BYTES_MAX.
  *
  * Three other activities may overlap with a merge:
  *

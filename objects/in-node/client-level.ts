@@ -29,8 +29,8 @@ export class ClientLevel {
   }
 
   /**
-   * Call it with each request. A backup of 0.5.0 asks for the status between `holdPoint` and its
-   * snapshot, and one of 0.4.0 does not.
+   * Call it with each request. A backup of 0.5.0 asks for the status between its request
+   * `holdPoint` and its request for the snapshot, and one of 0.4.0 does not.
    */
   saw({ type, step }: Record<string, unknown>): void {
     if (type === 'holdPoint' && step === 'begin') this.#recognised = POINTS_LEVEL

@@ -80,9 +80,9 @@ export function streamState(
 }
 
 /**
- * Gives a restore point the header of the first feature level that has restore points, so that the
- * `undo` of 0.4.0 reads it. That is safe, because no node ever loads a restore point, and its
- * tables are still encoded as at that level.
+ * Gives a restore point the snapshot header of the first feature level that has restore points, so
+ * that the `undo` of 0.4.0 reads it. That is safe, because no node ever loads a restore point, and
+ * its tables are still encoded as at that level.
  *
  * The disks for chunks may be less protected than the data directory, so the header has none of the
  * configuration's secrets. It keeps only the epochs, by which `undo app` knows the tokens of that

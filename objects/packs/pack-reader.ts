@@ -95,8 +95,8 @@ export class PackReader {
     pack.scannedBytes = null
     if (rest.length === 0) return
     pack.isDoubted = true
-    // What looked like debris may be the start of a record, so nothing is erased now. The next full
-    // pass of repair finds the deleted records again.
+    // What looked like debris may be the start of a record, so nothing is erased now. Repair finds
+    // the deleted records again when it next compares all files with the catalog.
     pack.unerased.length = 0
   }
 

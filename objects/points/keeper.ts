@@ -2,9 +2,10 @@
  * On the leader, removes the restore points that have expired or must free space, and releases
  * their blobs.
  *
- * A point is evicted only while writes fail for lack of space (shortages.ts). The leader then
- * groups the kept blobs by the points that name them, and removes as few points as end the shortage
- * (holdings.ts). If even the removal of all would not end it, it removes none.
+ * A point is *evicted*, that is removed before it expires, only while writes fail for lack of space
+ * (shortages.ts). The leader then groups the kept blobs by the points that name them, and removes
+ * as few points as end the shortage (holdings.ts). If even the removal of all would not end it, it
+ * removes none.
  *
  * A file that could not fit even without any point is refused before its upload. A multipart upload
  * does not declare its size, so it can cause evictions and still fail.

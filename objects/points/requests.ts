@@ -62,8 +62,9 @@ export class PointSession {
       case 'planPoints':
         return planPoints(host, request)
       case 'acknowledgeEviction': {
-        // This resets the time of the last eviction. At feature level 4 only `removePoint` can set
-        // that time, so an empty restore point is begun and removed.
+        // This resets the time of the last eviction, the early removal of a restore point to free
+        // space. At feature level 4 only `removePoint` can set that time, so an empty restore point
+        // is begun and removed.
         const point = host.randomId()
         await changePoint(host, { type: 'beginPoint', point })
         return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })

@@ -18,8 +18,9 @@ import type { Host } from '../host.ts'
 import { type Amount, fewestOf, type Holding, sumOf } from './holdings.ts'
 
 /**
- * An eviction must free at least this much. Otherwise a writer that fills a disk or the state would
- * lose one restore point after another, each for a few kilobytes.
+ * An *eviction*, the early removal of a restore point, must free at least this much. Otherwise a
+ * writer that fills a disk or the state would lose one restore point after another, each for a few
+ * kilobytes.
  */
 const RELIEF = { diskBytes: CHUNK_BYTES, stateShare: 0.01 }
 /** With less free space than this in the state, writes of ordinary keys fail. */

@@ -45,7 +45,10 @@ export interface FrontEndParts extends Keys {
   /** Says that the connection is in use by this caller. */
   readonly admit: (socket: Duplex, caller: Caller) => void
   readonly answered: (exchange: S3Exchange, status: number, durationMs: number) => void
-  /** Only the loopback port of the functions on workerd has these. */
+  /**
+   * The merger of workerd's database logs. It is set only for the loopback port that serves the
+   * functions on workerd.
+   */
   readonly workerdLogs?: LogMerger
   readonly workerdDeletes?: GroupedDeletes
   /** Whether the callers come through `raft-p2p proxy`. */

@@ -70,7 +70,8 @@ export function claimOf(
   }
   const signedHeaders = field('SignedHeaders').split(';')
   const signed = new Set(signedHeaders)
-  // A repeated name would copy the header's value into the text to sign again, and inflate it.
+  // Each repeat of a name would add that header's value to the signed text once more, so a short
+  // request could make that text huge.
   if (signed.size < signedHeaders.length)
     throw invalid(
       'SignedHeaders',

@@ -90,7 +90,7 @@ export class RepairStep {
       return 'done'
     }
     if (targets.includes(layout.self)) return this.#fetch(situation)
-    // Even a damaged file goes only when the targets have good copies.
+    // Even a damaged file is deleted only when the targets have good copies.
     return unlisted.has(name) && layout.isSurplus(chunk, targets) ? this.#giveUp(situation) : 'done'
   }
 
@@ -185,8 +185,9 @@ export class RepairStep {
   }
 
   /**
-   * Returns null for a chunk that no object or part needs. It also removes the chunk from
-   * `suspects` and `unlisted` where that is outdated.
+   * Returns null for a chunk that no object or part needs. It also removes the chunk from this
+   * node's sets of possibly damaged copies (`suspects`) and of files that the catalog does not list
+   * (`unlisted`), if it no longer belongs in them.
    */
   #situationOf(name: string): Promise<Situation | null> {
     const { suspects, unlisted } = this.#copies.own

@@ -97,8 +97,9 @@ export class Repair {
   }
 
   /**
-   * Returns the layout, and notes what its changes require. A catalog without the observer has come
-   * from a snapshot, so its changes are unknown.
+   * Returns the layout, and notes what its changes require. It also installs `#observer`, which the
+   * catalog calls for each changed chunk. A catalog that lacks it has come from a snapshot, so its
+   * changes are unknown.
    */
   #observe(catalog: Catalog): Layout {
     const layout = layoutOf(catalog, this.#host)

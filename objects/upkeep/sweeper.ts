@@ -8,7 +8,10 @@ import type { Host } from '../host.ts'
 import { DAY_MS } from './expiry.ts'
 import { PAUSE_MS_PER_CHUNK } from './repair.ts'
 
-/** The leader frees garbage within this time after it has asked about it. */
+/**
+ * The leader frees garbage within this time after it has asked the members whether they still read
+ * those blobs.
+ */
 const FREEING_MS = 5000
 /**
  * After a restore, unknown files are kept this long, because an old disk may have the only copy of

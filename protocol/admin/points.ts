@@ -142,7 +142,8 @@ export const POINT_OPERATIONS = {
     args: { blob: BLOB, table: WHOLE },
     result: NOTHING,
   },
-  // `write` and `commit` follow, as after `create`. `version` is a condition as in `reviveFiles`.
+  // `write` and `commit` follow, as after `create`. `version` is a condition, like the `versions`
+  // of `points.revive-files`.
   'points.import-file': {
     ...READ,
     summary: "begin the upload of an object of a backup, whose row is the request's body",
@@ -208,7 +209,7 @@ const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } a
  * lacks them.
  */
 export const STATE_OPERATIONS = {
-  // `cutting` says how the state was last cut into segments, (`Cutting` in protocol/points.ts), and
+  // `cutting` says how the state was last cut into segments (`Cutting` in protocol/points.ts), and
   // the node cuts it the same way if that still fits. The answer null asks the client to use a
   // snapshot file. `readsLevel` is the highest feature level that the client reads, which a client
   // of 0.5.0 omits. With `wantsLowest` the node sends an earlier level if that holds the whole

@@ -37,8 +37,8 @@ export interface Row {
   /** The node refuses the operation below this feature level. */
   readonly level?: number
   /**
-   * If set, the operation is sent as a request of FILES_OPERATION with this `type`, and not under
-   * its own name.
+   * If set, the operation is sent inside the admin operation `files` (FILES_OPERATION in
+   * ../objects.ts), as a request with this `type`, and not under its own name.
    */
   readonly filesType?: string
   /** The HTTP route. By default the operation `a.b` is at `POST /v1/a/b`. */

@@ -56,7 +56,10 @@ export type ArgumentsOf<Name extends OperationName> = ValuesOf<
 >
 export type ResultOf<Name extends OperationName> = TypeOf<Table[Name]['result']>
 
-/** The requests of FILES_OPERATION by their `type`, each with its arguments and its answer. */
+/**
+ * Rows with a `filesType` are sent inside the one admin operation `files` (FILES_OPERATION in
+ * ../objects.ts). This type maps each `filesType` to the arguments and the answer of its row.
+ */
 type Requests<Group extends Record<string, Row & { filesType: string }>> = {
   [Name in keyof Group as Group[Name]['filesType']]: [
     ValuesOf<Group[Name]['args']>,

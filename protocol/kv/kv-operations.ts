@@ -213,8 +213,9 @@ export function decodeKvResult(bytes: Uint8Array): KvResult {
 
 /**
  * Returns the operation's growth class, which bounds what each of its bytes can add to the state
- * (GROWTH_PER_BYTE). The operation table gives the class, with three exceptions: a put with a lease
- * or TTL is `dense`, an etcd request is `dense`, and an unknown code is `plain`.
+ * (GROWTH_PER_BYTE in operation-table.ts). The operation table gives the class, with four
+ * exceptions. A put with a lease or TTL, an etcd request and a change of the catalog of files are
+ * `dense`, and an unknown code is `plain`.
  */
 export function growthOfOperation(operation: Uint8Array, start = 0): Growth {
   const code = operation[start]

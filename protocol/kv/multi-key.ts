@@ -84,8 +84,9 @@ export const LEASE_MS_DEFAULT = 10_000
 
 /**
  * The keys, ranges, bounds and values of an operation or a query, for the limits on their sizes.
- * `apart` also uses them to find overlapping writes. A transaction lists those of its comparisons,
- * then of `do` and of `else`. A claim lists a placeholder key of the greatest possible length.
+ * The function `apart` below also uses them to find overlapping writes. A transaction lists those
+ * of its comparisons, then of `do` and of `else`. A claim lists a placeholder key of the greatest
+ * possible length.
  */
 export function partsOf(operation: Operation | KvQuery): Part[] {
   switch (operation.type) {

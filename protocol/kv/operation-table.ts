@@ -11,8 +11,8 @@ interface Row {
   readonly code: number
   /**
    * The feature level (docs/reference/compatibility.md) from which this operation or query may be a
-   * step of a transaction, or null if never. Without this gate members would diverge: one that does
-   * not know a step would refuse the whole transaction, while newer members would run it.
+   * step of a transaction, or null if never. Without this level members would diverge: one that
+   * does not know a step would refuse the whole transaction, while newer members would run it.
    */
   readonly stepLevel: number | null
 }

@@ -56,7 +56,10 @@ export interface ParsedTopic {
   readonly invitation: string | null
 }
 
-/** Where stretched phrases are kept between starts. Its file holds secrets (topic-cache.ts). */
+/**
+ * Where stretched phrases are kept between starts. Its file holds secrets
+ * (directory/topic-cache.ts).
+ */
 export interface StretchCache {
   get(phrase: string): Uint8Array | null
   set(phrase: string, key: Uint8Array): void

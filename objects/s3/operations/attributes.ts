@@ -18,7 +18,10 @@ const TAG_VALUE_CHARS_MAX = 256
 
 const UNSUPPORTED =
   /^x-amz-((copy-source-)?server-side-encryption|grant-|(bucket-)?object-lock-|website-|write-offset-|rename-|mfa$|acl$|storage-class$|object-ownership$|if-match-initiated-time$|(source-)?expected-bucket-owner$)/
-/** These values of such headers ask for something that the store does. */
+/**
+ * A header that matches UNSUPPORTED is still accepted with one of these values, which ask only for
+ * what the store does.
+ */
 const SUPPORTED_VALUES: Readonly<Record<string, readonly string[]>> = {
   'x-amz-acl': ['private', 'public-read', 'bucket-owner-read', 'bucket-owner-full-control'],
   // `reduced_redundancy` permits fewer copies but does not demand them, so it can be accepted.

@@ -13,7 +13,7 @@ import { Element } from '../xml.ts'
 export interface S3Call extends RequestHead, RequestBody {
   readonly store: ObjectStore
   readonly caller: Caller
-  /** These are present if the caller is workerd. */
+  /** The helpers for workerd's database files, which are present only if the caller is workerd. */
   readonly workerdLogs?: LogMerger | undefined
   readonly workerdDeletes?: GroupedDeletes | undefined
   /** Authenticates the fields of a form. */

@@ -401,7 +401,7 @@ const OPTIONS = {
   dnsTimeoutMs: {
     flag: 'dns-timeout',
     ...duration(1000, HOUR_MS),
-    help: 'longest wait for the program of --dns-hook, and then for its record to reach the name servers',
+    help: 'longest wait for the DNS hook program, and then for its record to reach the name servers',
     default: '2m',
   },
   objectsDir: {

@@ -208,7 +208,8 @@ export interface ObjectsStatus {
   readonly oneCopyBytes?: number
   /**
    * The members whose single copy is enough to acknowledge an upload if no second copy can be made.
-   * Only a cluster with one voter has any. Absent on older nodes.
+   * A cluster has any only with one voter, or with three or more voters and only two members that
+   * store files. Absent on older nodes.
    */
   readonly soleHolders?: readonly number[]
   /** The number of chunks without any copy. */

@@ -177,8 +177,10 @@ export class AppUndo {
     // bucket that the original shares with another app.
     for (const one of from === to ? [] : sharedStores(this.#old.bindings.workerd)) {
       const kept = { bucket: bucketOf(one.keeper), key: prefixOfStore(one.kept) }
-      // Mark these files as internal, which exempts them from the plan's version check. The pass
-      // above has just removed whatever an earlier run had copied here.
+      // An undo normally writes a file only if it still has the version that was noted when the
+      // undo was planned. But if an earlier run copied files here, `restoreFiles` above has just
+      // removed them, because the original's own bucket lacks them. They would count as changed
+      // since the plan, and not be written again. Marking them as internal skips that check.
       const files = { isInternal: () => true, note }
       await restoreFiles(pass, kept, { ...whole(to), key: prefixOfStore(one.declared) }, files)
     }

@@ -1,10 +1,12 @@
 /**
  * One undo from one source: it compares, takes a restore point, and writes the differences.
  *
- * An undo is a client of the cluster. It asks the node for the restore point's rows under its
- * prefix, or reads the snapshot as a stream from a backup or from a point without segments. It
- * merges those rows with a listing of the present, and writes the differences. So each request and
- * each pass is safe to repeat.
+ * An undo is a client of the cluster. Its source, a restore point or a backup, holds a snapshot of
+ * the state. The undo needs the snapshot's rows (keys with their values) for the keys or files that
+ * are to be restored. It asks the node for just those rows. If the source is a backup, or a restore
+ * point in which the node cannot look rows up, it reads the snapshot as a stream instead. It merges
+ * the rows with a listing of the present, and writes the differences. So each request and each pass
+ * is safe to repeat.
  *
  * The plan notes the version of each key and file that differs, and each write is conditional on
  * that version (rule 63). The undo's own restore point is taken between the plan and the writes,

@@ -1,7 +1,7 @@
 /**
  * Reads a rotating share of a target's files back, and replaces each damaged one from its other
- * copy or from the cluster. A run sends only what the target lacks, so nothing else would notice
- * corrupted bytes in a chunk.
+ * copy or from the cluster. A backup run sends only what the target lacks, so nothing else would
+ * notice corrupted bytes in a chunk.
  */
 import { basename } from 'node:path'
 import { inParallel } from '../base/in-parallel.ts'

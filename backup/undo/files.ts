@@ -1,6 +1,8 @@
 /**
  * Restores objects. The chunks of a restore point are still on the cluster's disks, so data is sent
  * only when restoring from a backup.
+ *
+ * The *plan* is the list of differences that the undo has found before it writes (planned.ts).
  */
 
 import { persistently, SLOW } from '../../client/admin/cluster-calls.ts'

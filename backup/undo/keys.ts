@@ -67,8 +67,8 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
       // lost its answer.
       const found = outcome?.succeeded === false ? outcome.results[0] : old
       if (found && old ? !isEqual(old, found) : found !== old) return planned.keep(key)
-      // Take the key out of the plan, so that a later pass does not bring it back if a user deletes
-      // it.
+      // Take the key out of the planned changes (planned.ts), so that a later pass does not bring
+      // it back if a user deletes it.
       if (outcome) planned.set(key, null)
       tally.note(kind, `${key}`)
     }

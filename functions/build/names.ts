@@ -1,4 +1,4 @@
-/** Checks the name of a function, and the names of its hosts. */
+/** Checks the name of a function, and the host names (domains) under which it is served. */
 import { domainToASCII } from 'node:url'
 import { UsageError } from '../../base/command-error.ts'
 import { isFunctionName } from '../store/record.ts'

@@ -69,8 +69,8 @@ function unlockProcess(): void {
   for (const [key, value] of Object.entries(values)) {
     Reflect.defineProperty(process, key, { value, writable: true })
   }
-  // The HTTP server, the package ws and Bun's own modules call `nextTick` on the global, so a
-  // replacement such as `{ env: {} }` must get it.
+  // The HTTP server, the package ws and Bun's own modules call `nextTick` on the global `process`,
+  // so a replacement such as `{ env: {} }` must get `nextTick` too.
   const { nextTick } = process
   let current: unknown = process
   Object.defineProperty(globalThis, 'process', {

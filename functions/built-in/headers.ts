@@ -98,8 +98,8 @@ export function toWire(text: string): string {
 }
 
 /**
- * Decodes a header value as UTF-8. Invalid bytes make it count as Latin-1, which is what `fetch` in
- * a browser sends.
+ * Decodes a header value as UTF-8. A value that is not valid UTF-8 is read as Latin-1, which is
+ * what `fetch` in a browser sends.
  */
 function decode(wire: string): string {
   if (isAscii(wire)) return wire

@@ -1,4 +1,7 @@
-/** One workerd process and its folder. */
+/**
+ * Starts and ends one workerd process for the host, together with the private folder in which it
+ * works.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'

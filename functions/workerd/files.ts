@@ -1,6 +1,6 @@
 /**
- * Reads and writes whole objects over the client protocol. A connection has one transfer at a time,
- * so those of one client take turns.
+ * Lets the host and commands read and write whole files in a function's bucket, over the client
+ * protocol. A connection has one transfer at a time, so the transfers of one client take turns.
  */
 
 import { type Client, TIMEOUT_MS_DEFAULT } from '../../client/client.ts'

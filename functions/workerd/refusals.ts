@@ -1,4 +1,6 @@
-/** The requests that would harm an instance of workerd, and that the host therefore refuses. */
+/**
+ * Before the host passes an HTTP request to workerd, it refuses those that would harm the instance.
+ */
 import type { IncomingMessage } from 'node:http'
 import type { Assets } from '../store/record.ts'
 

@@ -1,6 +1,7 @@
 /**
  * Builds a function's version from a plan (plan.ts): first the code for an engine, then the
- * record's fields, which depend on the deployed version.
+ * fields of the version's stored description (store/record.ts), which depend on the version that is
+ * already deployed.
  */
 
 import { UsageError } from '../../../base/command-error.ts'

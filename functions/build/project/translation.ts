@@ -1,4 +1,4 @@
-/** Describes an input that is not a Workers project in the terms of one. */
+/** Describes an input of `deploy` that is not a Cloudflare Workers project as if it were one. */
 
 import { basename, dirname, join, resolve } from 'node:path'
 import { isFunctionName } from '../../store/record.ts'

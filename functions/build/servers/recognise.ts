@@ -1,6 +1,6 @@
 /**
  * Recognises a server for Node, Deno or Bun. A module that works as a Worker must stay one, so a
- * program with a default export counts only if it clearly is none.
+ * program with a default export counts as a server only if it clearly is no Worker.
  */
 import { realpathSync, statSync } from 'node:fs'
 import { isBuiltin } from 'node:module'

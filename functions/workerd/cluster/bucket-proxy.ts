@@ -1,6 +1,7 @@
 /**
- * The S3 endpoint of one instance. It passes the signed requests to the node unchanged, and
- * corrects what workerd would wrongly trust (docs/internals/workerd.md).
+ * The S3 endpoint through which one instance of a stateful app reads and writes the app's bucket.
+ * It passes the signed requests to the node unchanged, and corrects what workerd would wrongly
+ * trust (docs/internals/workerd.md).
  *
  * Each instance announces itself by a *record* in the bucket (node-records.ts). Each Durable Object
  * has an *owner record* there, which names the instance that runs it. In a *takeover*, another

@@ -1,7 +1,8 @@
 /**
- * workerd refuses a peer whose wall clock is over 30 s off, because its handshake signs the time.
- * So the receiving host signs the handshake again, with the time of its own machine. The time
- * guards against a replay, which the encrypted member links prevent already.
+ * When one instance connects to another, workerd refuses a peer whose wall clock is over 30 s off,
+ * because its handshake signs the time. So the receiving host signs the handshake again, with the
+ * time of its own machine. The time guards against a replay, which the encrypted member links
+ * prevent already.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 

@@ -1,7 +1,9 @@
 /**
- * Relays HTTP/1.1 from workerd to its node, and lets a caller judge each request. It reads only the
- * heads, because a proxy on `node:http` costs a durable write far more. That relies on how workerd
- * behaves: it gives each body a length, and sends no request before it has the last answer.
+ * Relays workerd's S3 requests (HTTP/1.1) to its node, and lets bucket-proxy.ts judge each one.
+ * Every write that an app makes to a Durable Object waits for such requests, and a full proxy on
+ * `node:http` would make it slower. So this relay parses only the head of each request. That relies
+ * on how workerd behaves: it gives each body a length, and sends no request before it has the last
+ * answer.
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'

@@ -1,6 +1,7 @@
 /**
- * The records in which workerd's instances announce themselves. The others take an instance's
- * Durable Objects over only when its record is marked as expired (bucket-proxy.ts).
+ * Each instance of a stateful app announces itself to the others by a *record*, a file in the app's
+ * bucket. The others take an instance's Durable Objects over only when its record is marked as
+ * expired (bucket-proxy.ts).
  */
 import { hash } from 'node:crypto'
 import { decodeJsonObject } from '../../../base/json.ts'

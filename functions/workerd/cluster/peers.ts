@@ -22,8 +22,8 @@ import { openTunnel, type Tunnel } from './tunnel.ts'
 const LEASE_ELECTIONS = 3
 const LEASE_MS_MIN = 3000
 /**
- * Records and blocked addresses are checked at this interval even without a change, because an
- * instance that lost its lease while starting may write its record late.
+ * Records and blocked addresses (see `#reportBlocked`) are checked at this interval even without a
+ * change, because an instance that lost its lease while starting may write its record late.
  */
 const RECHECK_MS = 5000
 const RETRY_MS = 100
@@ -144,8 +144,11 @@ export class Peers {
   }
 
   /**
-   * Reports the instances whose address is in use on this machine, so that they move to another. If
-   * a second host runs on this machine, that one serves the address, and nothing is reported.
+   * Each instance has a loopback address on which every machine must listen, to forward connections
+   * to it (tunnel.ts). If another program on this machine already has that port, this reports the
+   * address as *blocked*, so that the instance moves to a new address. Nothing is reported if a
+   * second host runs on this machine, because that host then listens on the address and forwards
+   * the connections.
    */
   async #reportBlocked(instances: readonly Instance[]): Promise<void> {
     const others = instances.filter(({ member }) => member !== this.member)

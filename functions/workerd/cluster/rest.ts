@@ -2,11 +2,13 @@
  * Stops the instances of an idle stateful function, without failing a call. An instance may own
  * objects that the others use, so all stop together:
  *
- *   awake -> quiet    it has had no work for long, runs no object, and no alarm is near
+ *   awake -> quiet    it has had no work for long, runs no object, and no Durable Object's
+ *                     alarm (its stored timer) is due soon
  *   quiet -> awake    work arrives, or another instance starts. Both wait for this step
  *   quiet -> asleep   all are quiet. Each host then kills its instance
  *
- * Each step is a compare-and-swap of the instance's key, so only one of the last two can succeed.
+ * Each step is a compare-and-swap of the instance's key in the registry (registry.ts), so only one
+ * of the last two can succeed.
  *
  * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. An
  * *object* here is a Durable Object, as D1 databases, queues and Workflows are too.

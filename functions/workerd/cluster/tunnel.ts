@@ -1,7 +1,8 @@
 /**
- * workerd requires that all instances dial a peer by the same address. So each instance gets a
- * random loopback address, and every machine listens on it: the instance's own host forwards to the
- * process, and the others forward over the member links.
+ * The instances of a stateful app connect to each other, to call the Durable Objects that another
+ * one owns. workerd requires that all of them dial a peer by the same address. So each instance
+ * gets a random loopback address, and every machine listens on it: the instance's own host forwards
+ * to the process, and the others forward over the member links.
  */
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'

@@ -1,4 +1,4 @@
-/** Writes a configuration in Cap'n Proto's text format. */
+/** Writes the configuration with which a workerd process starts, in Cap'n Proto's text format. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 

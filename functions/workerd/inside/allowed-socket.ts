@@ -1,7 +1,8 @@
 /**
- * The global `WebSocket` for an allowed address. workerd's constructor connects past the global
- * `fetch`, and cannot be given a service. So an object with its prototype stands in for the socket
- * that an upgrade by `fetch` returns later.
+ * Replaces the global `WebSocket` when a function connects to an *allowed address*, one on its own
+ * machine that it may reach (config/allowed.ts). workerd's constructor bypasses the global `fetch`,
+ * and cannot be given a service. So an object with its prototype stands in for the socket that an
+ * upgrade by `fetch` returns later.
  */
 
 type Accepting = WebSocket & { accept(): void }

@@ -1,7 +1,7 @@
 /**
  * Runs inside workerd before the function's code, and sends its `fetch`, `connect` and `WebSocket`
- * for allowed addresses to their services (config/allowed.ts). It enforces nothing: the
- * configuration does.
+ * for *allowed addresses*, those on its own machine that it may reach, to the workerd services that
+ * lead there (config/allowed.ts). It enforces nothing: the configuration does.
  */
 import sockets from 'cloudflare-internal:sockets'
 import { rerouteSockets } from './allowed-socket.ts'

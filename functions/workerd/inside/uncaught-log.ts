@@ -1,7 +1,7 @@
 /**
  * Logs the errors of a Worker that workerd only announces by an event: unhandled rejections, and
- * exceptions in microtasks and listeners. It has the host count these, and those of timers and of
- * `waitUntil` tasks.
+ * exceptions in microtasks and listeners. It has the host count these errors, and also the errors
+ * of timers and of `waitUntil` tasks.
  */
 
 import { UNCAUGHT_LINE } from '../uncaught-line.ts'

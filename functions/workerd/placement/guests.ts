@@ -1,6 +1,8 @@
 /**
- * Takes the requests that other hosts send to an instance, its *guests*. Their headers name the
- * caller, so only a host may connect: it proves that with the key of the function's cluster.
+ * Another host may send a request to an instance here, because that instance runs the D1 database
+ * which the request will query (placement.ts). This file takes such requests, the *guests*. Their
+ * headers name the caller, so only a host may connect: it proves that with the key of the
+ * function's cluster.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'

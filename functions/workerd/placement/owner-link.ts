@@ -1,5 +1,6 @@
 /**
- * The connections over which this host sends requests to one instance of another. They use that
+ * The connections over which this host sends requests to an instance on another host, when that
+ * instance runs the D1 database which they will query (placement.ts). The connections use that
  * instance's tunnel, begin with a greeting (guests.ts), and then carry plain HTTP/1.1.
  */
 import type { ServerResponse } from 'node:http'

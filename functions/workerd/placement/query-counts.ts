@@ -1,6 +1,7 @@
 /**
- * Counts the queries of an instance. workerd does not tell which request has made a query, so each
- * request is credited with all that end while it is open.
+ * Counts the D1 queries of an instance, so that placement.ts can tell which requests would be
+ * faster at the instance that runs the database. workerd does not tell which request has made a
+ * query, so each request is credited with all that end while it is open.
  */
 import type { Query } from './query-line.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Compresses a server's answers. What the program has written is flushed as soon as it pauses, so
- * that no stream is held back.
+ * Compresses the answers of a Node, Deno or Bun server that runs inside workerd. What the program
+ * has written is flushed as soon as it pauses, so that no stream is held back.
  */
 import { once } from 'node:events'
 import zlib from 'node:zlib'

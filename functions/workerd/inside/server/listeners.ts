@@ -1,4 +1,7 @@
-/** The servers that a program has started. No port opens: its number only tells them apart. */
+/**
+ * The servers that a deployed Node, Deno or Bun program has started inside workerd. No port really
+ * opens: a port number only tells the servers apart.
+ */
 
 import process from 'node:process'
 import { fullStackOf } from '../causes.ts'

@@ -1,4 +1,7 @@
-/** Changes workerd's own objects, which all importers of a module share. */
+/**
+ * Changes workerd's own objects for a deployed Node, Deno or Bun server. All importers of a module
+ * share these objects.
+ */
 
 export type Call = (...args: unknown[]) => unknown
 

@@ -1,4 +1,7 @@
-/** What a bundled program expects of its modules and its process. */
+/**
+ * What a Node, Deno or Bun server expects of its modules and its process, when it runs as a bundle
+ * inside workerd.
+ */
 import fs from 'node:fs'
 import paths, { basename, dirname } from 'node:path'
 import process from 'node:process'

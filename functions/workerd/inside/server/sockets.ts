@@ -1,4 +1,7 @@
-/** Accepts a WebSocket in workerd's way. */
+/**
+ * Accepts a WebSocket in workerd's way, when a deployed Node, Deno or Bun server upgrades a
+ * request.
+ */
 
 declare const WebSocketPair: new () => Record<0 | 1, WebSocket & { accept(): void }>
 

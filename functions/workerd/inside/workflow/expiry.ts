@@ -1,7 +1,8 @@
 /**
- * Runs inside workerd, and deletes finished Workflows after their retention. Each start of an
- * instance writes all alarms again, so the Workflows that expire within the same week share a list
- * and its alarm. The list is an object beside them, with a name that no Workflow can have.
+ * Runs inside workerd, and deletes finished Workflows after their retention. Each start of a
+ * workerd process writes all Durable Objects' alarms again, so the Workflows that expire within the
+ * same week share a list and its alarm. The list is a Durable Object beside them, with a name that
+ * no Workflow can have.
  */
 import type { Storage } from './history.ts'
 

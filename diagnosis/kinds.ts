@@ -85,7 +85,7 @@ export const KINDS = {
   'frame-too-large': { severities: ['warning'], alarm: 'member', meaning:
     'The node had to send a message that is too large for a link, and stepped down if it was the leader. This is a bug: report it.' },
   'function-down': { severities: ['warning'], alarm: 'member', meaning:
-    'The host beside the node serves no version of some function. Or a function keeps exiting or throwing on that host, or a function\'s `changed` handler may have missed changes.' },
+    'The host beside the node serves no version of some function. Or a function keeps exiting or throwing on that host, or a function\'s `changed` handler may have missed changes of the keys that it watches.' },
   'https-down': { severities: ['warning'], meaning:
     'The cluster has domains, and no member that is up was started with `--https`.' },
   'limit-clients': { severities: ['warning'], alarm: 'member', meaning:

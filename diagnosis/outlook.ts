@@ -31,7 +31,7 @@ export interface Outlook {
   readonly nextStep: Step | null
   /**
    * Present if there are backups, but none would survive the loss of the cluster's machines. It
-   * gives the reason, as a clause for the headline, and does not change `health`.
+   * gives the reason, as a clause for the first line of `status`, and does not change `health`.
    */
   readonly backupRisk?: string
 }

@@ -8,7 +8,7 @@ import { LIMITS } from './limits.ts'
 const MIB = 1024 * 1024
 /**
  * A busy node needs this much memory with an empty state: code, heap, buffers and the default
- * history.
+ * size of the history of changes that watches read.
  */
 const BUSY_BYTES = 224 * MIB
 /**

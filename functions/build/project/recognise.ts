@@ -19,7 +19,10 @@ import { pagesOutputAt, pagesProjectAt, staticSiteAt } from './site/find-site.ts
 import { nameOfFolder, type Translation } from './translation.ts'
 import type { Touch } from './wrangler-file.ts'
 
-/** A Pages project is a site too, because its functions may guard the same files. */
+/**
+ * A Pages project counts as a site too. It is a site's files with code in front of them, which may
+ * restrict who gets those files.
+ */
 export type Kind = 'site' | 'server'
 
 export interface FolderRequest {

@@ -14,7 +14,7 @@ import {
   step,
 } from './finding.ts'
 import { flappingAdvice } from './flapping.ts'
-import { DISK_ALARMS } from './hosts.ts'
+import { DISK_ALARMS, freeSpaceSteps } from './hosts.ts'
 import { type AlarmKind, specOf } from './kinds.ts'
 import { CAUSES, isUnlinked, leaderElsewhere, missingLink } from './links.ts'
 import { absenceText, recoverSteps } from './lost-disks.ts'
@@ -115,6 +115,11 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
       },
     unreachable,
     'link-flapping': (_, { name, detail }) => flappingAdvice(name, detail),
+    snapshot: (status, { name, detail }) => {
+      if (!detail.startsWith('No room on the disk')) return {}
+      const report = status.reports?.find((one) => memberOf(status, one.memberId)?.name === name)
+      return { steps: freeSpaceSteps(name, report?.directory) }
+    },
     clone: copied,
     'refused-copy': (status, { name }) => ({
       problem:

@@ -12,6 +12,7 @@ import {
   memberOf,
   nodeWords,
   rejoinCommand,
+  type Step,
   shellWord,
   sizeText,
   step,
@@ -69,19 +70,23 @@ function isStuck(status: NodeStatus, report: MemberReport): boolean {
 
 export const DISK_ALARMS: readonly string[] = ['disk-full', 'disk-slow']
 
-function diskSpaceFinding(
-  { state }: NodeStatus,
-  { name }: MemberStatus,
-  { alarms, freeBytes, directory, isLogFull }: MemberReport,
-): Finding | null {
-  const members = [name]
-  const steps = [
+export function freeSpaceSteps(name: string, directory = ''): Step[] {
+  return [
     step(`On ${name}, see which disk it is`, `df -h ${shellWord(directory, '<data directory>')}`),
     step(
       'Enlarge that disk, or delete other files on it, but none in the data directory. ' +
         'The node needs no restart',
     ),
   ]
+}
+
+function diskSpaceFinding(
+  { state }: NodeStatus,
+  { name }: MemberStatus,
+  { alarms, freeBytes, directory, isLogFull }: MemberReport,
+): Finding | null {
+  const members = [name]
+  const steps = freeSpaceSteps(name, directory)
   const since = alarms.find(({ kind }) => kind === 'disk-full')?.since
   if (since !== undefined) {
     const effect =

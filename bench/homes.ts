@@ -3,6 +3,7 @@
  * after `npm run build`. It needs root, nftables and Python 3. Nothing leaves this machine.
  *
  *   peers    single calls and uploads, in turns with `etcd` and `garage` from the PATH
+ *   follower writes at a follower: a put, a PUT, a free lock and a D1 write
  *   upkeep   what a repair and a backup do to the line
  *   app      an app with a database, from another home than its owner's
  *   jitter   puts, an upload, a repair and a backup while the round trip wanders from 30 to 110 ms
@@ -15,6 +16,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { AppNode } from '../test/process/functions/workerd/app-cluster.ts'
+import { followerCalls } from '../test/process/homes/follower-calls.ts'
 import { ASSET, deployNotes, repeat, sentDuring, upload } from '../test/process/homes/household.ts'
 import {
   backupTarget,
@@ -107,6 +109,13 @@ async function peers(town: Town): Promise<void> {
   })
 }
 
+async function follower(town: Town): Promise<void> {
+  for (const [name, call] of Object.entries(await followerCalls(town))) {
+    await medianMs(call)
+    print({ [`${name} at a follower, ms`]: await medianMs(call, 21) })
+  }
+}
+
 async function upkeep(town: Town): Promise<void> {
   const [first, , third] = await moveIn(town)
   const backup = await backupTarget(town, first)
@@ -188,6 +197,7 @@ async function leader(town: Town): Promise<void> {
 
 const CASES: Record<string, (town: Town) => Promise<void>> = {
   peers,
+  follower,
   upkeep,
   jitter: (town) => wandering(town, 0),
   loss: (town) => wandering(town, 0.001),

@@ -64,6 +64,35 @@ const replies: Field<readonly ForwardReply[]> = {
   },
 }
 
+/** A forwarded write that the leader has put into an entry. */
+export interface PlacedWrite extends Pick<ForwardReply, 'requestId' | 'position'> {
+  /** The position of the write among the commands of that entry. */
+  readonly slot: number
+}
+
+/** The writes fill the rest of the frame. */
+const placedWrites: Field<readonly PlacedWrite[]> = {
+  bytes: (all) => all.length * (8 + 4 + 4),
+  write: (into, all) => {
+    for (const { requestId, position, slot } of all) {
+      u64.write(into, requestId)
+      u32.write(into, position)
+      u32.write(into, slot)
+    }
+  },
+  read: (from, before) => {
+    const all: PlacedWrite[] = []
+    while (from.at < from.end) {
+      all.push({
+        requestId: u64.read(from, before),
+        position: u32.read(from, before),
+        slot: u32.read(from, before),
+      })
+    }
+    return all
+  },
+}
+
 /** A renewal of a lease that is not in the log yet (replica/lease-renewals.ts). */
 export interface SentRenewal {
   readonly lease: number
@@ -192,6 +221,11 @@ export const PEER_FRAMES = {
   renewals: { code: 29, fields: { term: u64, serial: u64, renewals } },
   /** Answers `renewals`. The sender has forgotten no renewal that is younger than `completeMs`. */
   renewalsReply: { code: 30, fields: { term: u64, serial: u64, completeMs: u64, renewals } },
+  /**
+   * The leader has put these forwarded writes into the entry of this term and index, so that the
+   * receiver can answer them when it applies that entry (replica/early-answers.ts).
+   */
+  placed: { code: 31, fields: { term: u64, index: u64, writes: placedWrites } },
 }
 
 export type PeerFrame =

@@ -15,7 +15,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
-export const FEATURE_LEVEL = 6
+export const FEATURE_LEVEL = 7
 /** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 
@@ -107,6 +107,7 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   invitation: 1,
   leaderView: 1,
   memberProof: 1,
+  placed: 7,
   reach: 1,
   removed: 1,
   renewals: 5,
@@ -118,6 +119,8 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   stream: 1,
   append: 1,
   appendResponse: 1,
+  askStable: 7,
+  delegateCommit: 7,
   heartbeat: 1,
   heartbeatResponse: 1,
   installSnapshot: 1,
@@ -125,6 +128,7 @@ const LEVELS: Readonly<Record<FrameName, number>> = {
   preVoteResponse: 1,
   requestVote: 1,
   resigned: 1,
+  stableResponse: 7,
   timeoutNow: 1,
   voteResponse: 1,
   command: 1,

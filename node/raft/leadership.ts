@@ -8,9 +8,10 @@ import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { ConfChange } from './change.ts'
 import { isJoint } from './change.ts'
+import { Delegations } from './delegations.ts'
 import { PAYLOAD_BYTES_MAX } from './entry-codec.ts'
 import { type RaftLog, sliceOf } from './log.ts'
-import type { AppendResponse, HeartbeatResponse, RaftMessage } from './messages.ts'
+import type { AppendResponse, HeartbeatResponse, RaftMessage, StableResponse } from './messages.ts'
 import type { Progress, WindowLimits } from './progress.ts'
 import { type Asker, type ReadReady, ReadRounds } from './read-rounds.ts'
 import type { RaftEvent, ResignReason } from './ready.ts'
@@ -70,6 +71,7 @@ export class Leadership {
   readonly #note: (event: RaftEvent) => void
   readonly #snapshot: () => SnapshotAt | null
   readonly #reads = new ReadRounds()
+  readonly #delegations = new Delegations()
   readonly #changes: Reconfiguration
   /**
    * The first index of this term. Earlier entries commit only with it, and reads wait for that
@@ -148,7 +150,12 @@ export class Leadership {
       for (const progress of this.#tracker.progress.values()) progress.active = false
     }
     this.#quietTicks++
-    if (++this.#heartbeatElapsed >= this.#heartbeatTicks) this.#broadcastHeartbeat()
+    if (++this.#heartbeatElapsed < this.#heartbeatTicks) return null
+    this.#broadcastHeartbeat()
+    // Reads have waited a whole heartbeat interval for a delegated entry. If the followers' disks
+    // are full, it is not committed for a long time, and the reads must go on without it.
+    for (const peer of this.#reads.awaited(this.#log.commitIndex))
+      this.#send(peer, { type: 'askStable', term: this.#term, readRound: this.#reads.round })
     return null
   }
 
@@ -229,7 +236,23 @@ export class Leadership {
     const isConfirmed = asker?.term === this.#term && this.#tracker.isQuorumWith(asker.peer)
     if (!isConfirmed || !this.termCommitted) return this.#reads.add(requestId)
     mark('reads: the asking voter completes the quorum')
-    this.#readsReady.push({ requestId, index: this.#log.commitIndex })
+    const index = Math.max(this.#log.commitIndex, this.#delegations.highest)
+    this.#readsReady.push({ requestId, index })
+    if (index === this.#log.commitIndex) return
+    // With a delegation of its own, the asking voter need not wait for this node's commit.
+    mark('reads: the asking voter must see a delegated entry')
+    this.delegateCommit(asker.peer, index)
+  }
+
+  /** See Raft.delegateCommit. */
+  delegateCommit(peer: PeerId, index: Index): boolean {
+    if (!this.#tracker.isQuorumWith(peer)) return false
+    this.#delegations.want(peer, index)
+    return true
+  }
+
+  get delegatedIndex(): Index {
+    return this.#delegations.highest
   }
 
   transferTo(target: PeerId): boolean {
@@ -269,6 +292,11 @@ export class Leadership {
     }
   }
 
+  onStableResponse(from: PeerId, { readRound, stableIndex }: StableResponse): void {
+    this.#reads.heardStable(from, readRound, stableIndex)
+    this.#confirmReads()
+  }
+
   /**
    * The follower denies entries that it had acknowledged: an older copy of its disk was restored.
    * It may also have forgotten a vote (rule 39).
@@ -298,6 +326,7 @@ export class Leadership {
     for (const progress of this.#tracker.progress.values()) {
       progress.isSpare = progress.matchIndex < agreed
     }
+    this.#confirmReads()
   }
 
   /**
@@ -308,6 +337,11 @@ export class Leadership {
     this.#startReadRound()
     this.#changes.leaveCommittedJoint(this.termCommitted && this.#transfer === null)
     for (const [peer, progress] of this.#tracker.progress) this.#replicate(peer, progress)
+    this.#delegations.sendDue(this.#log, this.#sendDelegation)
+  }
+
+  readonly #sendDelegation = (peer: PeerId, index: Index): void => {
+    this.#send(peer, { type: 'delegateCommit', term: this.#term, index })
   }
 
   /**
@@ -493,13 +527,16 @@ export class Leadership {
 
   #startReadRound(): void {
     if (this.#reads.underWay || this.#reads.waitingCount === 0 || !this.termCommitted) return
-    this.#reads.start(this.#log.commitIndex)
+    const { commitIndex } = this.#log
+    this.#reads.start(commitIndex, this.#delegations.above(commitIndex))
     this.#broadcastHeartbeat()
     this.#confirmReads()
   }
 
   #confirmReads(): void {
     if (!this.#reads.underWay || !this.#tracker.quorumAnswered(this.#reads.round)) return
+    if (this.#log.commitIndex < this.#reads.index)
+      return mark('reads: a round waits for a delegated entry')
     // `sendDue` starts the next round: reads that arrive later in this turn join it.
     this.#readsReady.push(...this.#reads.confirm())
     for (const progress of this.#tracker.progress.values()) {

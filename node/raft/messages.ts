@@ -180,6 +180,17 @@ export const RAFT_FRAMES = {
       checksum: hex(32),
     },
   },
+  /**
+   * The leader has synced its log up to `index`, and forms a quorum with the receiver. The receiver
+   * may commit the entries of `term` up to there as soon as it has synced them (rule 72).
+   */
+  delegateCommit: { code: 44, fields: { term, index: u64 } },
+  /**
+   * Asks how far the receiver has synced its log, because the reads of `readRound` wait for an
+   * entry whose commit was delegated to it (rule 73).
+   */
+  askStable: { code: 45, fields: { term, readRound: u64 } },
+  stableResponse: { code: 46, fields: { term, readRound: u64, stableIndex: u64 } },
 } as const
 
 type Message<Name extends keyof typeof RAFT_FRAMES> = FrameOf<Pick<typeof RAFT_FRAMES, Name>>
@@ -194,6 +205,9 @@ export type Heartbeat = Message<'heartbeat'>
 export type HeartbeatResponse = Message<'heartbeatResponse'>
 export type TimeoutNow = Message<'timeoutNow'>
 export type InstallSnapshot = Message<'installSnapshot'>
+export type DelegateCommit = Message<'delegateCommit'>
+export type AskStable = Message<'askStable'>
+export type StableResponse = Message<'stableResponse'>
 export type RaftMessage = Message<keyof typeof RAFT_FRAMES>
 
 /** A message with its destination. */

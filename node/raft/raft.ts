@@ -16,7 +16,9 @@ import { Leadership, type LeadershipOptions, NOT_LEADER, type ProposeResult } fr
 import { RaftLog } from './log.ts'
 import {
   type Append,
+  type AskStable,
   appendRejected,
+  type DelegateCommit,
   type Heartbeat,
   type InstallSnapshot,
   type Outgoing,
@@ -80,6 +82,8 @@ export class Raft {
   #leadership: Leadership | null = null
   #leader: PeerId | null = null
   #leaderCommit: Index = 0
+  /** The furthest commit that the newest leader has delegated to this node (rule 72). */
+  #delegated: EntryId = { term: 0, index: 0 }
   /**
    * The last term whose leader resigned. A term never gets a second leader, so later Appends and
    * heartbeats of it are ignored.
@@ -172,6 +176,14 @@ export class Raft {
     return this.#leaderCommit
   }
 
+  /**
+   * As leader: the highest index whose commit was delegated in this term. A follower may have
+   * applied the log up to there before this node has.
+   */
+  get delegatedIndex(): Index {
+    return this.#leadership?.delegatedIndex ?? 0
+  }
+
   /** Ticks since the leader was last heard or the election timer was restarted; 0 on a leader. */
   get ticksSinceLeader(): number {
     return this.#role === 'leader' ? 0 : this.#campaign.elapsed
@@ -226,9 +238,14 @@ export class Raft {
       case 'heartbeatResponse':
         if (this.#adoptsLaterTerm(message.term) || message.term < this.term) return
         return this.#leadership?.onHeartbeatResponse(from, message)
+      case 'stableResponse':
+        if (this.#adoptsLaterTerm(message.term) || message.term < this.term) return
+        return this.#leadership?.onStableResponse(from, message)
       case 'append':
       case 'heartbeat':
       case 'installSnapshot':
+      case 'delegateCommit':
+      case 'askStable':
         if (message.term < this.term) {
           // The sender led an older term. Tell it the present term, so that it steps down
           // (rule 24).
@@ -301,6 +318,14 @@ export class Raft {
   }
 
   /**
+   * Lets a follower commit this leader's entries up to `index` by itself, once both have synced
+   * them (rule 72). Returns false unless this node leads, and forms a quorum with that follower.
+   */
+  delegateCommit(peer: PeerId, index: Index): boolean {
+    return this.#leadership?.delegateCommit(peer, index) ?? false
+  }
+
+  /**
    * Begins a transfer (thesis 3.10). Proposals are refused until it ends or an election timeout has
    * passed.
    */
@@ -348,6 +373,7 @@ export class Raft {
     this.#disk.saved()
     this.#releaseHeld()
     this.#leadership?.advanceCommit()
+    this.#commitDelegated()
   }
 
   /**
@@ -554,8 +580,20 @@ export class Raft {
     this.#campaign.leaderHeard(leader)
   }
 
-  #onLeader(from: PeerId, message: Append | Heartbeat | InstallSnapshot): void {
+  #onLeader(
+    from: PeerId,
+    message: Append | Heartbeat | InstallSnapshot | DelegateCommit | AskStable,
+  ): void {
     switch (message.type) {
+      case 'delegateCommit':
+        if (message.term > this.#delegated.term || message.index > this.#delegated.index)
+          this.#delegated = { term: message.term, index: message.index }
+        return this.#commitDelegated()
+      case 'askStable': {
+        const { term, readRound } = message
+        const { stableIndex } = this.#log
+        return this.#send(from, { type: 'stableResponse', term, readRound, stableIndex })
+      }
       case 'append':
         return this.#onAppend(from, message)
       case 'heartbeat':
@@ -565,6 +603,18 @@ export class Raft {
         if (matchIndex !== null) this.#accept(from, message.term, matchIndex)
       }
     }
+  }
+
+  /** Commits the synced entries whose commit the present leader has delegated (rule 72). */
+  #commitDelegated(): void {
+    const { term } = this.#delegated
+    const index = Math.min(this.#delegated.index, this.#log.stableIndex)
+    if (index <= this.#log.commitIndex || term !== this.term) return
+    // An entry of an earlier term may differ from the leader's at that index, and copies of it
+    // commit nothing (rule 3).
+    if (this.#log.termAt(index) !== term) return mark('raft: a delegation meets an older entry')
+    mark('raft: a follower commits by delegation')
+    this.#log.commitTo(index)
   }
 
   #onAppend(from: PeerId, message: Append): void {

@@ -3,6 +3,9 @@
  * the reads arrived, and answer when a quorum has answered the round. One round is under way at a
  * time. Reads that arrive during a round share the next one, so that a late answer to an old round
  * never confirms a newer read (rule 26).
+ *
+ * A follower with a delegated commit may have acknowledged entries above the commit index, so a
+ * round also waits until those are committed here (rule 73).
  */
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -27,6 +30,8 @@ export class ReadRounds {
     readonly round: number
     readonly index: Index
     readonly requestIds: number[]
+    /** The highest index that each follower can have committed when the round began. */
+    readonly delegated: Map<PeerId, Index> | null
   } | null = null
 
   /** The newest round, carried by every heartbeat; 0 before the first. */
@@ -42,6 +47,29 @@ export class ReadRounds {
     return this.#waiting.length
   }
 
+  /** The commit index that the reads of the round under way must see. */
+  get index(): Index {
+    const { index = 0, delegated } = this.#current ?? {}
+    return delegated ? Math.max(index, ...delegated.values()) : index
+  }
+
+  /** The followers whose delegated commits make the round under way wait. */
+  awaited(commitIndex: Index): PeerId[] {
+    const delegated = [...(this.#current?.delegated ?? [])]
+    return delegated.filter(([, index]) => index > commitIndex).map(([peer]) => peer)
+  }
+
+  /**
+   * Notes how far a follower had synced its log after `round` began. It cannot have committed more
+   * than that by a delegation.
+   */
+  heardStable(peer: PeerId, round: number, stableIndex: Index): void {
+    const delegated = this.#current?.round === round ? this.#current.delegated : null
+    if (!delegated || stableIndex >= (delegated.get(peer) ?? 0)) return
+    mark('reads: a follower has not synced a delegated entry')
+    delegated.set(peer, stableIndex)
+  }
+
   add(requestId: number): void {
     if (this.#current !== null) mark('reads: a read waits for the next round')
     this.#waiting.push(requestId)
@@ -51,10 +79,10 @@ export class ReadRounds {
    * Starts a round for all waiting reads. `commitIndex`: the leader's present one, after an entry
    * of its term was committed.
    */
-  start(commitIndex: Index): number {
+  start(commitIndex: Index, delegated: Map<PeerId, Index> | null = null): number {
     invariant(this.#current === null, 'a read round is already under way')
     this.#round++
-    this.#current = { round: this.#round, index: commitIndex, requestIds: this.#waiting }
+    this.#current = { round: this.#round, index: commitIndex, requestIds: this.#waiting, delegated }
     this.#waiting = []
     return this.#round
   }
@@ -62,7 +90,8 @@ export class ReadRounds {
   /** A quorum has answered the round under way. Returns its reads. */
   confirm(): ReadReady[] {
     invariant(this.#current !== null, 'no read round is under way')
-    const { index, requestIds } = this.#current
+    const { index } = this
+    const { requestIds } = this.#current
     this.#current = null
     return requestIds.map((requestId) => ({ requestId, index }))
   }

@@ -70,6 +70,7 @@ export interface ComparedCore {
   readonly leader: PeerId | null
   readonly term: Term
   readonly log: { readonly commitIndex: Index }
+  readonly delegatedIndex: Index
   readonly tracker: {
     readonly configuration: Configuration
     readonly quorum: Quorum
@@ -185,14 +186,14 @@ export class StateComparison {
 
   hear(from: PeerId, report: HashReport): void {
     this.#resetForNewLeader()
-    const { role, leader, log, tracker } = this.#parts.raft
+    const { role, leader, log, delegatedIndex, tracker } = this.#parts.raft
     if (role !== 'leader') {
       if (from === leader) this.#compareWithOwn(report)
       return
     }
-    // Ignore reports for an uncommitted index, which no member can have applied, and reports from
-    // nodes that are not members.
-    if (report.index <= log.commitIndex && tracker.peers.includes(from))
+    // Ignore reports for an index that no member can have applied, and reports from nodes that are
+    // not members.
+    if (report.index <= Math.max(log.commitIndex, delegatedIndex) && tracker.peers.includes(from))
       this.#addReport(from, report)
   }
 

@@ -13,7 +13,7 @@ import type { Pending } from './request-table.ts'
 
 export interface ReadParts {
   readonly raft: Pick<Raft, 'readIndex'> & {
-    readonly log: { readonly appliedIndex: Index }
+    readonly log: { readonly appliedIndex: Index; readonly commitIndex: Index }
   }
   /** Sends the index to the peer that asked for it. */
   readonly tell: (requester: ForwardedRequest, index: Index) => void
@@ -115,6 +115,20 @@ export class LinearizableReads {
   wait(index: Index, reads: readonly Pending[]): void {
     this.#waiting.push({ index, reads })
     if (this.#waiting.length >= this.#sweepAt) this.#sweep()
+  }
+
+  /**
+   * Retries the reads whose index is not committed here. Call it when the leader changes: that
+   * index may be of a delegated entry which the next leader lacks, and an idle cluster would never
+   * reach it.
+   */
+  retryUncommitted(): void {
+    const { raft, refuse } = this.#parts
+    this.#waiting = this.#waiting.filter(({ index, reads }) => {
+      if (index <= raft.log.commitIndex) return true
+      reads.forEach(refuse)
+      return false
+    })
   }
 
   serveDue(): void {

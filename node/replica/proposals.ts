@@ -100,10 +100,12 @@ export class Proposals<Requester> {
     if (key !== 0) this.#byKey.set(key, proposal)
   }
 
-  /** Records that the gathered commands were appended as this entry. */
-  entered({ index, term }: EntryId): void {
-    this.#byIndex.set(index, { term, proposals: this.#gathered })
+  /** Records that the gathered commands were appended as this entry, and returns them. */
+  entered({ index, term }: EntryId): readonly Proposal<Requester>[] {
+    const proposals = this.#gathered
+    this.#byIndex.set(index, { term, proposals })
     this.#forgetGathered()
+    return proposals
   }
 
   /** Drops the gathered commands, which could not be appended. Returns their requesters. */

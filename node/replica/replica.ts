@@ -44,6 +44,7 @@ import { Answers, answerOf, failed, type Requester } from './answers.ts'
 import { Applier } from './applier.ts'
 import { Autopilot, type AutopilotDefaults } from './autopilot-driver.ts'
 import { StateComparison } from './divergence.ts'
+import { EarlyAnswers } from './early-answers.ts'
 import { carriesChange, type Forward, Forwards, HeardForwards, requestsOf } from './forwards.ts'
 import { type LeaderView, LeaderViews } from './leader-view.ts'
 import { LeaseRenewals } from './lease-renewals.ts'
@@ -90,6 +91,8 @@ export interface ReplicaOptions extends AppliedStateOptions {
    * Returns how many more bytes the link to a peer should be given now (write-pace.ts), or null.
    */
   readonly roomTo?: (peer: PeerId) => number | null
+  /** Whether the peer is beyond the LAN. By default none is. */
+  readonly isDistant?: (peer: PeerId) => boolean
   readonly pendingRequestsMax: number
   readonly pendingRequestBytesMax: number
   readonly leaderViewTicks: number
@@ -115,6 +118,8 @@ const NOT_PROPOSED = { proposals: [], same: false }
  * not exchange it in a busy loop.
  */
 const RETRY_TICKS = 2
+/** After a write found the state full, no commits are delegated for this many election timeouts. */
+const FULL_PAUSE_TIMEOUTS = 10
 
 export class Replica {
   readonly #options: ReplicaOptions
@@ -122,6 +127,7 @@ export class Replica {
   #applied: AppliedState
   readonly #requests = new RequestTable()
   readonly #writes: WriteIntake
+  readonly #earlyAnswers: EarlyAnswers
   readonly #pace: WritePace
   readonly #forwards: Forwards
   readonly #heardForwards = new HeardForwards()
@@ -198,6 +204,19 @@ export class Replica {
       begin: (entry) => this.#applied.applyInSlices(entry, this.#writes.commandsOf(entry)),
       applied: (entry, outcomes) => this.#answerWrites(entry, outcomes),
     })
+    this.#earlyAnswers = new EarlyAnswers({
+      raft: this.#raft,
+      featureLevel: () => featureLevelOf(this.committed),
+      isDistant: options.isDistant ?? (() => false),
+      send: (to, frame) => this.#out.send(to, frame),
+      answer: (leader, { requestId, position }, index, body) => {
+        // The results of a diverged state may be wrong, so this node waits for the leader's.
+        if (this.#comparison.quarantined) return
+        for (const pending of this.#forwards.take(requestId, position, leader))
+          this.#replied(pending, { outcome: 'done', index, body })
+      },
+      pauseTicks: FULL_PAUSE_TIMEOUTS * options.raft.electionTicks,
+    })
     this.#writes = new WriteIntake({
       raft: this.#raft,
       committed: () => this.committed,
@@ -205,6 +224,7 @@ export class Replica {
       retryLater: (requester) => this.#redirect(requester),
       clock: this.#clock,
       renewals: this.#renewals,
+      earlyAnswers: this.#earlyAnswers,
       // A state machine without `growth` gets no memory limit, because it could not tell deletes
       // from other writes, and a full state would refuse them too.
       memoryLimit: (stateBytes) =>
@@ -271,6 +291,7 @@ export class Replica {
       leaderChanged: () => {
         this.#views.forget(this.#tick)
         this.#requests.retryNow()
+        this.#reads.retryUncommitted()
         // Retry the forwarded requests, except changes of the members: those are never sent twice,
         // and a leader that removes itself still answers.
         for (const forward of this.#forwards.takeWhere((one) => !carriesChange(one)))
@@ -414,6 +435,7 @@ export class Replica {
     this.#comparison.tick()
     this.#clock.tick()
     this.#pace.tick()
+    this.#earlyAnswers.tick()
     this.#autopilot.tick(this.#tick)
     if (this.#raft.leader === null) this.#answers.forgetFullVoters()
     // Timeouts are checked only at every second tick, which is exact enough for timeouts of
@@ -441,6 +463,8 @@ export class Replica {
         return this.#onForward(from, frame)
       case 'forwardReply':
         return this.#onForwardReply(from, frame)
+      case 'placed':
+        return this.#earlyAnswers.placed(from, frame)
       case 'renewals':
       case 'renewalsReply':
         return this.#renewals.receive(from, frame)
@@ -662,8 +686,13 @@ export class Replica {
     this.#passOn(writes)
     // All reads of a turn share one ReadIndex request and one confirmation round.
     if (reads.length === 0) return
-    if (role !== 'leader')
-      return this.#forward(leader, 'readIndex', reads, askingBody(this.#raft.term))
+    if (role !== 'leader') {
+      // With its term, this node may get an index that is not committed yet (rule 73). A node that
+      // cannot sync might wait for that for ever, so it leaves the term out.
+      const { term, diskFull, saveStuck } = this.#raft
+      const body = diskFull || saveStuck ? NOTHING : askingBody(term)
+      return this.#forward(leader, 'readIndex', reads, body)
+    }
     for (const read of reads) read.dispatched = true
     this.#reads.start(reads)
   }
@@ -838,7 +867,10 @@ export class Replica {
     }
   }
 
-  #replied(pending: Pending, { outcome, index, body }: ForwardReply): void {
+  #replied(
+    pending: Pending,
+    { outcome, index, body }: Omit<ForwardReply, 'requestId' | 'position'>,
+  ): void {
     if (!pending.isOpen) return
     if (outcome === 'not-leader' || outcome === 'closing') {
       // That node did not run the request, so send it again.
@@ -857,6 +889,7 @@ export class Replica {
     const { proposals, same } = this.#writes.applied(entry) ?? NOT_PROPOSED
     this.#clock.applied(entry)
     this.#renewals.applied(entry)
+    this.#earlyAnswers.applied(entry, outcomes)
     proposals.forEach(({ requesters }, position) => {
       const outcome = outcomes[position]
       // The request must be retried if applying gave no outcome for its command, or if another

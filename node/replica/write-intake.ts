@@ -20,6 +20,7 @@ import {
 import { type LogClock, STAMP_AGE_MS_MAX } from '../state/log-clock.ts'
 import { StateQuota, type StateQuotaParts } from '../state/state-quota.ts'
 import type { Requester } from './answers.ts'
+import type { EarlyAnswers } from './early-answers.ts'
 import type { LeaseRenewals } from './lease-renewals.ts'
 import { Proposals } from './proposals.ts'
 
@@ -74,6 +75,7 @@ interface WriteIntakeParts extends Pick<StateQuotaParts, 'memoryLimit'> {
   >
   readonly clock: Pick<LogClock, 'stamp' | 'estimateMs'>
   readonly renewals: Pick<LeaseRenewals, 'renew'>
+  readonly earlyAnswers: Pick<EarlyAnswers, 'proposed' | 'mayBeAhead' | 'pause'>
   /**
    * Called for a write that was accepted but did not enter the log, because this node is
    * transferring its leadership.
@@ -136,7 +138,7 @@ export class WriteIntake {
     const isFull = proposals.gatheredBytes + size > BATCH_BYTES_MAX
     if (isFull || proposals.gatheredWork >= BATCH_WORK_MAX) this.propose()
     const refused = this.quota.refusal(command, size, proposals.gatheredBytes)
-    if (refused !== null) return refused
+    if (refused !== null) return refused === 'quota' ? this.#refusalWhenFull() : refused
     const reason = this.#parts.raft.proposalRefusal(proposals.gatheredBytes)
     if (reason !== null) return reason === 'transferring' ? 'not-leader' : reason
     const extraWork = this.#parts.applied().extraWorkOf(command)
@@ -155,6 +157,16 @@ export class WriteIntake {
     const ends = this.#parts.applied().leaseEndedBy(command)
     proposals.gather(bytes, command, requester, extraWork, ends)
     return null
+  }
+
+  /**
+   * A follower may have acknowledged a delete that this node has not applied yet. The write may fit
+   * after that delete, so it is retried instead of being refused.
+   */
+  #refusalWhenFull(): WriteRefusal {
+    const { earlyAnswers } = this.#parts
+    earlyAnswers.pause()
+    return earlyAnswers.mayBeAhead ? 'not-leader' : 'quota'
   }
 
   /**
@@ -216,7 +228,8 @@ export class WriteIntake {
     const { gathered } = this.#proposals
     if (gathered.length === 0) return
     const result = this.#parts.raft.propose('command', encodeCommandBatch(gathered))
-    if (result.ok) return this.#proposals.entered(result.id)
+    if (result.ok)
+      return this.#parts.earlyAnswers.proposed(result.id, this.#proposals.entered(result.id))
     mark('writes: what was gathered does not enter the log')
     for (const requester of this.#proposals.giveUp()) this.#parts.retryLater(requester)
   }

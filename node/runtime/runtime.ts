@@ -944,8 +944,9 @@ export class Runtime implements Service, TransportEvents {
       const options = replicaOptions(settings, this.#limits, start, restored)
       this.#electionMs = options.raft.electionTicks * options.raft.tickMs
       const roomTo = (peer: PeerId) => this.#peers.linkTo(peer)?.roomBytes ?? null
-      const all = { ...options, nowMs: this.#parts.nowMs, memory: this.#budget, roomTo }
-      this.#replica = new Replica(all)
+      const isDistant = (peer: PeerId) => this.#peers.linkTo(peer)?.isDistant === true
+      const { nowMs } = this.#parts
+      this.#replica = new Replica({ ...options, nowMs, memory: this.#budget, roomTo, isDistant })
       const parts = { replica: this.#replica, service: this, peers: this.#peers }
       this.#contact = new LeaderContact(parts, options.raft)
       storage.releaseRecovered()

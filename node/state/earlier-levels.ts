@@ -25,6 +25,7 @@ interface StepDown {
  * stored forms of a released level are frozen, so a step may name them literally.
  */
 const STEPS: Readonly<Record<number, StepDown>> = {
+  7: {},
   // The catalog's fences and fallbacks (catalog/fences.ts, catalog/fallbacks.ts) may be dropped,
   // because they concern only this cluster's requests and disks. Without `staleReads` a bucket's
   // reads are linearizable, which loses no data.

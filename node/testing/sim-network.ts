@@ -108,6 +108,8 @@ export class SimNetwork {
   weather: Weather
   /** The round trip that new links report. Null means that they have not measured one. */
   rttMs: number | null = null
+  /** Whether new links report that their peer is beyond the LAN. */
+  isDistant = false
   /**
    * Returns how many more bytes new links report that they can take. Without it they take any
    * amount.
@@ -306,6 +308,7 @@ export class SimNetwork {
           const peer = end === wire.a ? wire.b : wire.a
           end.link = new SimLink(this.#nextLinkId++, peer.owner.hello, wire)
           end.link.rttMs = this.rttMs
+          end.link.isDistant = this.isDistant
           end.link.room = this.room
           end.heardUs = this.#timeline.nowUs
           end.endpoint.show(peer.owner.index, end)

@@ -48,6 +48,7 @@ export class SimLink implements Link {
   readonly linkId: number
   readonly carrier = 'direct'
   readonly relayKey = null
+  isDistant = false
   rttMs: number | null = null
   hello: Hello
   readonly wire: Wire

@@ -24,8 +24,8 @@ export interface Link {
   readonly hello: Hello
   /** Smoothed time from a ping to its pong in ms, null before the first. */
   readonly rttMs: number | null
-  /** The least such time of the last minutes, which neither a queue nor a busy machine raises. */
-  readonly leastRttMs?: number | null
+  /** Whether even the least round trip of the last minutes is too long for a LAN. */
+  readonly isDistant?: boolean
   /**
    * How many more bytes of Appends and requests the link should be given now. It may be negative.
    */

@@ -39,7 +39,6 @@ const GONE_MS = 24 * 3_600_000
 const DEFAULT_AWAY_MS = 600_000
 /** Larger pieces would stay with the allocator after they are freed. */
 const SNAPSHOT_PIECE_BYTES = 64 * 1024
-const DISTANT_MS = 8
 const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000
@@ -295,7 +294,7 @@ export function clusterViewOf(
         isReachable: one === self || link !== undefined,
         isVoter: voters?.includes(one.memberId) === true,
         isOftenAway: one.isOftenAway ?? false,
-        isDistant: (link?.leastRttMs ?? 0) >= DISTANT_MS,
+        isDistant: link?.isDistant === true,
         rttMs: link?.rttMs ?? 0,
       }
     }),

@@ -254,6 +254,14 @@ export const raftMessage: fc.Arbitrary<RaftMessage> = fc.oneof(
   }),
   fc.record({ type: fc.constant('heartbeat' as const), term, commit: u64, readRound: u64 }),
   fc.record({ type: fc.constant('heartbeatResponse' as const), term, readRound: u64 }),
+  fc.record({ type: fc.constant('delegateCommit' as const), term, index: u64 }),
+  fc.record({ type: fc.constant('askStable' as const), term, readRound: u64 }),
+  fc.record({
+    type: fc.constant('stableResponse' as const),
+    term,
+    readRound: u64,
+    stableIndex: u64,
+  }),
   fc.record({ type: fc.constantFrom('timeoutNow' as const, 'resigned' as const), term }),
   fc
     .record({ older: term, newer: term, lastIncludedIndex: u64, sizeBytes: u64, checksum: hex(64) })
@@ -304,6 +312,12 @@ export const requestFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
     serial: u64,
     completeMs: u64,
     renewals,
+  }),
+  fc.record({
+    type: fc.constant('placed' as const),
+    term,
+    index: u64,
+    writes: fc.array(fc.record({ requestId: u64, position: u32, slot: u32 }), { maxLength: 4 }),
   }),
   fc.record({ type: fc.constant('reach' as const), term, body: bytes }),
   fc.record({ type: fc.constant('removed' as const) }),

@@ -138,6 +138,12 @@ export function messageText(words: Words, message: RaftMessage): string {
       return `${head} commit=${message.commit} round=${message.readRound}`
     case 'heartbeatResponse':
       return `${head} round=${message.readRound}`
+    case 'delegateCommit':
+      return `${head} index=${message.index}`
+    case 'askStable':
+      return `${head} round=${message.readRound}`
+    case 'stableResponse':
+      return `${head} round=${message.readRound} stable=${message.stableIndex}`
     case 'timeoutNow':
     case 'resigned':
       return head
@@ -193,6 +199,7 @@ export function frameText(words: Words, frame: PeerFrame): string {
     case 'stateHash':
       return `stateHash index=${frame.index} ${frame.hash}`
     case 'founding':
+    case 'placed':
     case 'reach':
     case 'renewals':
     case 'renewalsReply':

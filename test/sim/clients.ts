@@ -368,10 +368,28 @@ export class Client {
       if (over) return
       process.request(call.request, (answer) => {
         timeline.after(dice.between(10, HOP_US_MAX), () => {
-          if (end()) this.#answered(call, answer)
+          if (!end()) return
+          this.#answered(call, answer)
+          if (answer.ok && call.id !== '') this.#readBack(call, process)
         })
       })
     })
+  }
+
+  /**
+   * Reads at every node right after a follower has acknowledged a write, of which the leader may
+   * not know yet that it is committed (rule 73).
+   */
+  #readBack({ key }: Call, writer: SimProcess): void {
+    const { dice, options, processes } = this.#world
+    if (options.readBackPpt === 0 || this.#clients.isOver || writer.runtime?.isLeader) return
+    if (dice.below(1000) >= options.readBackPpt) return
+    const at = this.#at
+    for (const process of processes()) {
+      this.#at = process
+      this.#get(key === '' ? 'k0' : key, 'get')
+    }
+    this.#at = at
   }
 
   #failed(call: Call, doubt: boolean): void {

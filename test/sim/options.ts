@@ -83,6 +83,8 @@ export interface ClientOptions {
   readonly deletePpt: number
   /** Of the writes, those that go without a session and under a name of their own. */
   readonly keyedPpt: number
+  /** The share of writes at followers after which the client reads at every node. */
+  readonly readBackPpt: number
   /**
    * Of all operations, those beyond one key: transactions, counters, leases (multi-key-work.ts).
    */
@@ -141,6 +143,8 @@ export interface SimOptions {
   readonly weather: Weather
   /** The links have little room, and often none, so that writes wait (write-pace.ts). */
   readonly hasFullLinks: boolean
+  /** The nodes take each other for distant, so that leaders delegate commits. */
+  readonly hasDistantLinks: boolean
   readonly diskUsMin: number
   readonly diskUsMax: number
   readonly segmentBytes: number
@@ -160,6 +164,8 @@ export interface SimOptions {
   readonly hasCarrierCluster: boolean
   /** Or with one whose operator follows the diagnosis (operated/operated-cluster.ts). */
   readonly hasOperatedCluster: boolean
+  /** After any of these comes a cluster whose followers' disks stall (delegation-cluster.ts). */
+  readonly hasDelegationCluster: boolean
   /** Of a hostile client; null: there is none. */
   readonly strangerUsMax: number | null
   /** How many snapshots cannot be read back, parts per million. */
@@ -202,7 +208,7 @@ const TOO_BAD: readonly FaultKind[] = [
 export function drawOptions(seed: number, preset: Preset, nodes: number | null = null): SimOptions {
   const drawn = withQuota(drawWorld(seed, preset, nodes), new Dice(seed + QUOTA_DICE))
   const hostile = withHostility(drawn, new Dice(seed + HOSTILE_DICE))
-  const options = withLogOnDisk(withApps(hostile, seed), new Dice(seed ^ 0x10ad))
+  const options = withLogOnDisk(withApps(withReadBack(hostile), seed), new Dice(seed ^ 0x10ad))
   // With dice of their own, so that all else about a world is what it was.
   const dice = new Dice(seed ^ 0x5a95)
   if (dice.below(4) === 0) return options
@@ -222,6 +228,12 @@ export function drawOptions(seed: number, preset: Preset, nodes: number | null =
 function withLogOnDisk(options: SimOptions, dice: Dice): SimOptions {
   if (dice.below(2) === 0) return options
   return { ...options, limits: { ...options.limits, appliedBytesMax: dice.pick([0, 2000]) } }
+}
+
+/** In a third of the worlds, reads at all nodes follow many of the writes at followers. */
+function withReadBack(options: SimOptions): SimOptions {
+  const readBackPpt = new Dice(options.seed + READ_BACK_DICE).pick([0, 0, 0, 0, 100, 400])
+  return { ...options, clients: { ...options.clients, readBackPpt } }
 }
 
 function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptions {
@@ -252,6 +264,7 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
     useCodec: dice.below(8) === 0,
     // The recorded seeds of mutants are small, and keep their worlds.
     hasFullLinks: seed > 1000 && seed % 8 === 7,
+    hasDistantLinks: seed <= 1000 || seed % 4 !== 2,
     weather: isFounding ? slowly(drawWeather(dice, severity), dice) : drawWeather(dice, severity),
     diskUsMin: isSlow ? SLOW_DISK_US : dice.magnitude(20, 1000),
     diskUsMax: isSlow ? 300_000 : dice.magnitude(1000, 20_000),
@@ -264,6 +277,7 @@ function drawWorld(seed: number, preset: Preset, nodes: number | null): SimOptio
     hasExpiryCluster: new Dice(seed + EXPIRY_DICE).below(6) === 0,
     hasCarrierCluster: new Dice(seed + CARRIER_DICE).below(10) === 0,
     hasOperatedCluster: new Dice(seed + OPERATED_DICE).below(10) === 0,
+    hasDelegationCluster: new Dice(seed + DELEGATION_DICE).below(6) === 0,
     strangerUsMax: null,
     spoiledPpm: 0,
     strangersPpm: isFounding ? dice.pick([0, 150_000, 350_000]) : 0,
@@ -299,6 +313,8 @@ const BUSY_DICE = 0xb5c1
 const EXPIRY_DICE = 0xe491
 const CARRIER_DICE = 0xca22
 const OPERATED_DICE = 0x09e4
+const READ_BACK_DICE = 0x2eb4
+const DELEGATION_DICE = 0xde1e
 const APPS_DICE = 0xa995
 /** Of a lease, the rest that the signal of a lock leaves is a tenth: for both clocks together. */
 const SOUND_PPM_MAX = 50_000
@@ -445,6 +461,7 @@ function drawClients(dice: Dice, preset: Preset): ClientOptions {
     appendPpt: dice.between(0, isReading ? 50 : 150),
     deletePpt: dice.between(0, 50),
     keyedPpt: 0,
+    readBackPpt: 0,
     widePpt: dice.pick([0, 100, 400]),
   }
 }

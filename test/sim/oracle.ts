@@ -44,6 +44,8 @@ interface Cursor {
   revision: number
   /** The term it led when it was last looked at; 0: it did not lead. */
   ledTerm: Term
+  /** Its term when it was last looked at, or 0 before the first look. */
+  term: Term
   /** Configurations that came into its log in this turn and were in no other before. */
   readonly fresh: Entry[]
   turns: number
@@ -128,6 +130,7 @@ export class Oracle {
     }
     this.revocations.look(process)
     cursor.ledTerm = raft.role === 'leader' ? raft.term : 0
+    cursor.term = raft.term
     if (raft.log.appliedIndex > cursor.appliedIndex && !replica.isMidEntry) {
       cursor.appliedIndex = raft.log.appliedIndex
       if (this.#isCorrupt(process)) return
@@ -182,6 +185,7 @@ export class Oracle {
       appliedIndex: 0,
       revision: 0,
       ledTerm: 0,
+      term: 0,
       fresh: [],
       turns: 0,
     }
@@ -306,6 +310,8 @@ export class Oracle {
   #checkCommits(process: SimProcess, raft: Raft, cursor: Cursor): void {
     const { log } = raft
     const first = Math.max(cursor.commitIndex, log.base.index) + 1
+    // A follower that is the first to commit an entry has counted replicas too (rule 72).
+    const isFirst = log.commitIndex > this.commitIndex && cursor.term === raft.term
     for (let index = first; index <= log.commitIndex; index++) {
       const known = this.#committed[index - 1]
       const entry = this.#entryOf(raft, index)
@@ -316,7 +322,7 @@ export class Oracle {
       }
     }
     const counted = raft.role === 'leader' && cursor.ledTerm === raft.term
-    if (counted && log.termAt(log.commitIndex) !== raft.term) {
+    if ((counted || isFirst) && log.termAt(log.commitIndex) !== raft.term) {
       wrong(
         'commit-term',
         `an entry of an older term was committed by counting in term ${raft.term}`,

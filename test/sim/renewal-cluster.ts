@@ -60,6 +60,7 @@ export class RenewalCluster {
     }
     const weather = { ...CALM, delayUsMax: dice.pick([500, 30_000]) }
     const network = new SimNetwork(timeline, dice, weather, { recode: null })
+    network.isDistant = weather.delayUsMax > 500
     this.#network = network
     const expect = dice.pick([1, 3, 3, 3, 5])
     const same = { expect, mayFound: true, heartbeatMs: 100, electionMs: 1000, turnUs: 10 }

@@ -22,6 +22,8 @@ export function describeFrame(frame: PeerFrame): string {
       return frame.type
     case 'memberProof':
       return `memberProof of ${frame.proofs.length / 32} epochs`
+    case 'placed':
+      return `placed ${frame.writes.length} writes at ${frame.index}/${frame.term}`
     case 'stateHash':
       return `stateHash ${frame.hash} at ${frame.index}`
     case 'leaderView':
@@ -55,6 +57,12 @@ export function describeMessage(message: RaftMessage): string {
       return `${head} commit ${message.commit} round ${message.readRound}`
     case 'heartbeatResponse':
       return `${head} round ${message.readRound}`
+    case 'delegateCommit':
+      return `${head} up to ${message.index}`
+    case 'askStable':
+      return `${head} round ${message.readRound}`
+    case 'stableResponse':
+      return `${head} round ${message.readRound} stable ${message.stableIndex}`
     case 'preVote':
     case 'requestVote':
       return `${head} last ${message.lastIndex}/${message.lastTerm}${'transfer' in message && message.transfer ? ' (transfer)' : ''}`

@@ -22,6 +22,7 @@ import { CarrierCluster } from './carriers/carrier-cluster.ts'
 import { Clients } from './clients.ts'
 import { halvesOf } from './configurations.ts'
 import { hasPassenger } from './defined-passenger.ts'
+import { DelegationCluster } from './delegation-cluster.ts'
 import { ExpiryCluster } from './expiry-cluster.ts'
 import { SimFailure, wrong } from './failure.ts'
 import { Copies } from './faults/copies.ts'
@@ -118,6 +119,7 @@ export class SimWorld {
         this.#copies.refused(a, b)
       },
     })
+    this.#network.isDistant = options.hasDistantLinks
     if (options.hasFullLinks) this.#network.room = () => (this.timeline.nowMs % 300 < 100 ? 0 : 200)
     this.#corruption = new Corruption(new Dice(options.seed ^ 0x5b01), options.spoiledPpm)
     const disks = new Dice(diskSeed)
@@ -279,6 +281,8 @@ export class SimWorld {
     else if (options.hasOperatedCluster) await new OperatedCluster(this.#worldFor(0x09e4)).run()
     if (options.hasExpiryCluster && !options.hasBusyCluster && this.#failure === null)
       await new RenewalCluster(this.#worldFor(0x4e3a)).run()
+    if (options.hasDelegationCluster && this.#failure === null)
+      await new DelegationCluster(this.#worldFor(0xde1e)).run()
   }
 
   /** For a further cluster, with dice of its own. */

@@ -32,6 +32,9 @@ import { decodeHello, encodeHello } from './hello.ts'
 import { LinkExit, type OrderedLane } from './link-exit.ts'
 import { SendQueue, WAITING_FRAME_BYTES } from './send-queue.ts'
 
+/** A peer whose least round trip is this long is not on the same LAN. */
+const DISTANT_MS = 8
+
 export interface LinkOptions {
   /** The secret that the topic proof checks: 32 bytes derived from the topic. */
   readonly capability: Uint8Array
@@ -265,8 +268,8 @@ export class PeerLink implements Link {
     return this.#queue.bytes
   }
 
-  get leastRttMs(): number | null {
-    return this.#queue.leastRttMs
+  get isDistant(): boolean {
+    return (this.#queue.leastRttMs ?? 0) >= DISTANT_MS
   }
 
   get roomBytes(): number {

@@ -55,6 +55,7 @@ export class Site {
     // Member streams need the order of a real link, so no frame is lost, repeated or overtaken.
     const weather = { ...CALM, delayUsMax: steady ? CALM.delayUsMin : dice.magnitude(500, 20_000) }
     this.network = new SimNetwork(timeline, dice, weather, steady ?? { recode: null })
+    this.network.isDistant = weather.delayUsMax >= 8000
     this.oracle = new Oracle(count)
     this.options = {
       replaceAfterMs: dice.pick([3000, 6000, 600_000]),

@@ -8,6 +8,7 @@ import { APP_BUGS } from './planted-apps.ts'
 import { BUSY_BUGS } from './planted-busy.ts'
 import { CARRIER_BUGS } from './planted-carriers.ts'
 import { DEFINED_BUGS } from './planted-defined.ts'
+import { DELEGATION_BUGS } from './planted-delegations.ts'
 import { ETCD_BUGS } from './planted-etcd.ts'
 import { HELD_BUGS } from './planted-held.ts'
 import { KEY_BUGS } from './planted-keys.ts'
@@ -334,6 +335,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CARRIER_BUGS,
   ...OPERATED_BUGS,
   ...DEFINED_BUGS,
+  ...DELEGATION_BUGS,
   ...OBJECT_BUGS,
   ...HELD_BUGS,
   ...PACK_BUGS,

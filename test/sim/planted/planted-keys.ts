@@ -145,7 +145,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   {
     name: 'expiry: log time follows the wall clock',
     file: 'node/runtime/runtime.ts',
-    find: '{ ...options, nowMs: this.#parts.nowMs,',
+    find: '{ ...options, nowMs,',
     replace: '{ ...options, nowMs: () => this.#parts.wallClock().getTime(),',
     breaks: 'rule 11',
     seed: 475,

@@ -105,6 +105,7 @@ class Node {
   leader: PeerId | null = 'a'
   term = 1
   log = { commitIndex: 10_000 }
+  delegatedIndex = 0
   quorum: Quorum = { incoming: ['a', 'b', 'c'], outgoing: [] }
   hashes: { index: number; hash: string }[] = []
   readonly said: string[] = []

@@ -10,7 +10,7 @@ import type { Pending } from '../../../../node/replica/request-table.ts'
 import { pendingOf } from '../../../support/pending.ts'
 
 function lab() {
-  const log = { appliedIndex: 0 }
+  const log = { appliedIndex: 0, commitIndex: 0 }
   const asked: number[] = []
   const refused: number[] = []
   const served: number[] = []

@@ -63,7 +63,7 @@ codec('a batch comes back as it was', () => {
     }),
     { numRuns: 500 },
   )
-  assert.is(seen.size, 35, `every kind of frame was tried: ${[...seen]}`)
+  assert.is(seen.size, 39, `every kind of frame was tried: ${[...seen]}`)
 })
 
 codec('a decoded batch stands at any offset of its buffer', () => {

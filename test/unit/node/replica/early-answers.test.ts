@@ -1,0 +1,157 @@
+/** A write at a follower takes one round trip: rules 72 and 73 by example. */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { ServiceRequest } from '../../../../node/replica/request-table.ts'
+import {
+  del,
+  errorOf,
+  type FrameFlight,
+  get,
+  outcomeOf,
+  put,
+  type ReplicaNode,
+  start,
+  valueIn,
+} from '../../../support/raft/raft-replicas.ts'
+
+const DONE = { status: 'done', succeeded: true }
+
+const typeOf = ({ frame }: FrameFlight) => (frame.type === 'raft' ? frame.message.type : frame.type)
+
+/** From the start, the leader hears no acknowledgement, so that it commits nothing itself. */
+function labOf({ size = 3, level = 7, isDistant = true, settings = {} } = {}) {
+  const started = start({ size, settings, options: { isDistant: () => isDistant } })
+  const { cluster, leader, session } = started
+  const change = { type: 'featureLevel', level } as const
+  leader.replica.raft.changeConfiguration(-1, [change], { ifIndex: null, reason: 'test' })
+  cluster.tick(3)
+  let id = 1
+  const ask = (at: ReplicaNode, request: ServiceRequest): number => {
+    at.replica.request(++id, request)
+    cluster.settle()
+    return id
+  }
+  const next = () => ({ session, sequence: id + 1 })
+  const write = (at: ReplicaNode, value = 'v', key = 'k') => ask(at, put(next(), key, value))
+  const deafen = (): void => {
+    cluster.hold = (flight) => typeOf(flight) === 'appendResponse'
+  }
+  return { ...started, ask, next, write, deafen }
+}
+
+test('a follower answers each of its writes before the leader has committed it', () => {
+  const { leader, follower, ask, next, deafen } = labOf()
+  deafen()
+  const { commitIndex } = leader.replica.raft.log
+  // The three share an entry, so the follower must tell their results apart.
+  leader.replica.request(100, put({ ...next(), sequence: 100, firstOutstanding: 1 }, 'a', '1'))
+  follower.replica.request(
+    101,
+    put({ ...next(), sequence: 101, firstOutstanding: 1 }, 'b', '1', true),
+  )
+  const second = ask(
+    follower,
+    put({ ...next(), sequence: 102, firstOutstanding: 1 }, 'b', '2', true),
+  )
+  assert.equal(outcomeOf(follower.answer(101)), DONE)
+  assert.equal(outcomeOf(follower.answer(second)), { status: 'done', succeeded: false })
+  assert.is(leader.replica.raft.log.commitIndex, commitIndex)
+})
+
+test("the leader's later reply answers nothing twice", () => {
+  const { cluster, follower, write, deafen } = labOf()
+  deafen()
+  const id = write(follower)
+  cluster.release()
+  cluster.tick(3)
+  assert.equal(outcomeOf(follower.answer(id)), DONE)
+})
+
+for (const [name, options, value] of [
+  ['among five voters', { size: 5 }, 'v'],
+  ['while a member may run 0.6.0', { level: 6 }, 'v'],
+  ['on a LAN', { isDistant: false }, 'v'],
+  ['for a large write', {}, 'v'.repeat(70_000)],
+] as const) {
+  test(`${name} the follower waits for the leader`, () => {
+    const { cluster, leader, follower, write, deafen } = labOf(options)
+    deafen()
+    const id = write(follower, value)
+    assert.is(follower.answer(id), null)
+    assert.is(leader.replica.raft.delegatedIndex, 0)
+    cluster.release()
+    assert.equal(outcomeOf(cluster.answerOf(follower, id)), DONE)
+  })
+}
+
+for (const slow of ['leader', 'follower'] as const) {
+  test(`the answer waits for the disk of the ${slow}, and the sending does not`, () => {
+    const lab = labOf()
+    const { cluster, leader, follower, write, deafen } = lab
+    deafen()
+    lab[slow].slowDisk = true
+    const id = write(follower)
+    assert.is(follower.replica.raft.log.lastIndex, leader.replica.raft.log.lastIndex)
+    assert.is(follower.answer(id), null)
+    cluster.finishSave(lab[slow])
+    cluster.settle()
+    assert.equal(outcomeOf(follower.answer(id)), DONE)
+  })
+}
+
+test('a read at the other follower sees the write in one round trip, and one at the leader waits', () => {
+  const { cluster, leader, follower, other, ask, write, deafen } = labOf()
+  deafen()
+  write(follower, 'new')
+  const atLeader = ask(leader, get('k'))
+  const atOther = ask(other, get('k'))
+  assert.is(valueIn(other.answer(atOther)), 'new')
+  assert.is(leader.answer(atLeader), null)
+  cluster.release()
+  assert.is(valueIn(cluster.answerOf(leader, atLeader)), 'new')
+})
+
+test('a read whose index dies with its leader is asked again', () => {
+  const { cluster, leader, follower, other, ask, write } = labOf()
+  cluster.hold = (flight) => typeOf(flight) === 'append'
+  // The next leader's log stays shorter than the delegated index.
+  for (const key of 'abcd') write(leader, 'lost', key)
+  write(follower)
+  const id = ask(other, get('a'))
+  assert.is(other.answer(id), null)
+  cluster.crash(leader)
+  cluster.held = []
+  cluster.hold = null
+  assert.is(valueIn(cluster.answerOf(other, id)), null)
+})
+
+test('a write is not refused for a full state that an acknowledged delete has emptied', () => {
+  const { cluster, leader, follower, other, ask, next, write, deafen } = labOf({
+    settings: { maxStateBytes: 64 * 1024 },
+  })
+  const large = 'v'.repeat(40_000)
+  assert.equal(outcomeOf(leader.answer(write(leader, large, 'old'))), DONE)
+  deafen()
+  assert.equal(outcomeOf(follower.answer(ask(follower, del(next(), 'old')))), DONE)
+  const id = write(other, large, 'new')
+  cluster.release()
+  assert.equal(outcomeOf(cluster.answerOf(other, id)), DONE)
+  // Until the state has had room for a while, no delegation can delay a refusal.
+  deafen()
+  write(follower)
+  assert.equal(errorOf(other.answer(write(other, large, 'more'))), {
+    code: 'quota',
+    maybeApplied: false,
+  })
+})
+
+test('an idle cluster sends none of the new messages', () => {
+  const { cluster, follower, write } = labOf()
+  write(follower)
+  const seen = new Set<string>()
+  cluster.hold = (flight) => !seen.add(typeOf(flight))
+  cluster.tick(100)
+  assert.equal([...seen].sort(), ['heartbeat', 'heartbeatResponse', 'leaderView'])
+})
+
+test.run()

@@ -118,9 +118,8 @@ export class LinearizableReads {
   }
 
   /**
-   * Retries the reads whose index is not committed here. Call it when the leader changes: that
-   * index may be of a delegated entry which the next leader lacks, and an idle cluster would never
-   * reach it.
+   * Retries the reads whose index is not committed here. That index may be of a delegated entry,
+   * which this node never reaches if it cannot sync, or if the next leader lacks it and stays idle.
    */
   retryUncommitted(): void {
     const { raft, refuse } = this.#parts

@@ -444,6 +444,13 @@ export class Replica {
       for (const pending of this.#requests.expired(this.#tick)) this.#answers.timeOut(pending)
       this.#resendForwards()
     }
+    // A read that was sent before this node's disk failed may wait for a delegated entry.
+    const isCheckDue = this.#tick % this.#options.raft.electionTicks === 0
+    if (isCheckDue && !this.#canSync) this.#reads.retryUncommitted()
+  }
+
+  get #canSync(): boolean {
+    return !this.#raft.diskFull && !this.#raft.saveStuck
   }
 
   /**
@@ -689,8 +696,7 @@ export class Replica {
     if (role !== 'leader') {
       // With its term, this node may get an index that is not committed yet (rule 73). A node that
       // cannot sync might wait for that for ever, so it leaves the term out.
-      const { term, diskFull, saveStuck } = this.#raft
-      const body = diskFull || saveStuck ? NOTHING : askingBody(term)
+      const body = this.#canSync ? askingBody(this.#raft.term) : NOTHING
       return this.#forward(leader, 'readIndex', reads, body)
     }
     for (const read of reads) read.dispatched = true

@@ -161,12 +161,12 @@ export class WriteIntake {
 
   /**
    * A follower may have acknowledged a delete that this node has not applied yet. The write may fit
-   * after that delete, so it is retried instead of being refused.
+   * after that delete, so its client is told to retry, as when in-flight writes take the last room.
    */
   #refusalWhenFull(): WriteRefusal {
     const { earlyAnswers } = this.#parts
     earlyAnswers.pause()
-    return earlyAnswers.mayBeAhead ? 'not-leader' : 'quota'
+    return earlyAnswers.mayBeAhead ? 'overloaded' : 'quota'
   }
 
   /**

@@ -226,7 +226,8 @@ export class AppliedState {
 
   /**
    * Returns the most bytes that the command would add to the state machine if it ran now, or 0 for
-   * a retry that would not run.
+   * a retry that would not run. A follower may have opened the command's session ahead of this node
+   * (rule 72), so a session that is newer than all known ones counts as open.
    */
   growthOf(command: Command): number {
     const operation = operationOf(command)
@@ -234,7 +235,7 @@ export class AppliedState {
     const wouldRun =
       command.kind === 'keyed'
         ? !this.#keys.has(command.operation)
-        : this.#sessions.wouldRun(command)
+        : command.session > this.#sessions.lastId || this.#sessions.wouldRun(command)
     if (!wouldRun) return 0
     return this.#machine.growth?.(operation) ?? operation.length
   }

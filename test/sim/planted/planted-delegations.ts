@@ -86,8 +86,8 @@ export const DELEGATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'a follower with a full disk asks for the index of a delegated entry',
     file: 'node/replica/replica.ts',
-    find: 'diskFull || saveStuck ? NOTHING : askingBody(term)',
-    replace: 'askingBody(term)',
+    find: 'this.#canSync ? askingBody(this.#raft.term) : NOTHING',
+    replace: 'askingBody(this.#raft.term)',
     breaks: 'rule 73',
     check: 'delegation',
     seed: 12,

@@ -7,9 +7,11 @@ import {
   errorOf,
   type FrameFlight,
   get,
+  openSession,
   outcomeOf,
   put,
   type ReplicaNode,
+  sessionIn,
   start,
   valueIn,
 } from '../../../support/raft/raft-replicas.ts'
@@ -125,7 +127,7 @@ test('a read whose index dies with its leader is asked again', () => {
   assert.is(valueIn(cluster.answerOf(other, id)), null)
 })
 
-test('a write is not refused for a full state that an acknowledged delete has emptied', () => {
+test('a state that an acknowledged delete has emptied is not called full', () => {
   const { cluster, leader, follower, other, ask, next, write, deafen } = labOf({
     settings: { maxStateBytes: 64 * 1024 },
   })
@@ -133,9 +135,9 @@ test('a write is not refused for a full state that an acknowledged delete has em
   assert.equal(outcomeOf(leader.answer(write(leader, large, 'old'))), DONE)
   deafen()
   assert.equal(outcomeOf(follower.answer(ask(follower, del(next(), 'old')))), DONE)
-  const id = write(other, large, 'new')
+  assert.is(errorOf(other.answer(write(other, large, 'new'))).code, 'overloaded')
   cluster.release()
-  assert.equal(outcomeOf(cluster.answerOf(other, id)), DONE)
+  assert.equal(outcomeOf(other.answer(write(other, large, 'new'))), DONE)
   // Until the state has had room for a while, no delegation can delay a refusal.
   deafen()
   write(follower)
@@ -144,6 +146,32 @@ test('a write is not refused for a full state that an acknowledged delete has em
     maybeApplied: false,
   })
 })
+
+test('a write counts towards the quota before the leader has applied its session', () => {
+  const { cluster, leader, follower, ask, write, deafen } = labOf({
+    settings: { maxStateBytes: 64 * 1024 },
+  })
+  const large = 'v'.repeat(40_000)
+  write(leader, large, 'old')
+  deafen()
+  const session = sessionIn(follower.answer(ask(follower, openSession())))
+  const id = ask(follower, put({ session, sequence: 1 }, 'new', large))
+  cluster.release()
+  assert.is(errorOf(follower.answer(id)).code, 'overloaded')
+})
+
+for (const fault of ['hang', 'fill up'] as const) {
+  test(`a read is answered if the followers' disks ${fault} while it waits for a delegated entry`, () => {
+    const { cluster, follower, other, ask, write } = labOf()
+    for (const one of [follower, other]) one.slowDisk = true
+    write(follower)
+    const id = ask(other, get('k'))
+    if (fault === 'fill up')
+      for (const one of [follower, other]) Object.assign(one, { slowDisk: false, fullDisk: true })
+    cluster.tick(100)
+    assert.is(other.answer(id)?.ok, true)
+  })
+}
 
 test('an idle cluster sends none of the new messages', () => {
   const { cluster, follower, write } = labOf()

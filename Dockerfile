@@ -30,6 +30,8 @@ RUN npm ci --omit=dev --ignore-scripts
 # No identity is in the image: each container makes or takes its own slot under the data root.
 FROM node:24-slim
 ENV NODE_ENV=production RAFT_P2P_DATA_ROOT=/data
+# glibc otherwise keeps a heap for each thread, which costs a node about 12 MiB.
+ENV MALLOC_ARENA_MAX=1
 WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
 # workerd is an optional peer dependency, which npm need not install.

@@ -3,8 +3,8 @@
  * `npx tsx bench/idle.ts [part] [rounds]`. Nothing leaves this machine.
  *
  *   asleep   three nodes without apps, and with five stateful ones that sleep; beside 0.3.0
- *   empty    one node with S3 and functions, as `start` runs it; beside 0.5.0 and MinIO
- *   awake    the same with ten stateful apps that stay awake; beside 0.5.0
+ *   empty    one node with S3 and functions, as `start` runs it; beside 0.6.0 and MinIO
+ *   awake    the same with ten stateful apps that stay awake; beside 0.6.0
  *
  * The default is `asleep`, whose apps sleep after 30 s instead of five minutes. CPU time and memory
  * are the sums of all nodes, hosts and instances. `empty` takes `minio` from the PATH, and needs a
@@ -151,15 +151,15 @@ async function asleep(): Promise<void> {
 
 async function empty(): Promise<void> {
   const { pid } = await startSingleMinio()
-  const sides = (await startBoth('0.5.0', 1, SINGLE)).map(sideOf)
+  const sides = (await startBoth('0.6.0', 1, SINGLE)).map(sideOf)
   sides.push({ pids: () => [pid], commitIndex: async () => 0 })
-  await measure('no apps: this build, 0.5.0 and MinIO', sides, 120_000)
+  await measure('no apps: this build, 0.6.0 and MinIO', sides, 120_000)
 }
 
 async function awake(): Promise<void> {
-  const clusters = await startBoth('0.5.0', 1, [...SINGLE, '--functions-idle', '1h'])
+  const clusters = await startBoth('0.6.0', 1, [...SINGLE, '--functions-idle', '1h'])
   await deploy(clusters, NAMES)
-  await measure('ten apps that are awake: this build and 0.5.0', clusters.map(sideOf), 120_000)
+  await measure('ten apps that are awake: this build and 0.6.0', clusters.map(sideOf), 120_000)
 }
 
 const run = { asleep, empty, awake }[PART]

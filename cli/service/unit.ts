@@ -21,6 +21,11 @@ export interface Unit extends Installed {
  * with `X-`.
  */
 const OWN_KEY = 'X-RaftP2P='
+/**
+ * glibc otherwise keeps a heap for each thread, which costs a node about 12 MiB. It reads the
+ * variable only when a process starts, so the node cannot set it itself.
+ */
+const ONE_HEAP = 'MALLOC_ARENA_MAX=1'
 
 export function unitText({
   isSystem,
@@ -47,6 +52,7 @@ export function unitText({
     '',
     '[Service]',
     `ExecStart=${command.map((one) => word(one).replaceAll('$', '$$$$')).join(' ')}`,
+    `Environment=${ONE_HEAP}`,
     ...Object.entries(env).map(([name, value]) => `Environment=${word(`${name}=${value}`)}`),
     ...(workingDirectory === null ? [] : [`WorkingDirectory=${literal(workingDirectory)}`]),
     'SyslogIdentifier=raft-p2p',
@@ -95,6 +101,7 @@ export function unitIn(unit: string): Unit | null {
     env: Object.fromEntries(
       valuesOf('Environment')
         .flatMap(wordsIn)
+        .filter((one) => one !== ONE_HEAP)
         .map((one) => one.split(/=(.*)/, 2)),
     ),
     workingDirectory: valuesOf('WorkingDirectory').at(-1) || null,

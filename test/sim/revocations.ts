@@ -43,9 +43,13 @@ export class Revocations {
       this.#found.set(process, found)
     }
     for (const revocation of this.#all) {
-      const { index, storageId, epoch } = revocation
+      const { index, term, storageId, epoch } = revocation
       const { name } = machine.options
-      if (own === storageId && (log.configuration?.record.access?.epoch ?? 0) > epoch) {
+      // A deposed leader may have sent this node a secret that is never committed. That entry has
+      // an earlier term than the removal.
+      const held = log.configuration
+      const isLater = held !== null && (log.termAt(held.index) ?? term) >= term
+      if (own === storageId && isLater && (held.record.access?.epoch ?? 0) > epoch) {
         wrong('revoked', `${name} was removed at ${index}, and holds the next secret`)
       }
       const knows = log.appliedIndex >= index || this.#found.get(process)?.includes(revocation)

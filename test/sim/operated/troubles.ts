@@ -102,7 +102,8 @@ async function flapLine(site: Site): Promise<void> {
   const startMs = timeline.nowMs
   let looks = 0
   await site.expect(
-    { check: 'transfer', withinMs: 8 * (upMs + downMs) },
+    // After `slowLine` the snapshot has 5 MB, which alone takes seven times up.
+    { check: 'transfer', withinMs: 16 * (upMs + downMs) },
     () => {
       const status = site.statusOf(machine)
       const hasCaughtUp =

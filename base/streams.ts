@@ -1,6 +1,6 @@
 /** Helpers for sockets and other byte streams. */
 import { once } from 'node:events'
-import type { AddressInfo, Server } from 'node:net'
+import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex, Readable } from 'node:stream'
 
 /**
@@ -31,6 +31,34 @@ export function splice(near: Duplex, far: Duplex, filter?: Duplex): void {
   answers
     .once('end', () => (near.writableFinished ? close() : near.once('finish', close)))
     .pipe(near)
+}
+
+/**
+ * Destroys a connection. One whose answer is incomplete is reset if it can be, because after an
+ * orderly close the answer might look complete.
+ */
+export function cutOff(stream: Duplex & Partial<Pick<Socket, 'resetAndDestroy'>>): void {
+  if (!stream.destroyed && !stream.writableEnded) stream.resetAndDestroy?.()
+  stream.destroy()
+}
+
+/**
+ * Like `splice`, but each direction ends by itself, so a caller that has ended its request still
+ * gets the answer. Both connections must allow that (`allowHalfOpen`).
+ */
+export function spliceHalfOpen(near: Duplex, far: Duplex, filter?: Duplex): void {
+  const all = filter === undefined ? [near, far] : [near, far, filter]
+  const close = (): void => {
+    cutOff(near)
+    for (const stream of all) stream.destroy()
+  }
+  if (near.destroyed || far.destroyed) return close()
+  for (const stream of all) {
+    const isDone = (): boolean => stream.readableEnded && stream.writableEnded
+    stream.on('error', close).once('close', () => isDone() || close())
+  }
+  near.pipe(far)
+  ;(filter === undefined ? far : far.pipe(filter)).pipe(near)
 }
 
 /**

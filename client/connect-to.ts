@@ -94,7 +94,7 @@ export async function connectTo(
   const user = mayRoam ? roamingTokenOf(bareToken(given.token ?? '')) : null
   const topic = user?.capability ?? known
   if (topic === undefined) {
-    const own = local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
+    const own = tokenWebSocket(tls, local)
     return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
   }
   // The topic client is imported lazily, because it needs native code that other clients do not
@@ -121,6 +121,11 @@ export function openClient(
   { token, tls }: { readonly token: string; readonly tls: TlsTrust },
 ): Client {
   return new Client(urls, { ...defaults(), token, WebSocket: webSocketWith(tls) })
+}
+
+/** Returns the WebSocket class of a client without the topic. */
+export function tokenWebSocket(tls: TlsTrust, local?: LocalAccess): WebSocketConstructor {
+  return local === undefined ? webSocketWith(tls) : localWebSocket(openerWith(tls), local)
 }
 
 function defaults(): CommonOptions {

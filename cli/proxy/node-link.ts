@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import { takeHead } from '../../base/streams.ts'
 import type { Socket } from '../../client/connection/connection.ts'
 import type { ProxyService } from '../../protocol/proxy.ts'
+import type { VOLUME_SERVICE } from '../../protocol/volumes.ts'
 import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tunnels.ts'
 
 export interface LinkEnd {
@@ -32,10 +33,12 @@ export class NodeLink {
   #silentTicks = 0
   #receivedBytes = 0
 
-  constructor(socket: Socket, reported: () => void) {
+  /** `opened` takes the streams that the node opens. */
+  constructor(socket: Socket, reported: () => void, opened?: (stream: Duplex) => void) {
     this.#socket = socket
     this.tunnels = new Tunnels({
       socket,
+      ...(opened && { opened }),
       noted: ({ nodeKey, name, isReady, sentMs }) => {
         if (typeof nodeKey !== 'string' || typeof name !== 'string') return
         this.node = { key: nodeKey, name, isReady: isReady === true }
@@ -46,6 +49,7 @@ export class NodeLink {
       },
     })
     let failure = 'it does not answer'
+    socket.binaryType = 'arraybuffer'
     socket.onopen = () => this.#ping()
     socket.onmessage = ({ data }) => this.tunnels.receive(new Uint8Array(data as ArrayBuffer))
     socket.onerror = ({ message }) => {
@@ -73,7 +77,7 @@ export class NodeLink {
 
   /** Call this once a second (NOTE_MS). */
   tick(): void {
-    const { receivedBytes = 0 } = this.#socket
+    const receivedBytes = this.#socket.receivedBytes ?? this.#socket._socket?.bytesRead ?? 0
     this.#silentTicks = receivedBytes === this.#receivedBytes ? this.#silentTicks + 1 : 0
     this.#receivedBytes = receivedBytes
     this.unreadyTicks = this.node?.isReady === false ? this.unreadyTicks + 1 : 0
@@ -82,7 +86,10 @@ export class NodeLink {
   }
 
   /** Returns null if the node does not take the connection, or falls silent. */
-  async open(service: ProxyService, s3Port?: number): Promise<Duplex | null> {
+  async open(
+    service: ProxyService | typeof VOLUME_SERVICE,
+    { s3Port, head = '' }: { readonly s3Port?: number | undefined; readonly head?: string },
+  ): Promise<Duplex | null> {
     // Tell the node the local S3 port, so that it can refuse requests to apps from pages that were
     // loaded from a bucket through this proxy.
     if (service === 'apps' && s3Port) this.tunnels.note({ s3Port })
@@ -90,7 +97,7 @@ export class NodeLink {
     const silence = new Promise<null>((resolve) => {
       watch = setInterval(() => this.isSuspect && resolve(null), NOTE_MS / 4)
     })
-    const opening = this.#open(service).catch(() => null)
+    const opening = this.#open(service.padEnd(SERVICE_BYTES) + head).catch(() => null)
     const stream = await Promise.race([opening, silence])
     clearInterval(watch)
     if (stream === null) void opening.then((late) => late?.destroy())
@@ -101,9 +108,9 @@ export class NodeLink {
     this.#socket.terminate?.()
   }
 
-  async #open(service: ProxyService): Promise<Duplex> {
+  async #open(head: string): Promise<Duplex> {
     const stream = await this.tunnels.open()
-    stream.write(service.padEnd(SERVICE_BYTES))
+    stream.write(head)
     await takeHead(stream, ACCEPTED.length)
     return stream
   }

@@ -16,6 +16,11 @@ import type { ProxyService } from '../../protocol/proxy.ts'
 import { NOTE_MS } from '../../server/proxy/tunnels.ts'
 import { type LinkEnd, NodeLink } from './node-link.ts'
 
+/** The credentials of an encrypted link, or the class and subprotocols of a plain WebSocket. */
+export type PoolAccess =
+  | Pick<TopicAccess, 'capability' | 'user' | 'role'>
+  | { readonly WebSocket: WebSocketConstructor; readonly protocols: string[] }
+
 interface Address {
   link?: NodeLink | undefined
   /** The key of the node that last answered at this address. */
@@ -54,17 +59,23 @@ export class NodePool {
   /** Why the last link ended. A refusal is kept until a node admits the proxy. */
   failure: LinkEnd | null = null
   readonly #target: Target
-  readonly #access: TopicAccess
+  readonly #access: PoolAccess
+  readonly #opened: ((stream: Duplex) => void) | undefined
+  /**
+   * All searches for nodes share these keys, so that those learned after a rotation of the secret
+   * survive a restart of discovery.
+   */
+  readonly #keys: Uint8Array[] = []
   readonly #addresses = new Map<string, Address>()
   readonly #stop = new AbortController()
   #finder: NodeFinder | undefined
   #best: NodeLink | undefined
 
-  constructor(target: Target, credentials: Pick<TopicAccess, 'capability' | 'user'>) {
+  /** `opened` takes the streams that a node opens. */
+  constructor(target: Target, access: PoolAccess, opened?: (stream: Duplex) => void) {
     this.#target = target
-    // The array `keys` is shared by all searches for nodes, so the keys that are learned after a
-    // rotation of the secret survive a restart of discovery.
-    this.#access = { ...credentials, role: 'read', isProxy: true, keys: [] }
+    this.#access = access
+    this.#opened = opened
   }
 
   /**
@@ -97,8 +108,10 @@ export class NodePool {
       const finder = await this.#target.finder?.()
       this.#finder = finder
       const named = finder?.named ?? this.#target.urls
+      const access = this.#access
+      const asProxy = { isProxy: true, keys: this.#keys, named, ...(finder && { finder }) }
       await this.#whileInReach(
-        topicWebSocket({ ...this.#access, named, ...(finder && { finder }) }),
+        'WebSocket' in access ? access.WebSocket : topicWebSocket({ ...access, ...asProxy }),
       )
       for (const link of this.#all) link.close()
       this.#addresses.clear()
@@ -121,7 +134,7 @@ export class NodePool {
         await pause(POLL_MS)
         continue
       }
-      const stream = await link.open(service, s3Port)
+      const stream = await link.open(service, { s3Port })
       if (stream !== null) return stream
       if (!link.isSuspect) tried.add(link)
     }
@@ -165,19 +178,22 @@ export class NodePool {
       this.#addresses.set(url, address)
       if (address.link !== undefined || this.#linksTo(address.nodeKey).length > 0) continue
       const pauseTicks = hasTime ? Math.min(2 ** address.failures, PAUSE_TICKS_MAX) : 0
-      if (++address.idleTicks >= pauseTicks) this.#link(address, new WebSocket(url, []) as Socket)
+      const protocols = 'protocols' in this.#access ? this.#access.protocols : []
+      if (++address.idleTicks >= pauseTicks)
+        this.#link(address, new WebSocket(url, protocols) as Socket)
     }
   }
 
   #link(address: Address, socket: Socket): void {
     let isFirst = true
-    const link = new NodeLink(socket, () => {
+    const reported = (): void => {
       if (!isFirst) return
       ;[isFirst, this.failure] = [false, null]
       Object.assign(address, { nodeKey: link.node?.key, failures: 0 })
       // Of several addresses of a node, the one that answers first is kept.
       if (this.#linksTo(address.nodeKey).length > 1) link.close()
-    })
+    }
+    const link = new NodeLink(socket, reported, this.#opened)
     address.link = link
     void link.ended.then((end) => {
       Object.assign(address, { link: undefined, failures: address.failures + 1, idleTicks: 0 })

@@ -103,7 +103,7 @@ async function poolOf(target: Target): Promise<NodePool> {
     )
   await loadNativeCode()
   const { NodePool } = await import('./node-pool.ts')
-  return new NodePool(target, { capability, ...(user && { user }) })
+  return new NodePool(target, { capability, role: 'read', ...(user && { user }) })
 }
 
 /**

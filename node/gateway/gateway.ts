@@ -9,7 +9,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
-import { WebSocketServer } from 'ws'
+import { type WebSocket, WebSocketServer } from 'ws'
 import { advice, onMachine, plain } from '../../base/pure/advice.ts'
 import { isLoopbackHost } from '../../base/pure/loopback.ts'
 import { originOf } from '../../base/pure/shares.ts'
@@ -29,6 +29,7 @@ import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
 import { type Locator, NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
+import { VOLUME_LINK_PROTOCOL } from '../../protocol/volumes.ts'
 import type { Service, Traces } from '../service.ts'
 import {
   type Access,
@@ -109,6 +110,8 @@ export interface GatewayOptions extends TokenEpochs {
   readonly locator?: Locator
   /** Takes over the link of a `raft-p2p proxy` after it has been authenticated. */
   readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
+  /** Takes the link of a `raft-p2p run` that has connected with a token. */
+  readonly acceptVolumeLink?: (socket: WebSocket, caller: Caller) => void
   readonly openFiles?: OpenFiles | undefined
   /** Returns the revoked links to files, as the configuration stores them (REVOKED_LINKS_NOTE). */
   readonly revokedLinks?: () => string
@@ -659,6 +662,9 @@ export class Gateway {
     this.#upgraded.add(socket)
     this.#webSockets.handleUpgrade(request, socket, head, (webSocket) => {
       if (this.#closing !== null) return webSocket.close(1001)
+      const offered = request.headers['sec-websocket-protocol']?.split(/\s*,\s*/)
+      if (offered?.includes(VOLUME_LINK_PROTOCOL))
+        return this.#options.acceptVolumeLink?.(webSocket, admitted)
       const { role, epoch, user, isSameUser } = admitted
       const origin = originOf(request.socket.remoteAddress ?? '')
       const leaseHolder = this.#isProxied(request.socket)

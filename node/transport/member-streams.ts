@@ -53,9 +53,12 @@ export const VISITOR_PROTOCOL = 'raft-p2p/visitor'
 export const VISITORS_MAX = 256
 /** The connections of `raft-p2p proxy`, which has a link of its own (server/proxy/tunnels.ts). */
 export const PROXY_PROTOCOL = 'raft-p2p/proxy'
+/** The connections to the programs of `raft-p2p run` (server/proxy/volume-routes.ts). */
+export const VOLUME_PROTOCOL = 'raft-p2p/volume'
 const BUDGETS: ReadonlyMap<string, Budget> = new Map([
   [TUNNEL_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],
   [VISITOR_PROTOCOL, { streamsMax: VISITORS_MAX, windowBytes: 64 * 1024 }],
+  [VOLUME_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],
   [PROXY_PROTOCOL, { streamsMax: 128, windowBytes: 256 * 1024 }],
 ])
 const OTHERS: Budget = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES }

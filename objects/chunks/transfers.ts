@@ -11,6 +11,7 @@ import { APP_CHUNKS_LEVEL, type BlobFields } from '../../node/state/catalog/chan
 import type { Destination } from '../../node/state/catalog/limits.ts'
 import { CHUNK_BYTES, chunkName, type Extent } from '../../node/state/catalog/records.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import { VOLUME_BUCKET_PREFIX } from '../../protocol/volumes.ts'
 import { admitData, requireBlobSize } from '../admission.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host } from '../host.ts'
@@ -74,7 +75,9 @@ export class Transfers {
           ? { layout: layoutOf(catalog, host), zones: 1, isAppState: false }
           : admitData(host, catalog, to, size),
       )
-    const isOfApp = !isPoint && to.bucket.startsWith(APP_BUCKET_PREFIX)
+    // Like an app's data, a volume's must survive as many failures as the keys that name it.
+    const isOfApp =
+      !isPoint && [APP_BUCKET_PREFIX, VOLUME_BUCKET_PREFIX].some((one) => to.bucket.startsWith(one))
     await admit(0)
     const { id, begun } = this.pending.begin(isPoint ? to : undefined)
     try {

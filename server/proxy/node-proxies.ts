@@ -1,6 +1,7 @@
 /**
  * Serves the links of `raft-p2p proxy`. Their streams lead to ports at which a caller has no rights
- * but those of its own token or keys.
+ * but those of its own token or keys. `raft-p2p run` has such links too (volume-routes.ts). It may
+ * open one with a plain token, and that link then leads only to volumes.
  *
  * If the setting `access` is `strict` (protocol/access-setting.ts), a stream to the apps names the
  * link's user, and the host checks that user's grants for each request.
@@ -10,8 +11,10 @@
  * rotation's grace period.
  */
 
+import type { EventEmitter } from 'node:events'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
+import type { WebSocket } from 'ws'
 import { integer } from '../../base/pure/shapes.ts'
 import { splice, takeHead } from '../../base/streams.ts'
 import type { Feature } from '../../node/features.ts'
@@ -20,14 +23,15 @@ import type { TokenEpochs } from '../../node/gateway/access/client-tokens.ts'
 import type { NodeObjects } from '../../objects/in-node/node-objects.ts'
 import { ANY_APP, PROXY_ADDRESS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
+import { isVolumeName, VOLUME_SERVICE } from '../../protocol/volumes.ts'
 import type { AppConnections } from '../domains/app-connections.ts'
 import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
+import { type VolumeLink, VolumeRoutes, type VolumeRoutesParts } from './volume-routes.ts'
 
 /** Opens the connection for a stream, or returns null if this node cannot serve it. */
 type Dial = (link: Link) => Promise<Duplex | null>
 
-interface NodeProxiesParts {
-  readonly nodeKey: string
+interface NodeProxiesParts extends Omit<VolumeRoutesParts, 'links'> {
   readonly name: string
   readonly isReady: () => boolean
   readonly tokens: () => TokenEpochs
@@ -36,10 +40,10 @@ interface NodeProxiesParts {
   readonly store: { readonly objects: NodeObjects; readonly apps: AppConnections } | null
 }
 
-interface Link {
-  readonly socket: WebSocketOverChannel
-  readonly tunnels: Tunnels
-  caller: Pick<Caller, 'role' | 'epoch' | 'user'>
+interface Link extends VolumeLink {
+  /** It is a plain WebSocket if the caller has proved neither the topic nor a roaming token. */
+  readonly socket: WebSocketOverChannel | WebSocket
+  caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'>
   silentTicks: number
   /** The port at which the proxy serves S3, if it has told that. */
   s3Port?: number
@@ -53,11 +57,13 @@ export class NodeProxies implements Feature {
   readonly #parts: NodeProxiesParts
   readonly #links = new Set<Link>()
   readonly #services: Readonly<Partial<Record<ProxyService, Dial>>>
+  readonly #volumes: VolumeRoutes
   #isDraining = false
   #isStrict: boolean
 
   constructor(parts: NodeProxiesParts) {
     this.#parts = parts
+    this.#volumes = new VolumeRoutes({ ...parts, links: this.#links })
     const { listenForApi, store } = parts
     this.#isStrict = parts.tokens().access === 'strict'
     this.#services = {
@@ -74,22 +80,25 @@ export class NodeProxies implements Feature {
     }
   }
 
-  accept(socket: WebSocketOverChannel, caller: Link['caller']): void {
+  accept(socket: Link['socket'], caller: Link['caller']): void {
     const tunnels = new Tunnels({
       socket,
-      noted: ({ sentMs, s3Port }) => {
+      noted: ({ sentMs, s3Port, primaryOf: name, term }) => {
         if (isPort(s3Port)) link.s3Port = s3Port
+        else if (isVolumeName(name) && typeof term === 'number') link.primaryOf = { name, term }
         else this.#report(link, typeof sentMs === 'number' ? sentMs : undefined)
       },
       opened: (stream) => void this.#serve(link, stream),
     })
     const link: Link = { socket, tunnels, caller, silentTicks: 0 }
     this.#links.add(link)
-    socket.on('message', (message: Buffer) => {
+    const events: EventEmitter = socket
+    events.on('error', () => {})
+    events.on('message', (message: Buffer) => {
       link.silentTicks = 0
       tunnels.receive(message)
     })
-    socket.once('close', () => {
+    events.once('close', () => {
       this.#links.delete(link)
       tunnels.cut()
     })
@@ -141,7 +150,7 @@ export class NodeProxies implements Feature {
   #isStillAdmitted(link: Link): boolean {
     const tokens = this.#parts.tokens()
     const { epoch = 0, clientKey } = tokens
-    if (clientKey && link.caller.epoch === epoch - 1) {
+    if (clientKey && link.caller.epoch === epoch - 1 && 'tellKey' in link.socket) {
       link.socket.tellKey(clientKey)
       link.caller = { ...link.caller, epoch }
     }
@@ -152,7 +161,9 @@ export class NodeProxies implements Feature {
 
   async #serve(link: Link, stream: Duplex): Promise<void> {
     const name = `${await takeHead(stream, SERVICE_BYTES).catch(() => '')}`.trim()
-    const service = PROXY_SERVICES.find((one) => one === name)
+    if (name === VOLUME_SERVICE && this.#isStillAdmitted(link))
+      return this.#volumes.serve(link, stream)
+    const service = 'tellKey' in link.socket && PROXY_SERVICES.find((one) => one === name)
     const dial =
       service && !this.#isDraining && this.#isStillAdmitted(link) && this.#services[service]
     const far = dial ? await dial(link).catch(() => null) : null

@@ -27,6 +27,14 @@ const RENEW_SHARE = 0.15
 /** After this many TTLs without a renewal the lease is given up, so that callers get an error. */
 const PATIENCE_TTLS = 3
 
+const LEASE_ELECTIONS = 3
+const LEASE_MS_MIN = 3000
+
+/** Returns a TTL that outlasts a normal election. */
+export function leaseMsFor(electionMs: number): number {
+  return Math.max(LEASE_MS_MIN, Math.ceil(LEASE_ELECTIONS * electionMs))
+}
+
 export class HostLease implements Gate {
   readonly id: number
   readonly #parts: LeaseParts

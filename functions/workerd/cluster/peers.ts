@@ -13,14 +13,11 @@ import { linkedSignal } from '../../../client/signals.ts'
 import { reachableHosts } from '../../../discovery/addresses.ts'
 import { bucketOf } from '../account.ts'
 import type { NodeLink } from '../node-link.ts'
-import { HostLease } from './lease.ts'
+import { HostLease, leaseMsFor } from './lease.ts'
 import { NodeRecords } from './node-records.ts'
 import { type Instance, Registry } from './registry.ts'
 import { openTunnel, type Tunnel } from './tunnel.ts'
 
-/** The lease outlasts a normal election. */
-const LEASE_ELECTIONS = 3
-const LEASE_MS_MIN = 3000
 /**
  * Records and blocked addresses (see `#reportBlocked`) are checked at this interval even without a
  * change, because an instance that lost its lease while starting may write its record late.
@@ -46,7 +43,7 @@ export class Peers {
 
   static async open(link: NodeLink): Promise<Peers> {
     const { sharedKey, electionMs } = await link.ports()
-    const ttlMs = Math.max(LEASE_MS_MIN, Math.ceil(LEASE_ELECTIONS * electionMs))
+    const ttlMs = leaseMsFor(electionMs)
     const { memberId } = await link.admin().status()
     if (memberId === null)
       throw new Error('the node must be a member, but has not been admitted yet')

@@ -103,6 +103,13 @@ export class User {
     )
   }
 
+  mayWriteKeys(range: KeyRange): boolean {
+    return (
+      this.isUnchecked ||
+      this.#node.users?.()?.rightsOf(this.#principal)?.write.covers(range) === true
+    )
+  }
+
   /** Puts an operation or query into the user's envelope. */
   enclose(bytes: Uint8Array): Uint8Array {
     if (this.isUnchecked) return bytes

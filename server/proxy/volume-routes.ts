@@ -1,0 +1,80 @@
+/**
+ * Passes the connections of `raft-p2p run` from a replica to the primary of a volume. Each `run`
+ * has a link to a node, as a proxy has. A connection leads from the replica's node to the
+ * primary's, and then into the primary's link. Both ends must have the right to write the volume's
+ * keys.
+ */
+import type { Duplex } from 'node:stream'
+import { spliceHalfOpen, takeHead } from '../../base/streams.ts'
+import type { Caller } from '../../node/gateway/access/access.ts'
+import { VOLUME_PROTOCOL } from '../../node/transport/member-streams.ts'
+import { rangeOf } from '../../protocol/kv/keys.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
+import type { StreamingNode } from '../../protocol/member-calls.ts'
+import {
+  decodeRoute,
+  encodeRoute,
+  ROUTE_BYTES,
+  type Route,
+  volumePrefixOf,
+} from '../../protocol/volumes.ts'
+import type { Tunnels } from './tunnels.ts'
+
+export interface VolumeLink {
+  readonly tunnels: Tunnels
+  readonly caller: Pick<Caller, 'role' | 'user'>
+  /** Set if the other end says that it is a primary. */
+  primaryOf?: Pick<Route, 'name' | 'term'>
+}
+
+export interface VolumeRoutesParts {
+  readonly node: StreamingNode
+  readonly nodeKey: string
+  readonly memberIdOf: (nodeKey: string) => number | undefined
+  readonly links: ReadonlySet<VolumeLink>
+}
+
+export class VolumeRoutes {
+  readonly #parts: VolumeRoutesParts
+
+  constructor(parts: VolumeRoutesParts) {
+    this.#parts = parts
+    parts.node.handle(
+      VOLUME_PROTOCOL,
+      (stream) => void relay(stream, (route) => this.#toPrimary(route)),
+    )
+  }
+
+  /** Takes a stream of this link, after the name of its service. The primary itself accepts it. */
+  serve(link: VolumeLink, stream: Duplex): Promise<void> {
+    const { node, nodeKey, memberIdOf } = this.#parts
+    return relay(stream, (route) => {
+      if (!mayRun(link, route.name)) return undefined
+      if (route.nodeKey === nodeKey) return this.#toPrimary(route)
+      const member = memberIdOf(route.nodeKey)
+      return member === undefined ? undefined : node.connect(member, VOLUME_PROTOCOL)
+    })
+  }
+
+  #toPrimary({ name, term }: Route): Promise<Duplex> | undefined {
+    const isPrimary = (link: VolumeLink): boolean =>
+      link.primaryOf?.name === name && link.primaryOf.term === term && mayRun(link, name)
+    return [...this.#parts.links].findLast(isPrimary)?.tunnels.open()
+  }
+}
+
+function mayRun({ caller: { role, user } }: VolumeLink, name: string): boolean {
+  return role !== 'read' && (user?.mayWriteKeys(rangeOf(toBytes(volumePrefixOf(name)))) ?? true)
+}
+
+async function relay(
+  near: Duplex,
+  dial: (route: Route) => Promise<Duplex> | undefined,
+): Promise<void> {
+  near.on('error', () => {})
+  const route = decodeRoute(`${await takeHead(near, ROUTE_BYTES).catch(() => '')}`)
+  const far = route && (await dial(route)?.catch(() => null))
+  if (!route || !far) return void near.destroy()
+  far.write(encodeRoute(route))
+  spliceHalfOpen(near, far)
+}

@@ -15,6 +15,7 @@ import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN, START } from './node/commands.ts'
 import { BUCKET, FILES, LAYOUT } from './objects/commands.ts'
 import { PROXY } from './proxy/commands.ts'
+import { RUN } from './run/commands.ts'
 import { SERVICE } from './service/commands.ts'
 import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
@@ -34,6 +35,7 @@ export const TABLE: readonly Entry[] = [
   LAYOUT,
   ...FUNCTION_COMMANDS,
   D1,
+  RUN,
   ...CLUSTER_COMMANDS,
   USER,
   PROXY,
@@ -77,6 +79,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'call',
     'ask',
   ],
+  'Programs with a replicated folder:': ['run'],
   'Members and access:': [
     'members',
     'leader',

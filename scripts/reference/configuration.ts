@@ -59,6 +59,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
     "Where `service install` writes the systemd unit and the topic file of a user's service. Default: `~/.config`.",
   RAFT_P2P_HANDOVER: null,
   RAFT_P2P_IN_SHELL: null,
+  RAFT_P2P_RUN_IN_NAMESPACE: null,
 }
 
 /** `env.NAME`, and `'RAFT_P2P_NAME'` as a whole string. */

@@ -46,7 +46,8 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'no-s3': '`bucket access`: no reachable node runs with `--s3`.',
   'no-topic': 'The command cannot tell which topic is meant. Give `--topic` or `--topic-file`.',
   'not-confirmed': 'The command needs a confirmation, and did not get it.',
-  'not-empty': '`snapshot restore`: the target directory is not empty.',
+  'not-empty':
+    '`snapshot restore`: the target directory is not empty. `run`: the folder or the bucket has files that are not of this volume.',
   'not-found': 'There is no such key, lease, member, app or path.',
   'not-founded': 'The cluster has not formed yet, or has not admitted this node.',
   'not-permitted': 'The data directory belongs to another user.',

@@ -13,6 +13,8 @@ import type { Finished } from './run-file.ts'
  * go unseen.
  */
 export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
+  /^volumes need \/dev\/fuse and mount namespaces$/,
+  /^there is no C compiler with linux\/fuse\.h$/,
   /^(network namespaces|namespaces of process ids): not permitted here$/,
   /^(tmpfs mount|loop devices|memory cgroups|tracing): not permitted here$/,
   /^nftables with NAT is not available here$/,

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|volumes|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -19,6 +19,8 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
   'cli/proxy/node-pool.ts': [2, 'the monotonic clock stands still during a sleep'],
   'client/files/local-metadata.ts': [1, 'the atime of a downloaded file'],
+  'volumes/copy/contents.ts': [2, 'it is compared with the mtime of a file'],
+  'volumes/copy/local-copy.ts': [1, "the times of a volume's files"],
   'objects/folders/cache-file.ts': [3, 'the age of a file that an earlier command used'],
   'objects/folders/known-hashes.ts': [1, "the age of a file's ctime"],
   'cli/objects/unshare.ts': [1, 'a link expires by the wall clock'],

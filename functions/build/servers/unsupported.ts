@@ -5,13 +5,14 @@ import { PROVIDED } from '../../workerd/server-program.ts'
 import { AUTOLOADER, COMPUTED_LOAD, modulesLoadedBy } from './computed-modules.ts'
 import { placeOf, withoutComments } from './sources.ts'
 
-const STORE = 'keep data in env.kv, D1 or R2 (docs/guide/servers.md), or in a database server'
+const OR_RUN = 'Or start the unchanged program with the command `run` (docs/guide/volumes.md)'
+const STORE = `keep data in env.kv, D1 or R2 (docs/guide/servers.md), or in a database server. ${OR_RUN}`
 const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   [/sqlite|libsql|level|lmdb|openKv|write|mkdir|remove|rename|create|copyFile|makeTemp/i, STORE],
   [/bcrypt|argon2|password/, 'use bcryptjs, or scrypt of node:crypto'],
   [/hash|sha\d|uuid/i, 'use node:crypto'],
   [/cron/, 'deploy a function with a "scheduled" handler and --cron'],
-  [/spawn|Command|\.run|\$|dlopen|ffi/, 'run that work elsewhere, and fetch() it'],
+  [/spawn|Command|\.run|\$|dlopen|ffi/, `run that work elsewhere, and fetch() it. ${OR_RUN}`],
   [/listen|serveHttp|udp/, 'serve HTTP or WebSockets, with serve() or node:http'],
   [/connect|sockets/, 'use node:net or node:tls'],
   [/sql|redis|s3/i, 'use a client from npm'],
@@ -40,7 +41,7 @@ const FROM_BUN = /\bimport \{([^}]*)\} from ['"]bun['"]/g
 
 export function alternativeTo(name: string): string {
   const found = ALTERNATIVES.find(([pattern]) => pattern.test(name))
-  return found?.[1] ?? 'use a package in JavaScript or WebAssembly'
+  return found?.[1] ?? `use a package in JavaScript or WebAssembly. ${OR_RUN}`
 }
 
 function missingText(name: string): string {

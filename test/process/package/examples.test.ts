@@ -182,9 +182,18 @@ example('http.js', async () => {
 })
 
 test('each example has its test', () => {
-  // Of files.test.ts, functions.test.ts, machine-exec.test.ts, own-machine.test.ts and
-  // start.test.ts.
-  const others = ['README.md', 'files', 'hello.js', 'votes.js', 'machines', 'sqlite', 'visits']
+  // Of files.test.ts, functions.test.ts, machine-exec.test.ts, own-machine.test.ts,
+  // start.test.ts and volumes/command.test.ts.
+  const others = [
+    'README.md',
+    'files',
+    'hello.js',
+    'votes.js',
+    'machines',
+    'sqlite',
+    'visits',
+    'guestbook.js',
+  ]
   assert.equal([...tested, ...others].sort(), readdirSync(join(ROOT, 'examples')).sort())
 })
 

@@ -67,9 +67,9 @@ const FLAGS: Readonly<Record<string, Invocation['flags']>> = {
 }
 /**
  * `context add` saves flags, and reads no variable. `join` prints what it has read:
- * cli/inputs.test.ts.
+ * cli/inputs.test.ts. `run` first needs FUSE, and then connects as `lock` does.
  */
-const OTHERS = ['context add', 'join', 'start']
+const OTHERS = ['context add', 'join', 'start', 'run']
 
 interface Setting {
   readonly flag: string

@@ -1,0 +1,81 @@
+/**
+ * An ordinary account may mount only within a user namespace, and /dev/fuse must be opened in that
+ * namespace too. So `run` starts itself again in one, in which the user keeps its id.
+ */
+import { spawn, spawnSync } from 'node:child_process'
+import { closeSync, openSync, readFileSync } from 'node:fs'
+import { CommandError, EXIT, type ExitCode, type Invocation } from '../command.ts'
+import { ownCommand } from '../own-command.ts'
+import { onEndingSignal } from '../signals.ts'
+
+/** It is set in the second process. */
+export const INNER_VARIABLE = 'RAFT_P2P_RUN_IN_NAMESPACE'
+const UNSHARE = ['--user', '--map-current-user', '--keep-caps']
+const SWITCHES = [
+  ['kernel.apparmor_restrict_unprivileged_userns', '0'],
+  ['kernel.unprivileged_userns_clone', '1'],
+] as const
+
+/** Throws unless this system has what a volume needs. */
+export function requireFuse(): void {
+  if (process.platform !== 'linux')
+    throw unsupported(
+      `run needs Linux with FUSE, but this is ${process.platform}`,
+      'Use a Linux virtual machine',
+    )
+  if ('Bun' in globalThis || 'Deno' in globalThis)
+    throw unsupported(
+      'run itself needs Node',
+      'Start raft-p2p with Node. The program may use any runtime',
+    )
+  try {
+    closeSync(openSync('/dev/fuse', 'r+'))
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    throw unsupported(
+      `run needs /dev/fuse, but cannot open it: ${message}`,
+      code === 'EACCES'
+        ? 'Give it its usual mode with: sudo chmod 666 /dev/fuse'
+        : 'Load FUSE with `sudo modprobe fuse`. A container needs the device /dev/fuse',
+    )
+  }
+}
+
+export function needsNamespace({ io }: Invocation): boolean {
+  return process.getuid?.() !== 0 && io.env[INNER_VARIABLE] === undefined
+}
+
+export function runInNamespace({ io, argv = [] }: Invocation): Promise<ExitCode> {
+  const trial = spawnSync('unshare', [...UNSHARE, '--mount', 'true'], { encoding: 'utf8' })
+  if (trial.status !== 0) {
+    throw unsupported(
+      `run needs a user namespace, but cannot make one: ${trial.error?.message ?? trial.stderr.trim()}`,
+      howToAllow(),
+    )
+  }
+  const [file, args] = ownCommand(...argv)
+  const child = spawn('unshare', [...UNSHARE, 'setpriv', '--pdeathsig', 'KILL', file, ...args], {
+    env: { ...io.env, [INNER_VARIABLE]: '1' },
+    stdio: 'inherit',
+  })
+  onEndingSignal(() => child.kill('SIGTERM'))
+  return new Promise((resolve, reject) =>
+    child.once('error', reject).once('exit', (code) => resolve(code ?? EXIT.error)),
+  )
+}
+
+function howToAllow(): string {
+  for (const [name, wanted] of SWITCHES) {
+    try {
+      if (readFileSync(`/proc/sys/${name.replace('.', '/')}`, 'utf8').trim() === wanted) continue
+      return `This allows them for all users of this machine: sudo sh -c 'echo ${name}=${wanted} > /etc/sysctl.d/60-user-namespaces.conf && sysctl --system'`
+    } catch {
+      // This kernel has no such switch.
+    }
+  }
+  return 'It needs `unshare` of util-linux 2.35 or later, and a kernel or container that allows user namespaces'
+}
+
+function unsupported(message: string, hint: string): CommandError {
+  return new CommandError('unsupported', message, hint)
+}

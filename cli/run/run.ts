@@ -1,0 +1,99 @@
+/** `raft-p2p run`: runs a program on a replicated folder, or stands by to take it over. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { advice, onCluster } from '../../base/pure/advice.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import type { Client } from '../../client/client.ts'
+import { localNodes, type Target } from '../../client/locate/find-cluster.ts'
+import { leaseMsFor } from '../../functions/workerd/cluster/lease.ts'
+import { VOLUMES_LEVEL, volumeBucketOf, volumePrefixOf } from '../../protocol/volumes.ts'
+import { VolumeFolder } from '../../volumes/folder.ts'
+import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
+import { Ports } from '../../volumes/ports.ts'
+import { VolumeStore } from '../../volumes/store.ts'
+import { Volume } from '../../volumes/volume.ts'
+import { CommandError, EXIT, type Invocation, type Run } from '../command.ts'
+import { timeoutOf, withClient } from '../connect/with-client.ts'
+import { onEndingSignal } from '../signals.ts'
+import { argumentsOf, type RunArguments } from './arguments.ts'
+import { VolumeLinks } from './links.ts'
+import { INNER_VARIABLE, needsNamespace, requireFuse, runInNamespace } from './namespace.ts'
+
+/** The program does not get the credentials of the cluster. */
+const NOT_INHERITED = [INNER_VARIABLE, 'RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC']
+
+const NODE_POLL_MS = 100
+
+export const run: Run = async (invocation) => {
+  const given = argumentsOf(invocation)
+  requireFuse()
+  if (needsNamespace(invocation)) return runInNamespace(invocation)
+  onEndingSignal(() => process.exit(EXIT.ok))
+  await waitForNode(invocation)
+  // The nearest node serves a replica's reads, so that the changes cross a thin line only once.
+  await withClient(
+    invocation,
+    'write',
+    (client, _, target) =>
+      runVolume(invocation, given, { client, target }).catch((error) => {
+        throw error?.code === 'unauthorised' ? withoutGrants(given.name, error) : error
+      }),
+    { followLeader: false },
+  )
+  return EXIT.ok
+}
+
+/** `run` is often started together with this machine's node, which may not listen yet. */
+async function waitForNode(invocation: Invocation): Promise<void> {
+  const endMs = performance.now() + timeoutOf(invocation)
+  for (; performance.now() < endMs; await sleep(NODE_POLL_MS)) {
+    const nodes = await localNodes(invocation).catch(() => [])
+    if (nodes.length === 0 || nodes.some(({ live, endpoint }) => live && endpoint !== null)) return
+  }
+}
+
+async function runVolume(
+  { io }: Invocation,
+  { name, command, mappings, isLocal, ...given }: RunArguments,
+  { client, target }: { readonly client: Client; readonly target: Target },
+): Promise<void> {
+  const { featureLevel, electionMs = 0 } = await client.status()
+  if (featureLevel > 0 && featureLevel < VOLUMES_LEVEL) {
+    throw new CommandError(
+      'unsupported',
+      'run needs raft-p2p 0.7.0 or later on all members, but one is older',
+      advice`See their versions with: ${onCluster('status')}`,
+    )
+  }
+  const stop = new AbortController()
+  onEndingSignal(() => stop.abort())
+  const say = (line: string): void => void io.stderr.write(`${name}: ${escapeControls(line)}\n`)
+  const store = new VolumeStore(client, name)
+  const folder = await VolumeFolder.open(given.folder, name)
+  const links = mappings.length === 0 ? null : await VolumeLinks.start(name, target)
+  const ports = links && new Ports({ mappings, store, links, say })
+  try {
+    await ports?.listen()
+    await new Volume({
+      ...{ store, folder, command, isLocal, say, stop: stop.signal, limits: LOG_LIMITS },
+      env: Object.fromEntries(
+        Object.entries(io.env).filter(([key]) => !NOT_INHERITED.includes(key)),
+      ),
+      targets: mappings.map((one) => one.target),
+      ttlMs: leaseMsFor(electionMs),
+      serve: (primary) => ports?.serve(primary) ?? (async () => {}),
+    }).run()
+  } finally {
+    ports?.close()
+    links?.close()
+    await folder.close()
+  }
+}
+
+function withoutGrants(name: string, { message }: Error): CommandError {
+  const grants = `--write ${volumePrefixOf(name)} --write-bucket ${volumeBucketOf(name)}`
+  return new CommandError(
+    'unauthorised',
+    message,
+    `A user for this volume needs the grants ${grants}`,
+  )
+}

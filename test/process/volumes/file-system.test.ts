@@ -1,0 +1,155 @@
+// timeout: 300 s
+// long
+/** A volume behaves like a plain folder, and its replica is equal to it. */
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { SEED } from '../../support/seed.ts'
+import { type Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
+import { callAt, treeOf } from './random-calls.ts'
+
+const mounted = mayMount() ? test : test.skip
+test.after.each(cleanUp)
+
+async function pair(flags: string[] = []): Promise<[Machine, Machine]> {
+  const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
+  for (const one of [first, second]) {
+    one.start(['--data', `${one.node.options.data}`, ...flags])
+    await one.says('this machine is')
+  }
+  return [first, second]
+}
+
+mounted(
+  'random calls give the results and the tree of a plain folder, also after takeovers',
+  async () => {
+    const machines = await pair()
+    const plain = temporaryDirectory()
+    for (let from = 0; from < 4000; from += 1000) {
+      const primary = await primaryOf(machines)
+      const other = machines.find((one) => one !== primary) as Machine
+      const results = await other.ask(`/calls?seed=${SEED}&from=${from}&count=1000`)
+      for (const [at, result] of results.entries())
+        assert.is(result, callAt(plain, SEED, from + at), `step ${from + at}`)
+      const exact = await primary.ask('/tree?exact')
+      assert.equal(await primary.run.stop(), { code: 0, signal: null }, primary.run.tail())
+      assert.equal(await other.ask('/tree'), treeOf(plain))
+      assert.equal(await other.ask('/tree?exact'), exact)
+      primary.start()
+    }
+    const base = await asAdmin(machines[0].node, (admin) => admin.get('volumes/notes/base'))
+    assert.ok(JSON.parse(`${base}`).sequence > 0, 'the log was never cut')
+  },
+)
+
+mounted(
+  'locks, shared mappings, dates, pipes and sockets work, and the rest has its errno',
+  async () => {
+    const [first, second] = await pair()
+    const script = `
+import errno, fcntl, mmap, os, socket, subprocess
+f = open('mapped', 'w+b'); f.truncate(8192)
+m = mmap.mmap(f.fileno(), 8192); m[5000:5005] = b'hello'; m.flush()
+fcntl.flock(f, fcntl.LOCK_EX); fcntl.lockf(f, fcntl.LOCK_EX)
+for call in ['flock', 'lockf']:
+  line = "import fcntl; fcntl.%s(open('mapped', 'r+'), fcntl.LOCK_EX | fcntl.LOCK_NB)" % call
+  print(call, b'BlockingIOError' in subprocess.run(['python3', '-c', line], capture_output=True).stderr)
+s = socket.socket(socket.AF_UNIX); s.bind('socket'); s.listen(); socket.socket(socket.AF_UNIX).connect('socket')
+os.mkfifo('pipe'); os.utime('pipe', ns=(5, -1500000000))
+open('sparse', 'w').truncate(2 ** 40)
+for call in [lambda: os.setxattr('mapped', 'user.a', b'b'), lambda: os.chown('mapped', 12345, -1), lambda: os.mknod('null', 0o20666, 259)]:
+  try: call()
+  except OSError as error: print(errno.errorcode[error.errno])`
+    const file = join(temporaryDirectory(), 'calls.py')
+    writeFileSync(file, script)
+    assert.match(
+      await first.sh(`python3 ${file}`),
+      /^flock True\nlockf True\nENOTSUP\n(EPERM|EINVAL)\nEPERM\n$/,
+    )
+    await first.run.kill()
+    const seen = await second.sh(
+      'ls; tr -d "\\0" < mapped; stat -c " %F %.3Y" pipe; stat -c %s sparse',
+    )
+    assert.is(seen, `mapped\npipe\nsparse\nhello fifo -1.500\n${2 ** 40}\n`)
+  },
+)
+
+mounted('local files stay out of the log, and cannot get a replicated name', async () => {
+  const [first, second] = await pair(['--local', 'cache/', '--local', '*.log'])
+  await first.sh('mkdir cache; echo 1 > cache/a; echo 2 > cache/b; echo 3 > app.log; echo 4 > kept')
+  const revision = () =>
+    asAdmin(first.node, async (admin) => (await admin.getItem('volumes/notes/step'))?.revision)
+  const before = await revision()
+  assert.is(await first.sh('echo more >> app.log; touch cache/c; cat kept'), '4\n')
+  assert.is(await revision(), before)
+  assert.match(await first.sh('ln cache/a linked'), 'cross-device')
+  await first.sh('mv cache/b moved')
+  await first.run.kill()
+  assert.is(await second.sh('find . | sort; cat moved'), '.\n./cache\n./kept\n./moved\n2\n')
+})
+
+mounted('a damaged copy is fetched again, at a start and before a takeover', async () => {
+  const [first, second] = await pair()
+  // The second file is rewritten until both are in a base.
+  await first.sh('seq 100000 > a; for n in 1 2 3 4 5 6; do head -c 1000000 /dev/urandom > b; done')
+  const tree = await first.ask('/tree')
+  const contentsOf = ({ folder }: Machine) => {
+    const contents = join(folder, 'raft-p2p-volume/contents')
+    return readdirSync(contents).map((name) => join(contents, name))
+  }
+  await second.says('a replica')
+  await first.ask('/tree')
+  for (const path of contentsOf(second)) rmSync(path)
+  await first.run.stop()
+  assert.equal(await second.ask('/tree'), tree)
+  await second.says('is fetched again')
+  await second.run.stop()
+  for (const path of contentsOf(first)) writeFileSync(path, 'damage', { flag: 'r+' })
+  assert.ok(existsSync(`${contentsOf(first)[0]}`))
+  first.start()
+  await first.says('is the primary')
+  assert.equal(await first.ask('/tree'), tree)
+})
+
+mounted("damage on the primary's disk does not replace the cluster's copy", async () => {
+  const [first, second] = await pair()
+  await second.run.stop()
+  const rewrite = () => first.sh('head -c 1000000 /dev/urandom > large').catch(() => {})
+  const baseNumber = async () =>
+    JSON.parse(`${await asAdmin(first.node, (admin) => admin.get('volumes/notes/base'))}`).sequence
+  await first.sh('echo intact > small')
+  while ((await baseNumber()) === 0) await rewrite()
+  // The file has the first inode after the root, and shares its pack with the large one.
+  writeFileSync(join(first.folder, 'raft-p2p-volume/contents/2'), 'broken', { flag: 'r+' })
+  for (const before = await baseNumber(); (await baseNumber()) === before; ) await rewrite()
+  await first.run.stop()
+  second.start()
+  await second.says('is the primary')
+  assert.is(await second.sh('cat small'), 'intact\n')
+})
+
+mounted('rewriting one file keeps the keys and the bucket bounded', async () => {
+  const [first, second] = await pair()
+  for (let round = 0; round < 30; round++)
+    await first.sh('head -c 2000000 /dev/urandom | dd of=database conv=notrunc bs=64k status=none')
+  const small = `for n in $(seq 10); do echo $n >> small; done`
+  for (let round = 0; round < 700; round++) await first.sh(small)
+  const { bytes, keys } = await asAdmin(first.node, async (admin) => {
+    let bytes = 0
+    for await (const { size } of admin.files.list('vol-notes')) bytes += size
+    return { bytes, keys: (await admin.list('volumes/notes/log/')).items.length }
+  })
+  assert.ok(bytes < 3 * 2_000_000 + 2 ** 21, `${bytes} bytes`)
+  assert.ok(keys < 520, `${keys} keys`)
+  const tree = await first.ask('/tree')
+  await Promise.all([second.run.stop(), first.run.stop()])
+  rmSync(second.folder, { recursive: true })
+  second.start()
+  await second.says('is the primary')
+  assert.equal(await second.ask('/tree'), tree)
+})
+
+test.run()

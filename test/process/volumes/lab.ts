@@ -1,0 +1,136 @@
+/** Machines that each have a node and a `raft-p2p run` of the same volume. */
+import { spawnSync } from 'node:child_process'
+import { accessSync, constants } from 'node:fs'
+import { get } from 'node:http'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { buildSync } from 'esbuild'
+import { freePort } from '../../support/free-port.ts'
+import {
+  agreed,
+  eventually,
+  NodeProcess,
+  ROOT,
+  Running,
+  runtimeCommand,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+
+/** Where no volume can be mounted, this prints the reason to skip. */
+export function mayMount(): boolean {
+  try {
+    accessSync('/dev/fuse', constants.W_OK)
+    const asUser = process.getuid?.() === 0 ? [] : ['--map-root-user']
+    if (
+      spawnSync('unshare', [...asUser, '--mount', '--pid', '--fork', '--mount-proc', 'true'])
+        .status === 0
+    )
+      return true
+  } catch {
+    // The reason follows.
+  }
+  console.log('SKIP volumes need /dev/fuse and mount namespaces')
+  return false
+}
+
+export class Machine {
+  readonly node: NodeProcess
+  readonly folder = join(temporaryDirectory(), 'data')
+  readonly port: number
+  /** All machines listen on one port, so each needs an address of its own. */
+  host = '127.0.0.1'
+  readonly target: number
+  program = join(ROOT, 'test/process/volumes/program.ts')
+  run!: Running
+
+  constructor(node: NodeProcess, [port, target]: readonly [number, number]) {
+    this.node = node
+    this.port = port
+    this.target = target
+  }
+
+  /** `flags` replace the node's data directory as the way to the cluster. */
+  start(flags = ['--data', `${this.node.options.data}`], prefix: string[] = []): Running {
+    const outfile = join(this.folder, '../program.mjs')
+    const entryPoints = [this.program]
+    buildSync({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm' })
+    const own = ['--volume', this.folder, '--port', `${this.host}:${this.port}:${this.target}`]
+    const program = [process.execPath, outfile, this.folder, `${this.target}`]
+    const command = [
+      ...prefix,
+      ...runtimeCommand('node'),
+      'run',
+      'notes',
+      ...own,
+      ...flags,
+      '--',
+      ...program,
+    ]
+    this.run = new Running({ command })
+    return this.run
+  }
+
+  get role(): string | undefined {
+    if (this.run.exit !== null) return undefined
+    return [...this.run.stderr.matchAll(/this machine is (the primary|a replica|no longer)/g)].at(
+      -1,
+    )?.[1]
+  }
+
+  says(text: string): Promise<unknown> {
+    return eventually(
+      () => `"${text}" in ${this.run.tail()}`,
+      () => this.run.stderr.includes(text),
+      40_000,
+    )
+  }
+
+  async ask(path: string, timeoutMs = 40_000) {
+    const signal = AbortSignal.timeout(timeoutMs)
+    const options = { host: this.host, port: this.port, path, agent: false, signal }
+    const body = await new Promise<string>((resolve, reject) =>
+      get(options, (answer) => text(answer).then(resolve, reject)).on('error', reject),
+    )
+    return JSON.parse(body)
+  }
+
+  sh(line: string, timeoutMs?: number): Promise<string> {
+    return this.ask(`/sh?line=${encodeURIComponent(line)}`, timeoutMs)
+  }
+}
+
+/** Starts the nodes. With one node, all machines use it. */
+export async function machinesOf(
+  count: number,
+  nodes = count,
+  args: string[] = [],
+): Promise<Machine[]> {
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const all: NodeProcess[] = []
+  while (all.length < nodes) {
+    const listen = `127.0.0.1:${await freePort()}`
+    const own = ['--no-lan', '--expect', `${nodes}`, '--restore-points', 'off', ...args]
+    all.push(new NodeProcess({ data: temporaryDirectory(), listen, env, args: own }))
+  }
+  await agreed(all)
+  const port = await freePort()
+  const machines: Machine[] = []
+  for (let at = 0; at < count; at++) {
+    const machine = new Machine(all[at % nodes] as NodeProcess, [port, await freePort()])
+    machines.push(Object.assign(machine, { host: `127.0.0.${at + 1}` }))
+  }
+  return machines
+}
+
+/** Waits until one of the running machines is the primary, and all others are replicas. */
+export function primaryOf(machines: readonly Machine[]): Promise<Machine> {
+  const running = () => machines.filter(({ run }) => run.exit === null)
+  return eventually(
+    () => `a primary\n${machines.map(({ run }) => run.tail()).join('\n')}`,
+    () => {
+      const [primary, ...others] = running().filter(({ role }) => role !== 'a replica')
+      return primary?.role === 'the primary' && others.length === 0 && primary
+    },
+    60_000,
+  )
+}

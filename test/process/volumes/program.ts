@@ -1,0 +1,21 @@
+/** The program that the tests run on a volume: `program.ts FOLDER PORT`. It answers with JSON. */
+import { execSync } from 'node:child_process'
+import { createServer } from 'node:http'
+import { callAt, treeOf } from './random-calls.ts'
+
+const [root = '', port] = process.argv.slice(2)
+
+createServer((request, response) => {
+  const { pathname, searchParams } = new URL(`${request.url}`, 'http://localhost')
+  const number = (name: string) => Number(searchParams.get(name))
+  const answers: Record<string, () => unknown> = {
+    '/calls': () =>
+      Array.from({ length: number('count') }, (_, at) =>
+        callAt(root, number('seed'), number('from') + at),
+      ),
+    '/tree': () => treeOf(root, searchParams.has('exact')),
+    '/sh': () => `${execSync(`(${searchParams.get('line')}) 2>&1 || true`, { cwd: root })}`,
+    '/exit': () => process.exit(number('code')),
+  }
+  response.end(JSON.stringify(answers[pathname]?.()))
+}).listen(Number(port), '127.0.0.1')

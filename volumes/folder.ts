@@ -1,0 +1,218 @@
+/**
+ * The folder that the user names with `--volume`. The program sees the volume there. All other
+ * processes see one entry, which holds this machine's copy:
+ *
+ *   raft-p2p-volume/id          the volume that the copy is of
+ *   raft-p2p-volume/importing   fingerprints of the first run's files, until they are stored and moved
+ *   raft-p2p-volume/contents/   the contents of the files, by inode number
+ *   raft-p2p-volume/originals/  what the folder had before the first run
+ */
+import { createHash } from 'node:crypto'
+import fs from 'node:fs'
+import { CommandError } from '../base/command-error.ts'
+import { acquireLock, type DirectoryLock } from '../directory/lock.ts'
+import { nodeDisk } from '../directory/node-disk.ts'
+import type { Place } from './copy/changes.ts'
+import { Contents } from './copy/contents.ts'
+import { LocalCopy, PIECE_BYTES } from './copy/local-copy.ts'
+import { type Inode, isFile, PERMISSIONS, ROOT_ID } from './copy/tree.ts'
+import { FileSystem } from './fuse/file-system.ts'
+import { withoutEndingZeros } from './log/manifest.ts'
+import { Turns } from './turns.ts'
+
+const OWN = 'raft-p2p-volume'
+/** ext4 makes the second one at the top of a disk. */
+const NOT_THE_USERS = [OWN, 'lost+found']
+
+/** Names are bytes, which the strings in this file hold as Latin-1. */
+const below = (folder: Buffer, name: string): Buffer =>
+  Buffer.concat([folder, Buffer.from(`/${name}`, 'latin1')])
+
+export class VolumeFolder {
+  readonly path: string
+  readonly originals: string
+  readonly contents: Contents
+  readonly #name: string
+  readonly #own: string
+  readonly #lock: DirectoryLock
+
+  static async open(given: string, name: string): Promise<VolumeFolder> {
+    fs.mkdirSync(given, { recursive: true })
+    const path = fs.realpathSync(given)
+    fs.mkdirSync(`${path}/${OWN}`, { recursive: true, mode: 0o700 })
+    const lock = await acquireLock(nodeDisk, `${path}/${OWN}`).catch((error) => {
+      if (error.code !== 'locked') throw error
+      throw new CommandError(
+        'locked',
+        `another \`run\` uses ${path}`,
+        'Stop it, or name another folder',
+      )
+    })
+    return new VolumeFolder(path, name, lock)
+  }
+
+  private constructor(path: string, name: string, lock: DirectoryLock) {
+    this.path = path
+    this.#name = name
+    this.#own = `${path}/${OWN}`
+    this.#lock = lock
+    this.originals = `${this.#own}/originals`
+    this.contents = new Contents(`${this.#own}/contents`)
+  }
+
+  get hasFiles(): boolean {
+    return this.#entries().length > 0
+  }
+
+  /** Throws unless the folder may hold a copy of the volume, which does not exist yet. */
+  requireUnused(): void {
+    const isUnfinished = fs.existsSync(`${this.#own}/importing`) && !fs.existsSync(this.originals)
+    if (this.#volumeId !== null && !isUnfinished) throw this.#foreign()
+  }
+
+  /**
+   * Makes the folder a copy of the existing volume, or throws. Returns whether it has moved the
+   * files of the first run to `originals`.
+   */
+  async join(volumeId: string, signal: AbortSignal): Promise<boolean> {
+    const importing = `${this.#own}/importing`
+    const isOwn = this.#volumeId === volumeId
+    if (!isOwn) this.requireUnused()
+    const entries = this.#entries()
+    // An entry that has changed since it was read is not what the cluster has.
+    const imported = isOwn && fs.existsSync(importing) ? fs.readFileSync(importing, 'utf8') : ''
+    const known = new Set(imported.split('\n'))
+    for (const name of entries) {
+      if (imported !== '' && known.has(await this.#fingerprintOf(name, signal))) continue
+      throw new CommandError(
+        'not-empty',
+        `the volume ${this.#name} exists, so ${this.path} must be empty, but it has ${Buffer.from(name, 'latin1')}`,
+        "To use the cluster's files, move these away or name an empty folder. To keep these instead, give `run` a new name",
+      )
+    }
+    for (const name of entries) {
+      fs.mkdirSync(this.originals, { recursive: true })
+      const target = below(Buffer.from(this.originals), name)
+      if (fs.lstatSync(target, { throwIfNoEntry: false }))
+        throw new CommandError('not-empty', `${target} is in the way`, 'Move it away')
+      fs.renameSync(below(Buffer.from(this.path), name), target)
+    }
+    if (!isOwn) this.#write('id', volumeId)
+    fs.rmSync(importing, { force: true })
+    return entries.length > 0
+  }
+
+  /** Reads the folder's files into a new copy. They stay where they are until `join`. */
+  async import(
+    volumeId: string,
+    isLocal: (path: string) => boolean,
+    signal: AbortSignal,
+  ): Promise<LocalCopy> {
+    const fingerprints = []
+    for (const name of this.#entries()) fingerprints.push(await this.#fingerprintOf(name, signal))
+    this.#write('importing', fingerprints.join('\n'))
+    this.#write('id', volumeId)
+    this.contents.removeAllBut(() => false)
+    const copy = LocalCopy.empty(this.contents, fs.statSync(this.path).mode & PERMISSIONS)
+    const files = new FileSystem({ copy, isLocal, log() {} })
+    const turns = new Turns(signal)
+    const linked = new Map<string, number>()
+    const add = async (path: Buffer, place: Place): Promise<void> => {
+      const found = fs.lstatSync(path, { bigint: true })
+      if (found.isSocket()) return
+      if (found.isBlockDevice() || found.isCharacterDevice())
+        throw new CommandError('unsupported', `a volume can hold no device, but ${path} is one`)
+      const identity = `${found.dev} ${found.ino} ${isLocal(copy.tree.pathOf(place))}`
+      const known = linked.get(identity)
+      if (known !== undefined) return void files.link(place, known)
+      const target = found.isSymbolicLink() ? fs.readlinkSync(path, 'latin1') : undefined
+      const inode = files.create(place, Number(found.mode), target)
+      if (found.nlink > 1 && !found.isDirectory()) linked.set(identity, inode.id)
+      if (isFile(inode)) await readInto(files, inode, path, turns)
+      for (const name of found.isDirectory() ? fs.readdirSync(path, 'latin1') : [])
+        await add(below(path, name), { parent: inode.id, name })
+      files.set(inode, {
+        atimeUs: Number(found.atimeNs / 1000n),
+        mtimeUs: Number(found.mtimeNs / 1000n),
+      })
+      if (turns.isDue) await turns.next()
+    }
+    for (const name of this.#entries())
+      await add(below(Buffer.from(this.path), name), { parent: ROOT_ID, name })
+    return copy
+  }
+
+  async close(): Promise<void> {
+    this.contents.close()
+    await this.#lock.release()
+    // A folder that was refused is left as it was.
+    if (this.#volumeId === null && !fs.existsSync(this.originals))
+      fs.rmSync(this.#own, { recursive: true, force: true })
+  }
+
+  get #volumeId(): string | null {
+    return fs.existsSync(`${this.#own}/id`) ? fs.readFileSync(`${this.#own}/id`, 'utf8') : null
+  }
+
+  #entries(): string[] {
+    return fs.readdirSync(this.path, 'latin1').filter((name) => !NOT_THE_USERS.includes(name))
+  }
+
+  /** Hashes the names, sizes and dates of an entry and of all that is below it. */
+  async #fingerprintOf(name: string, signal: AbortSignal): Promise<string> {
+    const hash = createHash('sha256')
+    const turns = new Turns(signal)
+    const add = async (path: Buffer): Promise<void> => {
+      const found = fs.lstatSync(path)
+      hash.update(path).update(`\0${found.mode} ${found.size} ${found.mtimeMs}\0`)
+      for (const inner of found.isDirectory() ? fs.readdirSync(path, 'latin1').sort() : [])
+        await add(below(path, inner))
+      if (turns.isDue) await turns.next()
+    }
+    await add(below(Buffer.from(this.path), name))
+    return hash.digest('hex')
+  }
+
+  #write(name: string, text: string): void {
+    const path = `${this.#own}/${name}`
+    const file = fs.openSync(`${path}.new`, 'w')
+    try {
+      fs.writeFileSync(file, text)
+      fs.fsyncSync(file)
+    } finally {
+      fs.closeSync(file)
+    }
+    fs.renameSync(`${path}.new`, path)
+  }
+
+  #foreign(): CommandError {
+    return new CommandError(
+      'not-empty',
+      `${this.path} holds the copy of a volume that this cluster does not have under the name ${this.#name}`,
+      'Check the name and the cluster, or name an empty folder',
+    )
+  }
+}
+
+/** Holes stay holes. */
+async function readInto(
+  files: FileSystem,
+  inode: Inode,
+  path: Buffer,
+  turns: Turns,
+): Promise<void> {
+  const file = fs.openSync(path, 'r')
+  const buffer = Buffer.allocUnsafe(PIECE_BYTES)
+  try {
+    let size = 0
+    for (let count = -1; count !== 0; size += count) {
+      count = fs.readSync(file, buffer)
+      const bytes = withoutEndingZeros(buffer.subarray(0, count))
+      for (let at = 0; at < bytes.length; ) at += files.write(inode, size + at, bytes.subarray(at))
+      if (turns.isDue) await turns.next()
+    }
+    files.set(inode, { size })
+  } finally {
+    fs.closeSync(file)
+  }
+}

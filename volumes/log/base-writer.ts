@@ -1,0 +1,157 @@
+/**
+ * Stores a *base*: the volume as of one batch, after which the log up to that batch is deleted.
+ *
+ * The program goes on meanwhile. The folders and attributes are captured at once, but a piece is
+ * read later, and may hold newer writes. That is harmless, because a reader repeats those writes
+ * from the log. So the base is published only when the log has all that the pieces may hold.
+ */
+import { DamagedCopy } from '../copy/contents.ts'
+import { type LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
+import { type Inode, isFile } from '../copy/tree.ts'
+import { type BaseRecord, FORMAT } from '../store.ts'
+import type { Term } from '../term.ts'
+import { Turns } from '../turns.ts'
+import { compress } from './batches.ts'
+import type { LogWriter } from './log-writer.ts'
+import {
+  attributesOf,
+  decodeManifest,
+  encodeManifest,
+  hashOf,
+  type Piece,
+  type Row,
+  withoutEndingZeros,
+} from './manifest.ts'
+
+const PACK_BYTES = 4 * 1024 * 1024
+/** A pack with less than this share in use is replaced. */
+const USED_SHARE_MIN = 0.7
+
+export interface BaseParts {
+  readonly term: Term
+  readonly copy: LocalCopy
+  readonly log: Pick<LogWriter, 'cut' | 'stored'>
+}
+
+/** Returns the new base, and the files that it needs. `last` is the cluster's present base. */
+export async function writeBase(
+  { term, copy, log }: BaseParts,
+  last: Pick<BaseRecord, 'volumeId'> & { readonly file?: string },
+): Promise<{ base: BaseRecord; files: string[] }> {
+  const { store } = term
+  const { file: lastFile } = last
+  const earlier =
+    lastFile === undefined
+      ? null
+      : await decodeManifest(await term.persist((signal) => store.read(lastFile, signal)))
+
+  // No change can come between these lines.
+  const sequence = log.cut()
+  const dirty = copy.takeDirty()
+  const { nextId } = copy.tree
+  const { rows, files } = capture(copy)
+
+  const turns = new Turns(term.ended)
+  const usedBytes = (earlier?.packs ?? []).map(() => 0)
+  const earlierPieces = new Map<number, readonly Piece[]>()
+  for (const [[id], content] of earlier?.rows() ?? []) {
+    if (turns.isDue) await turns.next()
+    if (!files.has(id)) continue
+    const { cutFrom = Number.POSITIVE_INFINITY, pieces } = dirty.get(id) ?? {}
+    const kept = (content as Piece[]).filter(([index]) => index < cutFrom && !pieces?.has(index))
+    for (const [, , pack, , length] of kept) usedBytes[pack] = (usedBytes[pack] ?? 0) + length
+    earlierPieces.set(id, kept)
+  }
+  const packs = new Packs(term)
+  const positions = (earlier?.packs ?? []).map(([file, bytes], at) =>
+    (usedBytes[at] ?? 0) >= USED_SHARE_MIN * bytes ? packs.keep(file, bytes) : null,
+  )
+  for (const [id, attributes] of files) {
+    const pieces: Piece[] = []
+    const moved = new Map<number, string>()
+    for (const [index, hash, pack, at, length] of earlierPieces.get(id) ?? []) {
+      const position = positions[pack] ?? null
+      if (position === null) moved.set(index, hash)
+      else pieces.push([index, hash, position, at, length])
+    }
+    for (const index of [...(dirty.get(id)?.pieces ?? []), ...moved.keys()]) {
+      // A file that has been deleted since needs no content, because the log deletes it too.
+      const inode = copy.tree.inodes.get(id)
+      if (inode === undefined) break
+      const start = index * PIECE_BYTES
+      const length = Math.min(PIECE_BYTES, attributes[2] - start)
+      const bytes = withoutEndingZeros(copy.contents.read(inode, start, length))
+      // Damage on this disk must not replace the cluster's intact piece.
+      if (moved.has(index) && !copy.isDirty(inode, index) && hashOf(bytes) !== moved.get(index))
+        throw new DamagedCopy(`a file in ${copy.contents.folder} has changed by itself`)
+      if (bytes.length > 0) pieces.push(await packs.add(index, bytes))
+      if (turns.isDue) await turns.next()
+    }
+    rows.push(JSON.stringify([attributes, pieces] satisfies Row))
+    if (turns.isDue) await turns.next()
+  }
+  await packs.flush()
+
+  const manifest = await encodeManifest({ nextId, packs: packs.list }, rows)
+  const file = await term.upload('manifests', manifest)
+  const base = { format: FORMAT, volumeId: last.volumeId, sequence, file, bytes: manifest.length }
+  await log.stored()
+  await term.commit([
+    ['put', store.keys.base, JSON.stringify(base)],
+    ['deleteRange', { from: store.keys.log, to: store.logKey(sequence + 1) }],
+  ])
+  const needed = [file, ...packs.list.map(([name]) => name)]
+  for (const name of needed) term.unnamed.delete(name)
+  return { base, files: needed }
+}
+
+/** Returns the attributes of the replicated files, and the finished rows of all other inodes. */
+function capture({ tree }: LocalCopy): { rows: string[]; files: Map<number, Row[0]> } {
+  const rows: string[] = []
+  const files = new Map<number, Row[0]>()
+  const isReplicated = ({ isLocal, links }: Inode): boolean => !isLocal && links > 0
+  for (const inode of tree.inodes.values()) {
+    if (!isReplicated(inode)) continue
+    if (isFile(inode)) {
+      files.set(inode.id, attributesOf(inode))
+      continue
+    }
+    const entries = [...(inode.entries ?? [])]
+      .filter(([, one]) => isReplicated(one))
+      .map(([name, { id }]) => [name, id] as const)
+    rows.push(JSON.stringify([attributesOf(inode), inode.target ?? entries] satisfies Row))
+  }
+  return { rows, files }
+}
+
+/** Gathers pieces into files. Call `keep` before the first `add`. */
+class Packs {
+  readonly list: [file: string, bytes: number][] = []
+  readonly #term: Term
+  #parts: Buffer[] = []
+  #bytes = 0
+
+  constructor(term: Term) {
+    this.#term = term
+  }
+
+  /** Lists a pack of the last base, and returns its position. */
+  keep(file: string, bytes: number): number {
+    return this.list.push([file, bytes]) - 1
+  }
+
+  async add(index: number, bytes: Buffer): Promise<Piece> {
+    const piece = [index, hashOf(bytes), this.list.length, this.#bytes, bytes.length] as const
+    this.#parts.push(bytes)
+    this.#bytes += bytes.length
+    if (this.#bytes >= PACK_BYTES) await this.flush()
+    return piece
+  }
+
+  async flush(): Promise<void> {
+    if (this.#bytes === 0) return
+    const pack = Buffer.concat(this.#parts.splice(0))
+    this.#bytes = 0
+    this.list.push([await this.#term.upload('packs', await compress(pack)), pack.length])
+  }
+}

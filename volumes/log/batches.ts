@@ -1,0 +1,129 @@
+/**
+ * Compresses changes into numbered batches, and back. Small batches share one Brotli stream, so a
+ * page that a database writes again costs only its difference. A large batch is compressed alone,
+ * and faster.
+ *
+ *   number (6), kind (1), size of the changes (4), size of the rest (4), the compressed changes
+ */
+import { promisify } from 'node:util'
+import zlib from 'node:zlib'
+
+const { BROTLI_OPERATION_FLUSH, BROTLI_PARAM_LGWIN, BROTLI_PARAM_QUALITY } = zlib.constants
+const HEAD_BYTES = 15
+const KINDS = { alone: 0, beginsStream: 1, continuesStream: 2 }
+const STREAMED_BYTES_MAX = 512 * 1024
+const STREAM = { params: { [BROTLI_PARAM_QUALITY]: 4, [BROTLI_PARAM_LGWIN]: 22 } }
+const ALONE = { params: { [BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 256 * 1024 }
+
+export const compress = (bytes: Uint8Array): Promise<Buffer> =>
+  promisify(zlib.brotliCompress)(bytes, ALONE)
+export const decompress = (bytes: Uint8Array): Promise<Buffer> =>
+  promisify(zlib.brotliDecompress)(bytes, { chunkSize: ALONE.chunkSize })
+
+export interface Batch {
+  readonly sequence: number
+  readonly kind: number
+  readonly rawBytes: number
+  readonly payload: Buffer
+}
+
+export function* batchesIn(bytes: Buffer): Generator<Batch> {
+  for (let at = 0; at < bytes.length; ) {
+    const end = at + HEAD_BYTES + bytes.readUInt32LE(at + 11)
+    if (end > bytes.length) throw new RangeError('a batch of the log is cut short')
+    yield {
+      sequence: bytes.readUIntLE(at, 6),
+      kind: bytes.readUInt8(at + 6),
+      rawBytes: bytes.readUInt32LE(at + 7),
+      payload: bytes.subarray(at + HEAD_BYTES, end),
+    }
+    at = end
+  }
+}
+
+/** Passes bytes through one Brotli stream, and returns all output for each input. */
+class FlushedStream {
+  readonly #stream: zlib.BrotliCompress | zlib.BrotliDecompress
+  #last: Promise<unknown> = Promise.resolve()
+
+  constructor(stream: zlib.BrotliCompress | zlib.BrotliDecompress) {
+    this.#stream = stream.on('error', () => {})
+  }
+
+  pass(bytes: Uint8Array): Promise<Buffer> {
+    const result = this.#last.then(() => this.#pass(bytes))
+    this.#last = result.catch(() => {})
+    return result
+  }
+
+  close(): void {
+    void this.#last.then(() => this.#stream.destroy())
+  }
+
+  #pass(bytes: Uint8Array): Promise<Buffer> {
+    const stream = this.#stream
+    const parts: Buffer[] = []
+    const take = (): void => {
+      for (let part = stream.read(); part !== null; part = stream.read()) parts.push(part)
+    }
+    return new Promise((resolve, reject) => {
+      stream.on('readable', take).once('error', reject)
+      stream.write(bytes, (error) => {
+        take()
+        stream.off('readable', take).off('error', reject)
+        if (error) reject(error)
+        else resolve(Buffer.concat(parts))
+      })
+    })
+  }
+}
+
+export class BatchEncoder {
+  #stream: FlushedStream | null = null
+
+  /** Call it in the order of the numbers. It need not wait for the last call's result. */
+  async encode(sequence: number, changes: Buffer): Promise<Buffer> {
+    const head = Buffer.alloc(HEAD_BYTES)
+    let payload: Buffer
+    if (changes.length > STREAMED_BYTES_MAX) payload = await compress(changes)
+    else {
+      head.writeUInt8(this.#stream === null ? KINDS.beginsStream : KINDS.continuesStream, 6)
+      const options = { ...STREAM, flush: BROTLI_OPERATION_FLUSH }
+      this.#stream ??= new FlushedStream(zlib.createBrotliCompress(options))
+      payload = await this.#stream.pass(changes)
+    }
+    head.writeUIntLE(sequence, 0, 6)
+    head.writeUInt32LE(changes.length, 7)
+    head.writeUInt32LE(payload.length, 11)
+    return Buffer.concat([head, payload])
+  }
+
+  /** After this, a reader needs none of the earlier batches. */
+  reset(): void {
+    this.#stream?.close()
+    this.#stream = null
+  }
+}
+
+export class BatchDecoder {
+  #stream: FlushedStream | null = null
+
+  /** Returns the batch's changes. Call it for every batch, in their order. */
+  async decode({ sequence, kind, rawBytes, payload }: Batch): Promise<Buffer> {
+    if (kind === KINDS.beginsStream) {
+      this.close()
+      this.#stream = new FlushedStream(zlib.createBrotliDecompress())
+    }
+    const changes = await (kind === KINDS.alone ? decompress(payload) : this.#stream?.pass(payload))
+    if (changes?.length !== rawBytes)
+      throw new Error(
+        `batch ${sequence} must have ${rawBytes} bytes, but has ${changes?.length ?? 0}`,
+      )
+    return changes
+  }
+
+  close(): void {
+    this.#stream?.close()
+    this.#stream = null
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * Keeps the log short. The primary moves small batches from the keys into files, stores a new base
+ * when the log outweighs it, and then removes the files that nothing needs.
+ */
+import { type BaseRecord, encodeEntry, type LogEntry, termOfFile } from '../store.ts'
+import { type BaseParts, writeBase } from './base-writer.ts'
+import { batchesIn } from './batches.ts'
+
+export interface LogLimits {
+  /** The batches in keys are moved into files when they exceed one of these. */
+  readonly inlineCount: number
+  readonly inlineBytes: number
+  /** The log may always have this size. */
+  readonly logBytes: number
+}
+
+export const LOG_LIMITS: LogLimits = {
+  inlineCount: 500,
+  inlineBytes: 512 * 1024,
+  logBytes: 2 * 1024 * 1024,
+}
+/** A log that compresses well still takes time to apply, so its changes count with this weight. */
+const RAW_WEIGHT = 1 / 16
+/** Weighing the changed files takes time, so it is done once for this share of `logBytes`. */
+const CHECKED_SHARE = 1 / 8
+
+export class Upkeep {
+  readonly #parts: BaseParts
+  readonly #limits: LogLimits
+  #base: BaseRecord
+  #entries: LogEntry[] = []
+  #weight = 0
+  #checkedWeight = 0
+  #inline = { count: 0, bytes: 0 }
+  #wake: () => void = () => {}
+
+  constructor(parts: BaseParts, base: BaseRecord, limits: LogLimits) {
+    this.#parts = parts
+    this.#base = base
+    this.#limits = limits
+    parts.term.ended.addEventListener('abort', () => this.#wake())
+  }
+
+  /** Call it for each entry of the log, in their order. */
+  note(entry: LogEntry): void {
+    this.#entries.push(entry)
+    this.#weight += weightOf(entry)
+    if ('batches' in entry) {
+      this.#inline.count++
+      this.#inline.bytes += entry.batches.length
+    }
+    this.#wake()
+  }
+
+  /** Runs until the term ends. It rejects if the local copy cannot be read. */
+  async run(): Promise<void> {
+    const { inlineCount, inlineBytes } = this.#limits
+    while (!this.#parts.term.ended.aborted) {
+      if (this.#isBaseDue()) await this.#renewBase()
+      else if (this.#inline.count > inlineCount || this.#inline.bytes > inlineBytes)
+        await this.#merge()
+      else await this.#nextEntry()
+    }
+  }
+
+  #nextEntry(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve
+    })
+  }
+
+  #isBaseDue(): boolean {
+    const { logBytes } = this.#limits
+    if (this.#weight < this.#checkedWeight + CHECKED_SHARE * logBytes) return false
+    this.#checkedWeight = this.#weight
+    return this.#weight > logBytes + this.#base.bytes + this.#parts.copy.dirtyBytes
+  }
+
+  async #renewBase(): Promise<void> {
+    const { base, files } = await writeBase(this.#parts, this.#base)
+    this.#base = base
+    this.#replace(this.#entries.filter(({ sequence }) => sequence > base.sequence))
+    this.#checkedWeight = 0
+    await this.#removeAllBut(files)
+  }
+
+  /** Replaces the first run of consecutive entries with batches by one that names a file. */
+  async #merge(): Promise<void> {
+    const { term } = this.#parts
+    const { store } = term
+    const start = this.#entries.findIndex((entry) => 'batches' in entry)
+    const parts: Buffer[] = []
+    for (const entry of this.#entries.slice(start, start + this.#limits.inlineCount)) {
+      if (!('batches' in entry)) break
+      parts.push(entry.batches)
+    }
+    const first = this.#entries[start] as LogEntry
+    const { sequence } = this.#entries[start + parts.length - 1] as LogEntry
+    const batches = Buffer.concat(parts)
+    const file = await term.upload('log', batches)
+    const merged = { sequence, file, bytes: batches.length, rawBytes: rawBytesOf(batches) }
+    await term.commit([
+      ['deleteRange', { from: store.logKey(first.sequence), to: store.logKey(sequence) }],
+      ['put', store.logKey(sequence), encodeEntry(merged)],
+    ])
+    term.unnamed.delete(file)
+    this.#replace(this.#entries.toSpliced(start, parts.length, merged))
+  }
+
+  #replace(entries: readonly LogEntry[]): void {
+    this.#entries = []
+    this.#weight = 0
+    this.#inline = { count: 0, bytes: 0 }
+    for (const entry of entries) this.note(entry)
+  }
+
+  /**
+   * This machine may have been replaced as the primary without knowing it, so it leaves the files
+   * of later terms alone. A later primary cannot need an older file that this one does not.
+   */
+  async #removeAllBut(files: readonly string[]): Promise<void> {
+    const { term } = this.#parts
+    const { client, bucket } = term.store
+    await term.persist(async (signal) => {
+      const unused = new Set<string>()
+      for await (const { key } of client.files.list(bucket, { signal }))
+        if ((termOfFile(key) ?? Number.POSITIVE_INFINITY) <= term.number) unused.add(key)
+      const logFiles = this.#entries.flatMap((entry) => ('file' in entry ? entry.file : []))
+      for (const file of [...files, ...logFiles, ...term.unnamed]) unused.delete(file)
+      for (const file of unused) await client.files.delete(bucket, file, { signal })
+    })
+  }
+}
+
+function rawBytesOf(batches: Buffer): number {
+  return [...batchesIn(batches)].reduce((sum, { rawBytes }) => sum + rawBytes, 0)
+}
+
+function weightOf(entry: LogEntry): number {
+  return 'batches' in entry
+    ? Math.max(entry.batches.length, RAW_WEIGHT * rawBytesOf(entry.batches))
+    : Math.max(entry.bytes, RAW_WEIGHT * entry.rawBytes)
+}

@@ -1,0 +1,192 @@
+/**
+ * Listens on the ports of `--port`, and passes each connection to the program. On the primary the
+ * answers pass its gate. A replica passes the connection to the primary, through the nodes.
+ *
+ * No byte of a caller is sent before the program has taken the connection. So during a takeover a
+ * new connection waits, and no request is repeated.
+ */
+import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
+import { createServer, type Server, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CommandError } from '../base/command-error.ts'
+import { cutOff, spliceHalfOpen } from '../base/streams.ts'
+import { onAbort } from '../client/signals.ts'
+import { gated } from '../functions/serving/gate.ts'
+import type { Route } from '../protocol/volumes.ts'
+import type { Primary } from './primary.ts'
+import { type PrimaryRecord, primaryOf, type VolumeStore } from './store.ts'
+import { dialTarget } from './targets.ts'
+
+/** A new connection waits this long for a primary whose program listens. */
+const WAIT_MS_MAX = 60_000
+const RETRY_MS = 50
+const ANNOUNCE_MS = 100
+/** After the program has ended, its last answers get this long to leave. */
+const DRAIN_MS_MAX = 2000
+const EXPOSURE_CHECK_MS = 5000
+
+export interface PortMapping {
+  readonly host: string
+  readonly listen: number
+  /** The port on loopback at which the program listens. */
+  readonly target: number
+}
+
+/** The links to the nodes. */
+export interface Links {
+  /** Returns null unless the primary's program has taken the connection. */
+  open(route: Route): Promise<Duplex | null>
+  /**
+   * Tells the nearest node that this is the primary, and returns that node's key. `accept` gets the
+   * connections from other machines.
+   */
+  offer(term: number, accept: (port: number) => Promise<Joiner | null>): string | undefined
+}
+
+/** Joins a caller's connection to the one that the program has taken. */
+export type Joiner = (caller: Duplex) => void
+
+export interface PortsParts {
+  readonly mappings: readonly PortMapping[]
+  readonly store: VolumeStore
+  readonly links: Links
+  readonly say: (line: string) => void
+}
+
+export class Ports {
+  readonly #parts: PortsParts
+  readonly #servers: Server[] = []
+  readonly #callers = new Set<Duplex>()
+  /** The callers that are joined to this machine's program, or to another primary's. */
+  readonly #local = new Set<Duplex>()
+  readonly #remote = new Map<Duplex, number>()
+  readonly #closed = new AbortController()
+  #primary: Primary | null = null
+  #record: PrimaryRecord | null = null
+
+  constructor(parts: PortsParts) {
+    this.#parts = parts
+  }
+
+  async listen(): Promise<void> {
+    for (const { host, listen: port } of this.#parts.mappings) {
+      const options = { noDelay: true, allowHalfOpen: true, keepAlive: true }
+      const server = createServer(options, (caller) => void this.#pass(caller, port))
+      this.#servers.push(server)
+      await once(server.listen({ host, port, exclusive: true }), 'listening').catch((error) => {
+        throw new CommandError(
+          'io',
+          `--port needs ${host}:${port}, but cannot listen there: ${error.message}`,
+        )
+      })
+      server.on('error', () => {})
+    }
+    void this.#followPrimary()
+  }
+
+  /** Returns the function to call when the program has ended for good. */
+  serve(primary: Primary): () => Promise<void> {
+    const { term } = primary
+    this.#primary = primary
+    let announced: string | undefined
+    const announce = (): void => {
+      const nodeKey = this.#parts.links.offer(term.number, (port) => this.#toProgram(port))
+      if (nodeKey !== undefined && nodeKey !== announced) term.announce(nodeKey).catch(() => {})
+      announced = nodeKey
+    }
+    announce()
+    const exposed = new Set<number>()
+    const timers = [
+      setInterval(announce, ANNOUNCE_MS),
+      setInterval(() => void this.#warnIfExposed(exposed), EXPOSURE_CHECK_MS),
+    ]
+    onAbort(term.ended, () => {
+      for (const timer of timers) clearInterval(timer)
+      this.#primary = null
+      for (const caller of this.#local) cutOff(caller)
+    })
+    return async () => {
+      const endMs = performance.now() + DRAIN_MS_MAX
+      const isDraining = (): boolean => [...this.#local].some((one) => !one.writableFinished)
+      while (isDraining() && performance.now() < endMs) await sleep(RETRY_MS / 5)
+    }
+  }
+
+  close(): void {
+    this.#closed.abort()
+    for (const server of this.#servers) server.close()
+    for (const caller of this.#callers) cutOff(caller)
+  }
+
+  async #pass(caller: Socket, port: number): Promise<void> {
+    const { links, store } = this.#parts
+    this.#callers.add(
+      caller.on('error', () => {}).once('close', () => this.#callers.delete(caller)),
+    )
+    const endMs = performance.now() + WAIT_MS_MAX
+    for (; !caller.destroyed && performance.now() < endMs; await sleep(RETRY_MS)) {
+      const join = await this.#toProgram(port)
+      if (join !== null) return join(caller)
+      const { term = 0, nodeKey } = this.#record ?? {}
+      if (this.#primary !== null || nodeKey === undefined) continue
+      const stream = await links.open({ name: store.name, term, port, nodeKey })
+      if (stream === null) continue
+      this.#remote.set(
+        caller.once('close', () => this.#remote.delete(caller)),
+        term,
+      )
+      return spliceHalfOpen(caller, stream)
+    }
+    caller.destroy()
+  }
+
+  async #toProgram(port: number): Promise<Joiner | null> {
+    const primary = this.#primary
+    const target = this.#parts.mappings.find(({ listen }) => listen === port)?.target
+    if (!primary?.isServing || target === undefined) return null
+    const program = await dialTarget(target)
+    if (program === null) return null
+    return (caller) => {
+      this.#local.add(caller.once('close', () => this.#local.delete(caller)))
+      spliceHalfOpen(caller, program, gated(primary.gate))
+    }
+  }
+
+  /** Also cuts the connections to a former primary, which may be paused and never close them. */
+  async #followPrimary(): Promise<void> {
+    const { client, keys } = this.#parts.store
+    const { signal } = this.#closed
+    const use = (record: PrimaryRecord | null): void => {
+      this.#record = record
+      for (const [caller, term] of this.#remote)
+        if (term !== record?.term) setTimeout(() => cutOff(caller), DRAIN_MS_MAX).unref()
+    }
+    while (!signal.aborted) {
+      try {
+        for await (const event of client.watch({ key: keys.primary }, { initial: true, signal }))
+          use(event.type === 'put' ? primaryOf(event) : null)
+      } catch {
+        await sleep(10 * RETRY_MS, null, { signal }).catch(() => {})
+      }
+    }
+  }
+
+  async #warnIfExposed(warned: Set<number>): Promise<void> {
+    const tables = ['tcp', 'tcp6'].map((name) =>
+      readFile(`/proc/net/${name}`, 'latin1').catch(() => ''),
+    )
+    const listening = (await Promise.all(tables)).join('').matchAll(/: (\w+):(\w{4}) \w+:0000 0A /g)
+    for (const [, address = '', hex = ''] of listening) {
+      const port = Number.parseInt(hex, 16)
+      const isLoopback = /^(0{16}FFFF0000)?\w{6}7F$|^0{24}01000000$/.test(address)
+      if (isLoopback || warned.has(port)) continue
+      if (!this.#parts.mappings.some(({ target }) => target === port)) continue
+      warned.add(port)
+      this.#parts.say(
+        `warning: the program listens on port ${port} of a public address. Answers from there do not wait until their writes are stored, so let it listen on 127.0.0.1`,
+      )
+    }
+  }
+}

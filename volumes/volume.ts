@@ -1,0 +1,200 @@
+/** One machine's part in a volume: it is a replica, and becomes the primary when there is none. */
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CommandError } from '../base/command-error.ts'
+import { isTransient } from '../client/retry.ts'
+import { onAbort } from '../client/signals.ts'
+import { LocalCopy } from './copy/local-copy.ts'
+import type { VolumeFolder } from './folder.ts'
+import { FileSystem } from './fuse/file-system.ts'
+import { writeBase } from './log/base-writer.ts'
+import { LogReader } from './log/log-reader.ts'
+import { restore } from './log/restore.ts'
+import { Primary, type PrimaryParts, type TermEnd } from './primary.ts'
+import { Program } from './program.ts'
+import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
+import { whyTargetsAreTaken } from './targets.ts'
+import { Term } from './term.ts'
+
+const RETRY_MS = { first: 200, max: 10_000 }
+/** A machine on which the program keeps failing leaves the volume to the others for this long. */
+const ABSTAIN_MS = 10_000
+/** If machines start together, the one that has files should create the volume. */
+const EMPTY_START_MS = 1000
+/** These errors do not pass by themselves. */
+const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
+
+export interface VolumeParts extends Omit<PrimaryParts, 'folder'> {
+  readonly store: VolumeStore
+  readonly folder: VolumeFolder
+  readonly ttlMs: number
+  /** Makes the primary reachable. Its result is awaited before the term ends. */
+  readonly serve: (primary: Primary) => () => Promise<void>
+}
+
+export class Volume {
+  readonly #parts: VolumeParts
+  #abstainsUntilMs = 0
+  #lastLine = ''
+  #pauseMs = RETRY_MS.first
+
+  constructor(parts: VolumeParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Resolves after the stop, or when the program has ended with exit code 0. Rejects if changes of
+   * the program could not be stored at the stop.
+   */
+  async run(): Promise<void> {
+    const { stop } = this.#parts
+    await this.#tryMount()
+    while (!stop.aborted) {
+      const end = await this.#round().catch((error) => this.#recover(error))
+      if (end === 'finished') return
+      if (end === 'failing') {
+        this.#say('the program keeps failing here, so another machine may take over')
+        this.#abstainsUntilMs = performance.now() + ABSTAIN_MS
+      }
+      if (end === 'deposed' && stop.aborted) {
+        throw new CommandError(
+          'timeout',
+          "the cluster did not confirm the program's last changes. No answer has depended on them",
+        )
+      }
+      if (end === 'deposed')
+        this.#say('this machine is no longer the primary; the program is stopped')
+    }
+  }
+
+  /** A machine that cannot mount must say so now, and not when it has to take over. */
+  async #tryMount(): Promise<void> {
+    const { folder, env, isLocal } = this.#parts
+    const copy = LocalCopy.empty(folder.contents, 0o700)
+    const files = new FileSystem({ copy, isLocal, log() {} })
+    const parts = { folder: folder.path, env, files, room: () => null, onFailure() {} }
+    await new Program({ ...parts, command: ['true'], cwd: '/' }).ended
+  }
+
+  async #recover(error: Error & { readonly code?: string }): Promise<null> {
+    const { stop } = this.#parts
+    if (stop.aborted) return null
+    if (error instanceof CommandError || FINAL.includes(`${error.code}`)) throw error
+    // The primary may just have cut the log, which needs no message unless it keeps happening.
+    if (!(error instanceof Outdated) || this.#pauseMs === RETRY_MS.max)
+      this.#say(`the local copy is not current, and is fetched again: ${error.message}`)
+    await sleep(this.#pauseMs, null, { signal: stop }).catch(() => {})
+    this.#pauseMs = Math.min(2 * this.#pauseMs, RETRY_MS.max)
+    return null
+  }
+
+  /** Restores the copy, keeps it current, and takes over. */
+  async #round(): Promise<TermEnd | null> {
+    const { store, folder, stop } = this.#parts
+    const base = await this.#ask(() => store.base(stop))
+    if (base === null) return this.#create()
+    await this.#join(base)
+    folder.contents.close()
+    const copy = await restore({ store, contents: folder.contents, signal: stop }, base)
+    const reader = new LogReader(store, copy, stop)
+    let term: Term | null = null
+    try {
+      term = await this.#followUntilElected(reader, copy)
+      const { ended } = term
+      await reader.catchUp((request) => this.#ask(request, ended))
+      const current = await this.#ask(() => store.base(ended), ended)
+      if (current?.volumeId !== base.volumeId) throw new Outdated('the volume was replaced')
+      return await this.#lead(term, copy, current)
+    } finally {
+      reader.close()
+      await term?.lease.release()
+    }
+  }
+
+  async #followUntilElected(reader: LogReader, copy: LocalCopy): Promise<Term> {
+    const { store, stop } = this.#parts
+    for (;;) {
+      const revision = await reader.catchUp((request) => this.#ask(request))
+      this.#pauseMs = RETRY_MS.first
+      const primary = await this.#ask(() => store.primary(stop))
+      if (primary !== null) {
+        this.#say(`this machine is a replica; the primary is ${primary.machine}`)
+        await reader.follow(revision)
+      } else if (performance.now() < this.#abstainsUntilMs)
+        await sleep(RETRY_MS.first, null, { signal: stop })
+      else {
+        await copy.verify(stop)
+        const term = await this.#ask(() => Term.begin(this.#parts))
+        if (term !== null) return term
+      }
+    }
+  }
+
+  async #create(): Promise<TermEnd | null> {
+    const { store, folder, isLocal, stop } = this.#parts
+    folder.requireUnused()
+    if (!folder.hasFiles) await sleep(EMPTY_START_MS, null, { signal: stop })
+    await this.#ask(() => store.createBucket(stop))
+    const term = await this.#ask(() => Term.begin(this.#parts))
+    if (term === null) {
+      this.#say('waiting for another machine, which creates the volume')
+      return sleep(RETRY_MS.first, null, { signal: stop })
+    }
+    const forget = onAbort(stop, () => void term.lease.release())
+    try {
+      if ((await store.base(term.ended)) !== null) return null
+      const problem = await whyTargetsAreTaken(this.#parts.targets)
+      if (problem !== null) throw new CommandError('io', problem, 'Stop that process first')
+      if (folder.hasFiles) this.#say(`storing the files of ${folder.path} in the cluster`)
+      const volumeId = randomUUID()
+      const copy = await folder.import(volumeId, isLocal, term.ended).catch((error) => {
+        if (error instanceof CommandError || term.ended.aborted) throw error
+        throw new CommandError('io', `the volume was not created: ${error.message}`)
+      })
+      const log = { cut: () => 0, stored: async () => {} }
+      const { base } = await writeBase({ term, copy, log }, { volumeId })
+      forget()
+      await this.#join(base)
+      return await this.#lead(term, copy, base)
+    } finally {
+      forget()
+      await term.lease.release()
+    }
+  }
+
+  async #join({ volumeId }: BaseRecord): Promise<void> {
+    const { folder, stop } = this.#parts
+    if (await folder.join(volumeId, stop))
+      this.#say(`the cluster has the folder's files, and the originals are in ${folder.originals}`)
+  }
+
+  async #lead(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd> {
+    const { folder, serve } = this.#parts
+    this.#say('this machine is the primary, and starts the program')
+    const primary = new Primary({ ...this.#parts, folder: folder.path }, term, copy, base)
+    const drain = serve(primary)
+    try {
+      return await primary.run()
+    } finally {
+      await drain()
+    }
+  }
+
+  /** Repeats a request through an outage, which is no reason to restore the copy again. */
+  async #ask<T>(request: () => Promise<T>, signal = this.#parts.stop): Promise<T> {
+    for (;;) {
+      try {
+        return await request()
+      } catch (error) {
+        if (!isTransient(error) || this.#parts.stop.aborted) throw error
+        this.#say(`waiting for the cluster: ${(error as Error).message}`)
+        await sleep(RETRY_MS.first, null, { signal })
+      }
+    }
+  }
+
+  #say(line: string): void {
+    if (line !== this.#lastLine) this.#parts.say(line)
+    this.#lastLine = line
+  }
+}

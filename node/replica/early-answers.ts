@@ -29,6 +29,8 @@ interface EarlyAnswersParts {
   readonly send: (to: PeerId, frame: PeerFrame) => void
   /** Answers the forwarded write, if it still waits for a reply from `leader`. */
   readonly answer: (leader: PeerId, write: PlacedWrite, index: Index, outcome: Uint8Array) => void
+  /** Whether a write that was forwarded before this one has no answer yet. */
+  readonly hasEarlierWrite: (write: PlacedWrite) => boolean
   /** How long `pause` lasts. */
   readonly pauseTicks: number
 }
@@ -42,6 +44,8 @@ interface Placed {
 export class EarlyAnswers {
   readonly #parts: EarlyAnswersParts
   readonly #placed = new Map<Index, Placed>()
+  /** The answers that wait for those of earlier writes, in the order of the log. */
+  readonly #held: Parameters<EarlyAnswersParts['answer']>[] = []
   #pausedTicks = 0
 
   constructor(parts: EarlyAnswersParts) {
@@ -96,7 +100,20 @@ export class EarlyAnswers {
       const outcome = outcomes[write.slot]
       if (outcome === undefined || outcome.length === 0) continue
       mark('writes: a follower answers from its own state')
-      this.#parts.answer(placed.leader, write, index, outcome)
+      this.#held.push([placed.leader, write, index, outcome])
+    }
+    this.release()
+  }
+
+  /**
+   * Gives the answers that are next in order. Call it after each reply of the leader. An earlier
+   * write may not have been delegated, and a client's writes must be answered in their order.
+   */
+  release(): void {
+    if (this.#held.length === 0) return
+    for (const answer of this.#held.splice(0)) {
+      if (this.#parts.hasEarlierWrite(answer[1])) this.#held.push(answer)
+      else this.#parts.answer(...answer)
     }
   }
 }

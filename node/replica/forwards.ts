@@ -99,6 +99,16 @@ export class Forwards {
     return [pending]
   }
 
+  /** Whether this write waits behind an unanswered one. An urgent write may overtake the others. */
+  hasEarlierWrite(id: number, position: number): boolean {
+    if (!this.#byId.has(id)) return false
+    for (const [other, { bytes, requests }] of this.#byId) {
+      if (other === id) return requests.findIndex((one) => one !== null) < position
+      if (bytes > 0 && other >= URGENT_IDS === id >= URGENT_IDS) return true
+    }
+    return false
+  }
+
   takeWhere(lost: (forward: Forward) => boolean): Forward[] {
     const taken: Forward[] = []
     for (const [id, forward] of this.#byId) {

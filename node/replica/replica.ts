@@ -215,6 +215,8 @@ export class Replica {
         for (const pending of this.#forwards.take(requestId, position, leader))
           this.#replied(pending, { outcome: 'done', index, body })
       },
+      hasEarlierWrite: ({ requestId, position }) =>
+        this.#forwards.hasEarlierWrite(requestId, position),
       pauseTicks: FULL_PAUSE_TIMEOUTS * options.raft.electionTicks,
     })
     this.#writes = new WriteIntake({
@@ -871,6 +873,7 @@ export class Replica {
       if (requests.length === 0) mark('replica: a forwarded request is answered late')
       for (const pending of requests) this.#replied(pending, reply)
     }
+    this.#earlyAnswers.release()
   }
 
   #replied(

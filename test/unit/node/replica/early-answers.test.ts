@@ -60,6 +60,18 @@ test('a follower answers each of its writes before the leader has committed it',
   assert.is(leader.replica.raft.log.commitIndex, commitIndex)
 })
 
+test('an early answer waits for that of an earlier write which was not delegated', () => {
+  const { cluster, follower, write } = labOf()
+  cluster.hold = (flight) => typeOf(flight) === 'forwardReply'
+  const large = write(follower, 'v'.repeat(70_000))
+  const small = write(follower)
+  assert.is(follower.answer(small), null)
+  const [reply] = cluster.held as [FrameFlight]
+  follower.replica.receive(reply.from, reply.frame)
+  cluster.settle()
+  assert.equal([outcomeOf(follower.answer(large)), outcomeOf(follower.answer(small))], [DONE, DONE])
+})
+
 test("the leader's later reply answers nothing twice", () => {
   const { cluster, follower, write, deafen } = labOf()
   deafen()

@@ -106,6 +106,7 @@ export class SendQueue {
   push(frames: readonly WireFrame[], bytes: number): void {
     for (const frame of frames) {
       const lane = this.#laneOf(frame)
+      if (frame.type === 'forwardReply' && lane === this.#urgent) this.#advanceReplies()
       const waiting = this.#held.get(lane) ?? lane
       waiting.push(frame)
       if (lane === this.#bulk) this.#bulkBytes += frameBytes(frame)
@@ -192,6 +193,16 @@ export class SendQueue {
         return this.#chunks
       default:
         return this.#bulk
+    }
+  }
+
+  /** Moves the small replies out of the bulk lane, so that a later reply does not overtake them. */
+  #advanceReplies(): void {
+    for (const frame of this.#bulk.splice(0)) {
+      const moves = frame.type === 'forwardReply' && frameBytes(frame) <= OVERTAKING_BYTES_MAX
+      const lane = moves ? this.#urgent : this.#bulk
+      lane.push(frame)
+      if (moves) this.#bulkBytes -= frameBytes(frame)
     }
   }
 

@@ -3,6 +3,7 @@
 /** A large site in a snapshot file, and its assets when they are lost in some way. */
 import { hash, randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -28,6 +29,7 @@ const FILES = {
   ...Object.fromEntries(PHOTOS.map((bytes, at) => [`${at}.jpg`, bytes])),
 }
 const file = join(temporaryDirectory(), 'snapshot.raft')
+const oldFile = join(temporaryDirectory(), 'old.raft')
 const step = story(test)
 let first: AppNode
 
@@ -90,6 +92,9 @@ step('a snapshot file brings the keys and the whole site back', async () => {
   const saved = JSON.parse(await first.raft('snapshot', 'save', file, '--json'))
   const bytes = readFileSync(file)
   assert.equal([saved.bytes, saved.sha256], [bytes.length, hash('sha256', bytes)])
+  await asAdmin(first.node, async (admin) =>
+    writeFile(oldFile, (await admin.snapshot({ readsLevel: 6 })).chunks),
+  )
   await first.killAll()
   const restored = await restore(file)
   const app = await restored.start()
@@ -122,9 +127,9 @@ step('a damaged asset costs only itself', async () => {
 
 if (haveRelease('0.6.0'))
   step(
-    '0.6.0 restores the state from it; the photos then get an error until a deploy',
+    '0.6.0 restores a snapshot of its level; the photos then get an error until a deploy',
     async () => {
-      const app = await (await restore(file, 'old')).start()
+      const app = await (await restore(oldFile, 'old')).start()
       assert.equal(await missingAt(app), [...PHOTOS.keys()])
       await app.raft('deploy', 'site', writeFiles(temporaryDirectory(), FILES))
       await eventually('the photos', async () => (await missingAt(app)).length === 0)

@@ -127,10 +127,18 @@ export class VolumeStore {
       }
     } catch (error) {
       if ((error as CommandError).code !== 'not-found') throw error
-      await askFiles(client, 'createBucket', { bucket, isPublic: false }, { signal })
+      // If another machine has been faster, the listing now succeeds.
+      await askFiles(client, 'createBucket', { bucket, isPublic: false }, { signal }).catch((why) =>
+        client.files
+          .list(bucket, { signal })
+          .next()
+          .catch(() => Promise.reject(why)),
+      )
     }
   }
 }
+
+export const baseOf = ({ value }: KvItem): BaseRecord => JSON.parse(`${Buffer.from(value)}`)
 
 export function primaryOf({ value, createRevision }: KvItem): PrimaryRecord {
   return { ...JSON.parse(`${Buffer.from(value)}`), term: createRevision }

@@ -99,7 +99,7 @@ export class Volume {
     const reader = new LogReader(store, copy, stop)
     let term: Term | null = null
     try {
-      term = await this.#followUntilElected(reader, copy)
+      term = await this.#followUntilElected(reader)
       const { ended } = term
       await reader.catchUp((request) => this.#ask(request, ended))
       const current = await this.#ask(() => store.base(ended), ended)
@@ -111,7 +111,7 @@ export class Volume {
     }
   }
 
-  async #followUntilElected(reader: LogReader, copy: LocalCopy): Promise<Term> {
+  async #followUntilElected(reader: LogReader): Promise<Term> {
     const { store, stop } = this.#parts
     for (;;) {
       const revision = await reader.catchUp((request) => this.#ask(request))
@@ -123,7 +123,6 @@ export class Volume {
       } else if (performance.now() < this.#abstainsUntilMs)
         await sleep(RETRY_MS.first, null, { signal: stop })
       else {
-        await copy.verify(stop)
         const term = await this.#ask(() => Term.begin(this.#parts))
         if (term !== null) return term
       }

@@ -19,7 +19,6 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'cli/transfer/kv-bulk.ts': [1, 'a KV expiration is a time since 1970'],
   'cli/proxy/node-pool.ts': [2, 'the monotonic clock stands still during a sleep'],
   'client/files/local-metadata.ts': [1, 'the atime of a downloaded file'],
-  'volumes/copy/contents.ts': [2, 'it is compared with the mtime of a file'],
   'volumes/copy/local-copy.ts': [1, "the times of a volume's files"],
   'objects/folders/cache-file.ts': [3, 'the age of a file that an earlier command used'],
   'objects/folders/known-hashes.ts': [1, "the age of a file's ctime"],

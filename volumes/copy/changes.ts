@@ -1,6 +1,6 @@
 /**
  * The changes that a volume's log holds. They name files by inode number, and never by path, so a
- * write can be repeated on content that is newer than it (base.ts).
+ * write can be repeated on content that is newer than it (log/base-writer.ts).
  *
  * Names and the targets of symbolic links are bytes, which these strings hold as Latin-1.
  */

@@ -1,27 +1,44 @@
 /**
  * The contents of a volume's files on the local disk, in one file for each inode number. Nothing is
- * synced, because every start compares these files with the cluster's (base.ts).
+ * synced, because every start compares these files with the cluster's (log/restore.ts). From then
+ * on, each block has a checksum in memory, so damage reaches neither the program nor the cluster.
  *
  * The calls block. A primary whose disk hangs therefore stops renewing its lease, and is replaced.
  */
 import fs from 'node:fs'
+import { crc32 } from 'node:zlib'
 import type { Inode } from './tree.ts'
 
 const OPEN_FILES_MAX = 128
-/** A file system may round a file's time up by this much. */
-const TIME_SLACK_MS = 2000
+const BLOCK_BYTES = 16 * 1024
 
 type File = Pick<Inode, 'id' | 'size'>
 
 /** The local copy does not hold what was written to it. */
 export class DamagedCopy extends Error {}
 
+export function withoutEndingZeros<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
+  let end = bytes.length
+  while (end > 0 && bytes[end - 1] === 0) end--
+  return bytes.subarray(0, end) as Bytes
+}
+
+/** A hole has the sum 0, and a block keeps its sum when its file grows. */
+function sumOf(block: Uint8Array): number {
+  const bytes = withoutEndingZeros(block)
+  return bytes.length === 0 ? 0 : crc32(bytes) | 0
+}
+
+const blockAt = (offset: number): number => Math.floor(offset / BLOCK_BYTES)
+
 export class Contents {
   readonly folder: string
   /** The open descriptors, the least recently used first. */
   readonly #open = new Map<number, number>()
-  /** When this process last changed or verified each file, by the wall clock. */
-  readonly #knownMs = new Map<number, number>()
+  /** The checksums of each file's blocks. */
+  readonly #sums = new Map<number, number[]>()
+  /** Room for the two blocks that a write changes only in part. */
+  readonly #edges = [Buffer.alloc(BLOCK_BYTES), Buffer.alloc(BLOCK_BYTES)] as const
 
   constructor(folder: string) {
     this.folder = folder
@@ -30,34 +47,67 @@ export class Contents {
 
   /** Returns the bytes of the range that lie within the file. */
   read(file: File, offset: number, length: number): Buffer {
-    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, file.size - offset)))
-    for (let at = 0; at < bytes.length; ) {
-      const count = fs.readSync(this.#descriptor(file), bytes, at, bytes.length - at, offset + at)
-      if (count === 0) throw new DamagedCopy(`${this.#pathOf(file.id)} is cut short`)
-      at += count
-    }
-    return bytes
+    const end = Math.min(offset + length, file.size)
+    if (end <= offset) return Buffer.alloc(0)
+    const first = blockAt(offset)
+    const blocks = Buffer.allocUnsafe((blockAt(end - 1) + 1 - first) * BLOCK_BYTES)
+    this.#readChecked(file, first, blocks)
+    return blocks.subarray(offset - first * BLOCK_BYTES, end - first * BLOCK_BYTES)
+  }
+
+  /**
+   * Reads whole blocks of an adopted file, and accepts them as they are. The caller must compare
+   * them with the cluster's.
+   */
+  learn(file: File, offset: number, blocks: Buffer): Buffer {
+    this.#readUnchecked(file, blockAt(offset), blocks)
+    for (let at = 0; at < blocks.length && offset + at < file.size; at += BLOCK_BYTES)
+      this.#note(file, blockAt(offset + at), blocks.subarray(at, at + BLOCK_BYTES))
+    return blocks
   }
 
   /** Returns how many bytes were written. It throws only if that is none. */
   write(file: File, offset: number, bytes: Uint8Array): number {
+    const [head, tail] = this.#edges
+    const end = offset + bytes.length
+    const first = blockAt(offset)
+    if (offset % BLOCK_BYTES !== 0 || bytes.length < BLOCK_BYTES)
+      this.#readChecked(file, first, head)
+    if (end % BLOCK_BYTES !== 0 && blockAt(end) > first) this.#readChecked(file, blockAt(end), tail)
     const count = fs.writeSync(this.#descriptor(file), bytes, 0, bytes.length, offset)
-    this.#knownMs.set(file.id, Date.now())
+    for (let index = first; index * BLOCK_BYTES < offset + count; index++) {
+      const start = index * BLOCK_BYTES - offset
+      const part = bytes.subarray(Math.max(0, start), Math.min(count, start + BLOCK_BYTES))
+      const edge = index === first ? head : tail
+      // A full disk may end the write within a block that it was to replace wholly.
+      if (part.length < BLOCK_BYTES && start >= 0 && start + BLOCK_BYTES <= bytes.length)
+        this.#readUnchecked(file, index, edge)
+      if (part.length < BLOCK_BYTES) edge.set(part, Math.max(0, -start))
+      this.#note(file, index, part.length < BLOCK_BYTES ? edge : part)
+    }
     return count
   }
 
   writeAll(file: File, offset: number, bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) at += this.write(file, offset + at, bytes.subarray(at))
+    for (let at = 0; at < bytes.length; ) {
+      const size = at === 0 ? file.size : Math.max(file.size, offset + at)
+      at += this.write({ id: file.id, size }, offset + at, bytes.subarray(at))
+    }
   }
 
   resize(file: File, size: number): void {
+    const last = blockAt(size)
+    const rest = size < file.size ? this.read(file, last * BLOCK_BYTES, size % BLOCK_BYTES) : null
     fs.ftruncateSync(this.#descriptor(file), size)
-    this.#knownMs.set(file.id, Date.now())
+    const sums = this.#sums.get(file.id) ?? []
+    if (rest === null || sums.length <= last) return
+    sums.length = last + 1
+    this.#note(file, last, rest)
   }
 
   remove(id: number): void {
     this.#close(id)
-    this.#knownMs.delete(id)
+    this.#sums.delete(id)
     fs.rmSync(this.#pathOf(id), { force: true })
   }
 
@@ -68,7 +118,8 @@ export class Contents {
   adopt({ id, size }: File): boolean {
     const { blocks = 0 } = fs.statSync(this.#pathOf(id), { throwIfNoEntry: false }) ?? {}
     const isKept = blocks > 0 && blocks * 512 >= size / 16
-    if (!isKept) this.remove(id)
+    if (isKept) this.#sums.delete(id)
+    else this.remove(id)
     this.resize({ id, size: 0 }, size)
     return isKept
   }
@@ -78,17 +129,38 @@ export class Contents {
       if (/^\d+$/.test(name) && !isKept(Number(name))) this.remove(Number(name))
   }
 
-  /** Throws DamagedCopy if another program has changed or removed the file. */
-  verify({ id, size }: File): void {
-    const found = fs.statSync(this.#pathOf(id), { throwIfNoEntry: false })
-    const isChanged =
-      size > 0 && (found?.mtimeMs ?? 0) > (this.#knownMs.get(id) ?? 0) + TIME_SLACK_MS
-    if (isChanged || (found?.size ?? 0) !== size)
-      throw new DamagedCopy(`another program has changed or removed ${this.#pathOf(id)}`)
-  }
-
   close(): void {
     for (const id of [...this.#open.keys()]) this.#close(id)
+  }
+
+  /** What lies beyond the end of the file is filled with zeros. */
+  #readUnchecked(file: File, first: number, blocks: Buffer): void {
+    const offset = first * BLOCK_BYTES
+    const length = Math.max(0, Math.min(blocks.length, file.size - offset))
+    for (let at = 0; at < length; ) {
+      const count = fs.readSync(this.#descriptor(file), blocks, at, length - at, offset + at)
+      if (count === 0) throw new DamagedCopy(`${this.#pathOf(file.id)} is cut short`)
+      at += count
+    }
+    blocks.fill(0, length)
+  }
+
+  #readChecked(file: File, first: number, blocks: Buffer): void {
+    this.#readUnchecked(file, first, blocks)
+    const sums = this.#sums.get(file.id)
+    const length = Math.min(blocks.length, file.size - first * BLOCK_BYTES)
+    for (let at = 0; at < length; at += BLOCK_BYTES) {
+      const block = blocks.subarray(at, Math.min(length, at + BLOCK_BYTES))
+      if (sumOf(block) !== (sums?.[first + blockAt(at)] ?? 0))
+        throw new DamagedCopy(`the disk or another program has changed ${this.#pathOf(file.id)}`)
+    }
+  }
+
+  #note({ id }: File, index: number, block: Uint8Array): void {
+    // An array that starts empty would reserve room for 17 sums, and most files need one.
+    const sums = this.#sums.get(id) ?? [0]
+    sums[index] = sumOf(block)
+    this.#sums.set(id, sums)
   }
 
   #descriptor({ id, size }: File): number {

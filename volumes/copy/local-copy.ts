@@ -1,6 +1,5 @@
 /** One machine's copy of a volume. The primary and the replicas change it with the same code. */
 import { constants } from 'node:fs'
-import { Turns } from '../turns.ts'
 import type { Change } from './changes.ts'
 import type { Contents } from './contents.ts'
 import { type Inode, isFile, ROOT_ID, Tree } from './tree.ts'
@@ -10,9 +9,12 @@ export const PIECE_BYTES = 128 * 1024
 
 /** How a file differs from the last base. It may name more pieces than have changed. */
 export interface Dirty {
-  readonly pieces: Set<number>
+  /** The changed pieces, each with the number of the last batch that has changed it. */
+  readonly pieces: Map<number, number>
   /** The file was truncated, so the base's pieces from this one on no longer count. */
   cutFrom: number
+  /** The number of the last batch that has truncated it. */
+  cutBy: number
 }
 
 export const nowUs = (): number => Date.now() * 1000
@@ -78,27 +80,24 @@ export class LocalCopy {
     return bytes
   }
 
-  /** Whether the piece may have changed since the last `takeDirty`. */
-  isDirty({ id, links }: Inode, piece: number): boolean {
-    const dirty = this.#dirty.get(id)
-    return (
-      links === 0 || (dirty !== undefined && (piece >= dirty.cutFrom || dirty.pieces.has(piece)))
-    )
+  /**
+   * A replica calls this when the cluster has a base of that batch. Otherwise, after a takeover, it
+   * would store again all that has changed since its start.
+   */
+  noteBase(sequence: number): void {
+    for (const [id, dirty] of this.#dirty) {
+      // `cutFrom` may stem from an earlier cut, and then the pieces behind it must stay listed.
+      if (dirty.cutBy > sequence) continue
+      dirty.cutFrom = Number.POSITIVE_INFINITY
+      for (const [piece, batch] of dirty.pieces) if (batch <= sequence) dirty.pieces.delete(piece)
+      if (dirty.pieces.size === 0) this.#dirty.delete(id)
+    }
   }
 
   takeDirty(): ReadonlyMap<number, Dirty> {
     const dirty = this.#dirty
     this.#dirty = new Map()
     return dirty
-  }
-
-  /** Throws DamagedCopy if another program has touched a file. It reads no content. */
-  async verify(signal: AbortSignal): Promise<void> {
-    const turns = new Turns(signal)
-    for (const inode of this.tree.inodes.values()) {
-      if (isFile(inode)) this.contents.verify(inode)
-      if (turns.isDue) await turns.next()
-    }
   }
 
   #applyToContents(change: Change): Change {
@@ -108,7 +107,7 @@ export class LocalCopy {
       const count = this.contents.write(inode, edit.offset, change.bytes)
       const first = Math.floor(edit.offset / PIECE_BYTES)
       for (let piece = first; piece * PIECE_BYTES < edit.offset + count; piece++)
-        this.#dirtyOf(inode)?.pieces.add(piece)
+        this.#dirtyOf(inode)?.pieces.set(piece, this.sequence + 1)
       return { ...change, bytes: change.bytes.subarray(0, count) }
     }
     if (edit.type === 'set' && edit.size !== undefined) {
@@ -124,13 +123,14 @@ export class LocalCopy {
     if (dirty === undefined) return
     const count = Math.ceil(size / PIECE_BYTES)
     dirty.cutFrom = Math.min(dirty.cutFrom, count)
-    for (const piece of dirty.pieces) if (piece >= count) dirty.pieces.delete(piece)
-    if (size % PIECE_BYTES !== 0) dirty.pieces.add(count - 1)
+    dirty.cutBy = this.sequence + 1
+    for (const piece of dirty.pieces.keys()) if (piece >= count) dirty.pieces.delete(piece)
+    if (size % PIECE_BYTES !== 0) dirty.pieces.set(count - 1, this.sequence + 1)
   }
 
   #dirtyOf({ id, isLocal }: Inode): Dirty | undefined {
     if (!isLocal && !this.#dirty.has(id))
-      this.#dirty.set(id, { pieces: new Set(), cutFrom: Number.POSITIVE_INFINITY })
+      this.#dirty.set(id, { pieces: new Map(), cutFrom: Number.POSITIVE_INFINITY, cutBy: 0 })
     return this.#dirty.get(id)
   }
 }

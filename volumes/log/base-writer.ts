@@ -5,7 +5,7 @@
  * read later, and may hold newer writes. That is harmless, because a reader repeats those writes
  * from the log. So the base is published only when the log has all that the pieces may hold.
  */
-import { DamagedCopy } from '../copy/contents.ts'
+import { withoutEndingZeros } from '../copy/contents.ts'
 import { type LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
 import { type Inode, isFile } from '../copy/tree.ts'
 import { type BaseRecord, FORMAT } from '../store.ts'
@@ -20,7 +20,6 @@ import {
   hashOf,
   type Piece,
   type Row,
-  withoutEndingZeros,
 } from './manifest.ts'
 
 const PACK_BYTES = 4 * 1024 * 1024
@@ -68,22 +67,19 @@ export async function writeBase(
   )
   for (const [id, attributes] of files) {
     const pieces: Piece[] = []
-    const moved = new Map<number, string>()
+    const moved: number[] = []
     for (const [index, hash, pack, at, length] of earlierPieces.get(id) ?? []) {
       const position = positions[pack] ?? null
-      if (position === null) moved.set(index, hash)
+      if (position === null) moved.push(index)
       else pieces.push([index, hash, position, at, length])
     }
-    for (const index of [...(dirty.get(id)?.pieces ?? []), ...moved.keys()]) {
+    for (const index of [...(dirty.get(id)?.pieces.keys() ?? []), ...moved]) {
       // A file that has been deleted since needs no content, because the log deletes it too.
       const inode = copy.tree.inodes.get(id)
       if (inode === undefined) break
       const start = index * PIECE_BYTES
       const length = Math.min(PIECE_BYTES, attributes[2] - start)
       const bytes = withoutEndingZeros(copy.contents.read(inode, start, length))
-      // Damage on this disk must not replace the cluster's intact piece.
-      if (moved.has(index) && !copy.isDirty(inode, index) && hashOf(bytes) !== moved.get(index))
-        throw new DamagedCopy(`a file in ${copy.contents.folder} has changed by itself`)
       if (bytes.length > 0) pieces.push(await packs.add(index, bytes))
       if (turns.isDue) await turns.next()
     }

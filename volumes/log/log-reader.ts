@@ -1,7 +1,7 @@
 /** Applies the log to a local copy. */
 import { decodeChanges } from '../copy/changes.ts'
 import type { LocalCopy } from '../copy/local-copy.ts'
-import { decodeEntry, type LogEntry, Outdated, type VolumeStore } from '../store.ts'
+import { baseOf, decodeEntry, type LogEntry, Outdated, type VolumeStore } from '../store.ts'
 import { Turns } from '../turns.ts'
 import { BatchDecoder, batchesIn } from './batches.ts'
 
@@ -32,6 +32,7 @@ export class LogReader {
       const base = await ask(() => this.#store.base(this.#signal))
       if (base === null || base.sequence > this.#copy.sequence)
         throw new Outdated('the log no longer has the changes that this copy lacks')
+      this.#copy.noteBase(base.sequence)
       return revision
     }
   }
@@ -42,6 +43,7 @@ export class LogReader {
     for await (const event of client.watch(prefix, { from: revision + 1, signal: this.#signal })) {
       const key = `${Buffer.from(event.key)}`
       if (key === keys.primary && event.type !== 'put') return
+      if (key === keys.base && event.type === 'put') this.#copy.noteBase(baseOf(event).sequence)
       if (key.startsWith(keys.log) && event.type === 'put')
         await this.#apply(decodeEntry(event), (request) => request())
     }

@@ -38,12 +38,6 @@ export function hashOf(piece: Uint8Array): string {
   return createHash('sha256').update(piece).digest('base64url').slice(0, 22)
 }
 
-export function withoutEndingZeros(bytes: Buffer): Buffer {
-  let end = bytes.length
-  while (end > 0 && bytes[end - 1] === 0) end--
-  return bytes.subarray(0, end)
-}
-
 /** `rows` are in JSON already, which takes less memory than the values. */
 export function encodeManifest(header: Header, rows: readonly string[]): Promise<Buffer> {
   return compress(Buffer.from(`${[JSON.stringify(header), ...rows].join('\n')}\n`))

@@ -3,13 +3,13 @@
  * fills a new machine, repairs damage, and undoes what a former primary wrote beyond the log.
  */
 import { inParallel } from '../../base/in-parallel.ts'
-import type { Contents } from '../copy/contents.ts'
+import { type Contents, withoutEndingZeros } from '../copy/contents.ts'
 import { LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
 import { type Inode, isFile, Tree } from '../copy/tree.ts'
 import type { BaseRecord, VolumeStore } from '../store.ts'
 import { Turns } from '../turns.ts'
 import { decompress } from './batches.ts'
-import { decodeManifest, hashOf, type Piece, withoutEndingZeros } from './manifest.ts'
+import { decodeManifest, hashOf, type Piece } from './manifest.ts'
 
 const PARALLEL_PACKS = 2
 
@@ -64,8 +64,9 @@ async function differing(
 ): Promise<Iterable<Piece>> {
   if (!contents.adopt(inode)) return pieces
   const wanted = new Map(pieces.map((piece) => [piece[0], piece]))
+  const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, inode.size))
   for (let index = 0; index * PIECE_BYTES < inode.size; index++) {
-    const found = withoutEndingZeros(contents.read(inode, index * PIECE_BYTES, PIECE_BYTES))
+    const found = withoutEndingZeros(contents.learn(inode, index * PIECE_BYTES, buffer))
     if (found.length > 0 && hashOf(found) === wanted.get(index)?.[1]) wanted.delete(index)
     else contents.writeAll(inode, index * PIECE_BYTES, found.fill(0))
     if (turns.isDue) await turns.next()

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
+import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
 import { type Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
@@ -91,21 +91,22 @@ mounted('local files stay out of the log, and cannot get a replicated name', asy
   assert.is(await second.sh('find . | sort; cat moved'), '.\n./cache\n./kept\n./moved\n2\n')
 })
 
-mounted('a damaged copy is fetched again, at a start and before a takeover', async () => {
+mounted('a damaged copy is fetched again, at a start and after a takeover', async () => {
   const [first, second] = await pair()
   // The second file is rewritten until both are in a base.
   await first.sh('seq 100000 > a; for n in 1 2 3 4 5 6; do head -c 1000000 /dev/urandom > b; done')
-  const tree = await first.ask('/tree')
   const contentsOf = ({ folder }: Machine) => {
     const contents = join(folder, 'raft-p2p-volume/contents')
     return readdirSync(contents).map((name) => join(contents, name))
   }
-  await second.says('a replica')
-  await first.ask('/tree')
-  for (const path of contentsOf(second)) rmSync(path)
+  await first.sh('echo last > c')
+  await eventually('the replica', () => contentsOf(second).length === 3)
+  for (const path of contentsOf(second)) writeFileSync(path, 'bad', { flag: 'r+' })
+  const tree = await first.ask('/tree')
   await first.run.stop()
+  assert.is(await second.ask('/tree').catch(() => 'no answer'), 'no answer')
+  await second.says('the local copy cannot be used')
   assert.equal(await second.ask('/tree'), tree)
-  await second.says('is fetched again')
   await second.run.stop()
   for (const path of contentsOf(first)) writeFileSync(path, 'damage', { flag: 'r+' })
   assert.ok(existsSync(`${contentsOf(first)[0]}`))
@@ -129,6 +130,16 @@ mounted("damage on the primary's disk does not replace the cluster's copy", asyn
   second.start()
   await second.says('is the primary')
   assert.is(await second.sh('cat small'), 'intact\n')
+})
+
+mounted('damage beside newly written bytes is neither read nor stored', async () => {
+  const [first, second] = await pair()
+  await second.run.stop()
+  await first.sh('echo intact > small')
+  writeFileSync(join(first.folder, 'raft-p2p-volume/contents/2'), 'broken', { flag: 'r+' })
+  assert.is(await first.sh('echo more >> small').catch(() => 'no answer'), 'no answer')
+  await first.says('the disk or another program has changed')
+  assert.is(await first.sh('echo more >> small; cat small'), 'intact\nmore\n')
 })
 
 mounted('rewriting one file keeps the keys and the bucket bounded', async () => {

@@ -6,6 +6,7 @@
  *   follower writes at a follower: a put, a PUT, a free lock and a D1 write
  *   upkeep   what a repair and a backup do to the line
  *   app      an app with a database, from another home than its owner's
+ *   volume   a SQLite program under `run`, with each home as its primary; it needs /dev/fuse
  *   jitter   puts, an upload, a repair and a backup while the round trip wanders from 30 to 110 ms
  *   loss     the same, and 0.1 % of the packets are lost
  *   leader   puts in a home with two members, after the far one has become leader
@@ -30,7 +31,8 @@ import {
   WANDERING,
   WITH_APPS,
 } from '../test/process/homes/three-homes.ts'
-import { agreed, eventually, leaderOf } from '../test/support/process/harness.ts'
+import { machineAt, primaryOf } from '../test/process/volumes/lab.ts'
+import { agreed, eventually, leaderOf, ROOT } from '../test/support/process/harness.ts'
 import { median, percentile } from './figures.ts'
 import { ownSide, peerSide, type Side } from './homes/sides.ts'
 import { inTurns } from './objects/turns.ts'
@@ -176,6 +178,42 @@ async function app(town: Town): Promise<void> {
   print({ 'the query that wakes it, ms': await msOf(ask('read')) })
 }
 
+async function volume(town: Town): Promise<void> {
+  const homes = await moveIn(town)
+  const machines = await Promise.all(homes.map(({ host, node }) => machineAt(host, node)))
+  for (const one of machines)
+    Object.assign(one, { program: `${ROOT}/bench/volume-program.mjs` }).start()
+  await town.lines.set(HOMES, FAST)
+  await (await primaryOf(machines)).ask('/grow/200', 600_000)
+  await sleep(20_000)
+  await linesIdle(town)
+  await town.lines.set(HOMES, HOME_LINE)
+  for (const [at, primary] of machines.entries()) {
+    const others = machines.filter((one) => one !== primary)
+    const replica = others[0] as typeof primary
+    await Promise.all(others.map(({ run }) => run.stop()))
+    await primaryOf(machines)
+    for (const one of others) one.start()
+    await primaryOf(machines)
+    const isLeader = (await leaderOf(homes.map(({ node }) => node))) === primary.node
+    const write = () => medianMs(() => primary.ask('/write'), 100)
+    await write()
+    let writeMs = 0
+    const startMs = performance.now()
+    const sent = await sentDuring(town, async () => {
+      writeMs = await write()
+    })
+    const busyMs = performance.now() - startMs
+    const idle = await sentDuring(town, () => sleep(busyMs))
+    print({
+      [`write, with the primary at ${isLeader ? 'the leader' : 'a follower'}, ms`]: writeMs,
+      '  bytes on its uplink for each write': ((sent[at] ?? 0) - (idle[at] ?? 0)) / 100,
+      '  read, ms': await medianMs(() => primary.ask('/read')),
+      '  write through a replica, new connection, ms': await medianMs(() => replica.ask('/write')),
+    })
+  }
+}
+
 async function leader(town: Town): Promise<void> {
   const homes = await moveIn(town)
   const nodes = homes.map(({ node }) => node)
@@ -202,6 +240,7 @@ const CASES: Record<string, (town: Town) => Promise<void>> = {
   jitter: (town) => wandering(town, 0),
   loss: (town) => wandering(town, 0.001),
   app,
+  volume,
   leader,
 }
 for (const name of positionals.length > 0 ? positionals : Object.keys(CASES)) {

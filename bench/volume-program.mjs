@@ -30,5 +30,5 @@ const calls = {
 createServer((request, response) => {
   const [, name, count] = request.url.split('/')
   calls[name](Number(count))
-  response.end()
+  response.end('null')
 }).listen(Number(port), '127.0.0.1')

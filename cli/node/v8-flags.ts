@@ -1,7 +1,7 @@
 /**
  * Tunes V8 on Node.js. V8 flags affect the whole process, so this is only for a process that runs
- * nothing but a node or a host of functions. The executable cannot choose its own startup flags, so
- * it uses only flags that V8 rereads at run time.
+ * nothing but a node, a host of functions or `run`. The executable cannot choose its own startup
+ * flags, so it uses only flags that V8 rereads at run time.
  */
 import {
   constants,

@@ -1,6 +1,7 @@
 /**
  * An ordinary account may mount only within a user namespace, and /dev/fuse must be opened in that
- * namespace too. So `run` starts itself again in one, in which the user keeps its id.
+ * namespace too. So `run` starts itself again in one, in which the user keeps its id. The second
+ * start also brings settings for glibc, which reads them only when a process starts.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
@@ -8,8 +9,10 @@ import { CommandError, EXIT, type ExitCode, type Invocation } from '../command.t
 import { ownCommand } from '../own-command.ts'
 import { onEndingSignal } from '../signals.ts'
 
-/** It is set in the second process. */
-export const INNER_VARIABLE = 'RAFT_P2P_RUN_IN_NAMESPACE'
+/** It is set after the second start, and names the variables that were added for that. */
+const INNER_VARIABLE = 'RAFT_P2P_RUN_IN_NAMESPACE'
+/** Without these, the threads that compress keep about 150 MiB that they have freed. */
+const MALLOC = { MALLOC_ARENA_MAX: '1', MALLOC_MMAP_THRESHOLD_: '262144' }
 const UNSHARE = ['--user', '--map-current-user', '--keep-caps']
 const SWITCHES = [
   ['kernel.apparmor_restrict_unprivileged_userns', '0'],
@@ -41,26 +44,38 @@ export function requireFuse(): void {
   }
 }
 
-export function needsNamespace({ io }: Invocation): boolean {
-  return process.getuid?.() !== 0 && io.env[INNER_VARIABLE] === undefined
+/** Returns the environment as the user gave it. */
+export function givenEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const added = [INNER_VARIABLE, ...(env[INNER_VARIABLE]?.split(' ') ?? [])]
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !added.includes(name)))
 }
 
-export function runInNamespace({ io, argv = [] }: Invocation): Promise<ExitCode> {
-  const trial = spawnSync('unshare', [...UNSHARE, '--mount', 'true'], { encoding: 'utf8' })
-  if (trial.status !== 0) {
-    throw unsupported(
-      `run needs a user namespace, but cannot make one: ${trial.error?.message ?? trial.stderr.trim()}`,
-      howToAllow(),
-    )
-  }
-  const [file, args] = ownCommand(...argv)
-  const child = spawn('unshare', [...UNSHARE, 'setpriv', '--pdeathsig', 'KILL', file, ...args], {
-    env: { ...io.env, [INNER_VARIABLE]: '1' },
-    stdio: 'inherit',
-  })
+/** Returns null if this process is to do the work itself. */
+export function startAgain({ io, argv = [] }: Invocation): Promise<ExitCode> | null {
+  if (io.env[INNER_VARIABLE] !== undefined) return null
+  const isRoot = process.getuid?.() === 0
+  if (!isRoot) requireNamespace()
+  const added = Object.keys(MALLOC).filter((name) => io.env[name] === undefined)
+  const env = { ...MALLOC, ...io.env, [INNER_VARIABLE]: added.join(' ') }
+  const command = ownCommand(...argv).flat()
+  // From Node 22.15 on, the second process replaces this one.
+  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never }
+  if (isRoot) return execve?.(process.execPath, command, env) ?? null
+  execve?.('/usr/bin/env', ['env', 'unshare', ...UNSHARE, ...command], env)
+  const words = [...UNSHARE, 'setpriv', '--pdeathsig', 'KILL', ...command]
+  const child = spawn('unshare', words, { env, stdio: 'inherit' })
   onEndingSignal(() => child.kill('SIGTERM'))
   return new Promise((resolve, reject) =>
     child.once('error', reject).once('exit', (code) => resolve(code ?? EXIT.error)),
+  )
+}
+
+function requireNamespace(): void {
+  const trial = spawnSync('unshare', [...UNSHARE, '--mount', 'true'], { encoding: 'utf8' })
+  if (trial.status === 0) return
+  throw unsupported(
+    `run needs a user namespace, but cannot make one: ${trial.error?.message ?? trial.stderr.trim()}`,
+    howToAllow(),
   )
 }
 

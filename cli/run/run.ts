@@ -13,20 +13,23 @@ import { VolumeStore } from '../../volumes/store.ts'
 import { Volume } from '../../volumes/volume.ts'
 import { CommandError, EXIT, type Invocation, type Run } from '../command.ts'
 import { timeoutOf, withClient } from '../connect/with-client.ts'
+import { tuneV8 } from '../node/v8-flags.ts'
 import { onEndingSignal } from '../signals.ts'
 import { argumentsOf, type RunArguments } from './arguments.ts'
 import { VolumeLinks } from './links.ts'
-import { INNER_VARIABLE, needsNamespace, requireFuse, runInNamespace } from './namespace.ts'
+import { givenEnv, requireFuse, startAgain } from './namespace.ts'
 
 /** The program does not get the credentials of the cluster. */
-const NOT_INHERITED = [INNER_VARIABLE, 'RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC']
+const NOT_INHERITED = ['RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC']
 
 const NODE_POLL_MS = 100
 
 export const run: Run = async (invocation) => {
   const given = argumentsOf(invocation)
   requireFuse()
-  if (needsNamespace(invocation)) return runInNamespace(invocation)
+  const second = startAgain(invocation)
+  if (second !== null) return second
+  tuneV8()
   onEndingSignal(() => process.exit(EXIT.ok))
   await waitForNode(invocation)
   // The nearest node serves a replica's reads, so that the changes cross a thin line only once.
@@ -76,7 +79,7 @@ async function runVolume(
     await new Volume({
       ...{ store, folder, command, isLocal, say, stop: stop.signal, limits: LOG_LIMITS },
       env: Object.fromEntries(
-        Object.entries(io.env).filter(([key]) => !NOT_INHERITED.includes(key)),
+        Object.entries(givenEnv(io.env)).filter(([key]) => !NOT_INHERITED.includes(key)),
       ),
       targets: mappings.map((one) => one.target),
       ttlMs: leaseMsFor(electionMs),

@@ -16,6 +16,8 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 
+import type { NatMachine } from '../../support/process/nat-lab.ts'
+
 /** Where no volume can be mounted, this prints the reason to skip. */
 export function mayMount(): boolean {
   try {
@@ -42,6 +44,8 @@ export class Machine {
   readonly target: number
   program = join(ROOT, 'test/process/volumes/program.ts')
   run!: Running
+  /** Set for a machine in another network namespace. `port` there is `door` here. */
+  home?: { readonly machine: NatMachine; readonly door: number }
 
   constructor(node: NodeProcess, [port, target]: readonly [number, number]) {
     this.node = node
@@ -66,7 +70,7 @@ export class Machine {
       '--',
       ...program,
     ]
-    this.run = new Running({ command })
+    this.run = this.home?.machine.run(command) ?? new Running({ command })
     return this.run
   }
 
@@ -87,7 +91,13 @@ export class Machine {
 
   async ask(path: string, timeoutMs = 40_000) {
     const signal = AbortSignal.timeout(timeoutMs)
-    const options = { host: this.host, port: this.port, path, agent: false, signal }
+    const options = {
+      host: this.host,
+      port: this.home?.door ?? this.port,
+      path,
+      agent: false,
+      signal,
+    }
     const body = await new Promise<string>((resolve, reject) =>
       get(options, (answer) => text(answer).then(resolve, reject)).on('error', reject),
     )
@@ -120,6 +130,11 @@ export async function machinesOf(
     machines.push(Object.assign(machine, { host: `127.0.0.${at + 1}` }))
   }
   return machines
+}
+
+export async function machineAt(machine: NatMachine, node: NodeProcess): Promise<Machine> {
+  const door = Number(new URL(await machine.door(8080)).port)
+  return Object.assign(new Machine(node, [8080, 3000]), { home: { machine, door } })
 }
 
 /** Waits until one of the running machines is the primary, and all others are replicas. */

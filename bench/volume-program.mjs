@@ -1,5 +1,5 @@
 /** The program of bench/volumes.ts: `volume-program.mjs FOLDER PORT`. It needs node:sqlite. */
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomInt } from 'node:crypto'
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { DatabaseSync } from 'node:sqlite'
@@ -8,6 +8,7 @@ const [folder, port] = process.argv.slice(2)
 const db = new DatabaseSync(`${folder}/rows.db`)
 db.exec('CREATE TABLE IF NOT EXISTS rows (id INTEGER PRIMARY KEY, body BLOB)')
 const insert = db.prepare('INSERT INTO rows (body) VALUES (?)')
+const update = db.prepare('UPDATE rows SET body = ? WHERE id = ?')
 const last = db.prepare('SELECT max(id) FROM rows')
 
 const calls = {
@@ -16,6 +17,12 @@ const calls = {
   grow(megabytes) {
     db.exec('BEGIN')
     for (let row = 0; row < 1000 * megabytes; row++) insert.run(randomBytes(1000))
+    db.exec('COMMIT')
+  },
+  rewrite(count) {
+    const [rows] = Object.values(last.get())
+    db.exec('BEGIN')
+    for (let row = 0; row < count; row++) update.run(randomBytes(1000), 1 + randomInt(rows))
     db.exec('COMMIT')
   },
   large(megabytes) {

@@ -21,6 +21,7 @@ import { REPL } from './shell/commands.ts'
 import { TRANSFER_COMMANDS } from './transfer/commands.ts'
 import { UNDO_COMMANDS } from './undo/commands.ts'
 import { USER } from './users/commands.ts'
+import { VOLUMES } from './volumes/commands.ts'
 
 export const TABLE: readonly Entry[] = [
   JOIN,
@@ -36,6 +37,7 @@ export const TABLE: readonly Entry[] = [
   ...FUNCTION_COMMANDS,
   D1,
   RUN,
+  VOLUMES,
   ...CLUSTER_COMMANDS,
   USER,
   PROXY,
@@ -79,7 +81,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'call',
     'ask',
   ],
-  'Programs with a replicated folder:': ['run'],
+  'Programs with a replicated folder:': ['run', 'volumes'],
   'Members and access:': [
     'members',
     'leader',

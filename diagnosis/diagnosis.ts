@@ -21,6 +21,7 @@ import { steadyLinkFindings } from './often-away.ts'
 import { type Outlook, outlookOf, singleVoterFindings } from './outlook.ts'
 import { overdueOf, unheardSteps, unlinkedText } from './reach.ts'
 import { timeoutFindings } from './timeouts.ts'
+import { volumeFindings } from './volumes.ts'
 import { zoneFindings } from './zones.ts'
 
 export { causesIn } from './causes.ts'
@@ -57,6 +58,7 @@ const FINDERS = [
   zoneFindings,
   backupFindings,
   domainFindings,
+  volumeFindings,
   timeoutFindings,
   startFindings,
   singleVoterFindings,

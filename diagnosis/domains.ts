@@ -74,7 +74,9 @@ function orphanFindings(domain: DomainStatus, reports: NodeStatus['reports']): F
   if (!isOrphaned) return []
   const problem = `${domainUrl(domain, reports)} leads to the ${kind} ${to}, which does not exist.`
   const steps = [
-    step(`To keep the domain, ${kind === 'app' ? 'deploy' : 'create'} ${to} again`),
+    step(
+      `To keep the domain, ${kind === 'app' ? 'deploy' : kind === 'volume' ? 'run' : 'create'} ${to} again`,
+    ),
     step('Or stop serving it', onCluster(`domain remove ${domainWord(name)}`)),
   ]
   return [finding('domain-orphaned', { subject: name, problem, steps })]

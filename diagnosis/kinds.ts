@@ -73,7 +73,7 @@ export const KINDS = {
   'domain-failed': { severities: ['warning'], meaning:
     "The last order of a domain's certificate has failed. It is repeated." },
   'domain-orphaned': { severities: ['warning'], meaning:
-    'A domain leads to an app or a bucket that has been removed.' },
+    'A domain leads to an app, a volume or a bucket that has been removed.' },
   'even-voters': { severities: ['notice'], alarm: 'cluster', meaning:
     'The number of voters is even, which tolerates no more failures than one voter fewer.' },
   'expect-differs': { severities: ['warning'], alarm: 'member', check: 'founders', meaning:
@@ -168,6 +168,14 @@ export const KINDS = {
     'A peer was refused because its version or feature level does not fit.' },
   'visitors-refused': { severities: ['warning'], alarm: 'member', meaning:
     'In the last five minutes, connections to apps were refused or closed because the limit of connections was reached.' },
+  'volume-down': { severities: ['warning'], meaning:
+    'No machine runs the program of a [volume](../guide/volumes.md).' },
+  'volume-failing': { severities: ['warning'], meaning:
+    "Within the last ten minutes, a volume's program has failed three times in a row on one machine, and has not run there for 30 s since." },
+  'volume-no-replica': { severities: ['warning', 'notice'], meaning:
+    'Only one machine runs a volume, so none can take over. It is a notice in a cluster with one member.' },
+  'volume-replica-behind': { severities: ['warning'], meaning:
+    'A replica of a volume lacks changes that are 30 s old, or keeps failing to fetch them.' },
   'voter-lost': { severities: ['warning'], alarm: 'member', meaning:
     'A voter came back without its data. A learner that has caught up must replace it. `status` usually shows this alarm as `disk-lost`.' },
   'voter-unreachable': { severities: ['warning'], alarm: 'member', meaning:

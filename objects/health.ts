@@ -5,7 +5,7 @@
 
 import type { Catalog, HolderSet } from '../node/state/catalog/catalog.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
-import { APP_BUCKETS_START } from '../protocol/app-storage.ts'
+import { APP_BUCKETS_STARTS } from '../protocol/app-storage.ts'
 import type {
   DiskStatus,
   NodeStatus,
@@ -45,7 +45,9 @@ export function healthOf(
   if (catalog.store === null) return zones.length > 0 ? { zones } : {}
   const disks = disksOf(layout, catalog, sight)
   const blocked = bucketsWithoutZone(layout, catalog)
-  const apps = bucketsOf(catalog, APP_BUCKETS_START).filter(({ appPart }) => appPart)
+  const apps = APP_BUCKETS_STARTS.flatMap((one) => bucketsOf(catalog, one)).filter(
+    ({ appPart }) => appPart,
+  )
   const objects = {
     ...copiesOf(layout, catalog),
     ...(apps.length > 0 && {

@@ -34,3 +34,7 @@ export const CALLERS_PREFIX = 'functions/.callers/'
 export function callerPrefixOf(app: string): string {
   return app === '*' ? CALLERS_PREFIX : `${CALLERS_PREFIX}${app}/`
 }
+
+export function needsCallGrant(app: string): string {
+  return `this user needs a grant for the app: raft-p2p user grant USER --call ${app}`
+}

@@ -5,8 +5,11 @@
  *   fn-NAME/…              one app's databases, Durable Objects, queues and Workflows
  *   fn-NAME/R2_PREFIX…     its R2 objects, which are ordinary files
  *   fn.assets/NAME/HASH    its large assets
+ *   vol-NAME/…             the base and the log of a volume of `raft-p2p run`
  */
+
 import { APP_BUCKET_PREFIX, type AppPart, R2_PREFIX } from './objects.ts'
+import { isVolumeFile, VOLUME_BUCKET_PREFIX } from './volumes.ts'
 
 export const FUNCTIONS_PREFIX = 'functions/'
 /**
@@ -14,8 +17,8 @@ export const FUNCTIONS_PREFIX = 'functions/'
  * those begin with `fn-`.
  */
 export const ASSETS_BUCKET = 'fn.assets'
-/** The names of both kinds of bucket begin with this. */
-export const APP_BUCKETS_START = 'fn'
+/** The name of each bucket of an app or a volume begins with one of these. */
+export const APP_BUCKETS_STARTS = ['fn', VOLUME_BUCKET_PREFIX]
 /**
  * The form of an asset's key. A user may have created a bucket with the name ASSETS_BUCKET earlier,
  * so files with other keys in it are ordinary ones.
@@ -29,6 +32,7 @@ const ASSET_KEY = /^[^/]+\/[\da-f]{64}$/
  */
 export function appPartAt(bucket: string, key: string): AppPart | null {
   if (bucket === ASSETS_BUCKET) return ASSET_KEY.test(key) ? 'assets' : null
+  if (bucket.startsWith(VOLUME_BUCKET_PREFIX)) return isVolumeFile(key) ? 'volume' : null
   return bucket.startsWith(APP_BUCKET_PREFIX) && !key.startsWith(R2_PREFIX) ? 'state' : null
 }
 
@@ -48,6 +52,8 @@ export function appWarningOf(
 ): string | null {
   if (appPart === 'assets')
     return `The bucket ${name} holds the assets of deployed apps, which cannot serve them until they are deployed again.`
+  if (appPart === 'volume')
+    return `The bucket ${name} holds the volume ${name.slice(VOLUME_BUCKET_PREFIX.length)}, which loses its files.`
   return appPart && coversAppState(prefix)
     ? `The bucket ${name} holds the databases and Durable Objects of the app ${name.slice(APP_BUCKET_PREFIX.length)}, which loses that data.`
     : null

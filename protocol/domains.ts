@@ -16,9 +16,11 @@ const pem = text(NOTE_CHARS_MAX)
 const url = text(2048)
 
 export const isDomain = objectOf({
-  kind: oneOf(['app', 's3', 'bucket']),
-  /** The name of the app or bucket. */
+  kind: oneOf(['app', 's3', 'bucket', 'volume']),
+  /** The name of the app, bucket or volume. */
   to: text(255),
+  /** Which of a volume's ports it leads to, if not to the first. */
+  port: optional(integer(1, 65_535)),
   /**
    * The URL of the CA's ACME directory. It is absent if the operator has supplied the certificate.
    */

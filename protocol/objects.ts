@@ -125,8 +125,8 @@ export function staleHeadersOf(stale: Staleness | null | undefined): Record<stri
  */
 export type ObjectRights = Readonly<Record<'read' | 'write', readonly string[]>>
 
-/** The state of one app, such as its databases, or the large assets of all apps. */
-export type AppPart = 'state' | 'assets'
+/** The state of one app, such as its databases, the large assets of all apps, or a volume. */
+export type AppPart = 'state' | 'assets' | 'volume'
 
 export interface BucketInfo extends BucketLimits {
   readonly name: string

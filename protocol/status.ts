@@ -151,6 +151,8 @@ export interface NodeStatus {
   readonly isDrill?: boolean
   /** The domains of `domain add`. Absent if there are none. */
   readonly domains?: readonly DomainStatus[]
+  /** The volumes of `raft-p2p run`. Absent if there are none. */
+  readonly volumes?: readonly VolumeStatus[]
   /** The host name of the webhook that gets alerts. Absent without one. */
   readonly alerts?: string
   /** The address of this node's S3 API. Absent without `--s3`. */
@@ -171,8 +173,8 @@ export interface ObjectsStatus {
   /** The size of all objects. */
   readonly bytes: number
   /**
-   * The share of `buckets`, `objects` and `bytes` that is in the buckets of apps. It is absent if
-   * there are none.
+   * The share of `buckets`, `objects` and `bytes` that is in the buckets of apps and volumes. It is
+   * absent if there are none.
    */
   readonly ofApps?: { readonly buckets: number; readonly objects: number; readonly bytes: number }
   /** The size of the small objects that are stored in the replicated state, and need no chunks. */
@@ -313,13 +315,38 @@ export interface BackupStatus extends FolderRisks {
   readonly damagedFiles?: number
 }
 
+/** A replicated folder of `raft-p2p run`. Its machines are known by their host names. */
+export interface VolumeStatus {
+  /** The name of the volume. */
+  readonly name: string
+  /** The size of its files, to three digits. It is null while no machine has a current copy. */
+  readonly sizeBytes: number | null
+  /** The size of its bucket, which holds them compressed. */
+  readonly storedBytes: number
+  /** The machine that runs the program, or null. */
+  readonly primary: string | null
+  /** The ports at which the primary listens for `--port`. */
+  readonly ports: readonly number[]
+  /**
+   * The machines that can take over. `behindMs` is the age of the oldest change that one lacks, in
+   * steps of 5 s. `problem` says why it cannot fetch them.
+   */
+  readonly replicas: readonly {
+    readonly machine: string
+    readonly behindMs: number
+    readonly problem?: string
+  }[]
+  /** The machines on which the program has kept failing within the last ten minutes. */
+  readonly failures: readonly { readonly machine: string; readonly failure: string }[]
+}
+
 /** A host name that the nodes with `--https` serve. */
 export interface DomainStatus {
   /** The host name, or a wildcard such as `*.example.org`. */
   readonly name: string
-  /** Whether it leads to an app, to the S3 API or to one bucket. */
-  readonly kind: 'app' | 's3' | 'bucket'
-  /** The name of that app or bucket. */
+  /** Whether it leads to an app, to the S3 API, to one bucket or to the program of a volume. */
+  readonly kind: 'app' | 's3' | 'bucket' | 'volume'
+  /** The name of that app, bucket or volume. */
   readonly to: string
   /**
    * The members' ports for HTTPS. It is present only for a user who may not read the members'
@@ -334,7 +361,7 @@ export interface DomainStatus {
   readonly isPending: boolean
   /** How long its certificate stays valid; negative after that, and null without one. */
   readonly validForMs: number | null
-  /** Whether its app or bucket has been removed. */
+  /** Whether its app, bucket or volume has been removed. */
   readonly isOrphaned?: boolean
   /** Why the last order failed, if it did. */
   readonly failure?: string

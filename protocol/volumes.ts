@@ -1,12 +1,19 @@
 /** What `raft-p2p run` (volumes/) and the nodes (server/proxy/volume-routes.ts) agree on. */
+import { type KeyRange, rangeOf } from './kv/keys.ts'
+import { toBytes } from './kv/transaction.ts'
 
 export const isVolumeName = (name: unknown): name is string =>
   typeof name === 'string' && /^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name)
 
 /** Returns the prefix of a volume's keys. */
 export const volumePrefixOf = (name: string): string => `volumes/${name}/`
+export const volumeRangeOf = (name: string): KeyRange => rangeOf(toBytes(volumePrefixOf(name)))
 export const VOLUME_BUCKET_PREFIX = 'vol-'
 export const volumeBucketOf = (name: string): string => VOLUME_BUCKET_PREFIX + name
+
+/** Whether a file in such a bucket is named as a primary names its files. */
+export const isVolumeFile = (key: string): boolean =>
+  /^(?:log|packs|manifests)\/\d+-[0-9a-f]{12}$/.test(key)
 
 /** From this feature level on, every member passes connections to a volume's primary. */
 export const VOLUMES_LEVEL = 7
@@ -14,7 +21,13 @@ export const VOLUMES_LEVEL = 7
 export const VOLUME_LINK_PROTOCOL = 'raft-p2p.volume-link'
 /** The service that begins the stream of such a connection, as in proxy.ts. A `Route` follows. */
 export const VOLUME_SERVICE = 'volume'
-export const ROUTE_BYTES = 160
+export const ROUTE_BYTES = 480
+
+/** A caller that has come through a domain, or through a `raft-p2p proxy` with this S3 port. */
+export type Visitor = { readonly address: string } & (
+  | { readonly domain: string }
+  | { readonly s3Port: number }
+)
 
 /** Where a connection is to go. */
 export interface Route {
@@ -25,15 +38,22 @@ export interface Route {
   readonly port: number
   /** The key of the node to which the primary is linked. */
   readonly nodeKey: string
+  readonly visitor?: Visitor
 }
 
-export function encodeRoute({ name, term, port, nodeKey }: Route): string {
-  return `${name} ${term} ${port} ${nodeKey}`.padEnd(ROUTE_BYTES)
+export function encodeRoute({ name, term, port, nodeKey, visitor }: Route): string {
+  const through = visitor && ('domain' in visitor ? visitor.domain : `:${visitor.s3Port}`)
+  return [name, term, port, nodeKey, visitor?.address, through].join(' ').padEnd(ROUTE_BYTES)
 }
+
+const ROUTE =
+  /^(\S+) (\d{1,15}) (\d{1,5}) ([0-9a-f]{64})(?: ([!-~]{1,64}) (?::(\d{1,5})|([\w.-]{1,253})))? *$/
 
 /** Returns null for a malformed route. */
 export function decodeRoute(text: string): Route | null {
-  const [, name, term, port, nodeKey = ''] =
-    /^(\S+) (\d{1,15}) (\d{1,5}) ([0-9a-f]{64}) *$/.exec(text) ?? []
-  return isVolumeName(name) ? { name, term: Number(term), port: Number(port), nodeKey } : null
+  const [, name, term, port, nodeKey = '', address, s3Port, domain] = ROUTE.exec(text) ?? []
+  if (!isVolumeName(name)) return null
+  const route = { name, term: Number(term), port: Number(port), nodeKey }
+  if (address === undefined) return route
+  return { ...route, visitor: { address, ...(domain ? { domain } : { s3Port: Number(s3Port) }) } }
 }

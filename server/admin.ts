@@ -5,7 +5,7 @@
 
 export { Backups } from '../backup/calls/backups.ts'
 export type * from '../backup/calls/types.ts'
-export { type UndoOptions, undoApp, undoFiles, undoKeys } from '../backup/undo/calls.ts'
+export { type UndoOptions, undoApp, undoFiles, undoKeys, undoVolume } from '../backup/undo/calls.ts'
 export { administer } from '../client/admin/call.ts'
 export type * from '../functions/deploy/app-types.ts'
 export { Apps } from '../functions/deploy/apps.ts'

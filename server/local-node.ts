@@ -104,6 +104,8 @@ import { NodeDomains } from './domains/node-domains.ts'
 import { errandOperations } from './errands.ts'
 import { nodeOperations, runFeatureOperation } from './node-admin.ts'
 import { NodeProxies } from './proxy/node-proxies.ts'
+import type { VolumeVisitors } from './proxy/volume-visitors.ts'
+import { NodeVolumes } from './volumes.ts'
 
 /** The events that a node emits to the program that embeds it. */
 export interface NodeEvents {
@@ -330,10 +332,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       term: this.#runtime.term,
     }))
     this.#certificate = Certificate.of(options)
-    const store = machine === null ? this.#addStoreFeatures() : null
+    const toVolume: VolumeVisitors['serve'] = (...given) => proxies.visitors.serve(...given)
+    const store = machine === null ? this.#addStoreFeatures(toVolume) : null
     this.#functions = store?.functions ?? null
     this.#addCommonFeatures()
-    const proxies = this.#features.add(
+    const proxies: NodeProxies = this.#features.add(
       new NodeProxies({
         nodeKey: record.publicKey,
         name: record.name,
@@ -341,6 +344,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         tokens: () => this.#tokens(),
         node: this,
         memberIdOf: (key) => this.#configured.find(({ nodeKey }) => nodeKey === key)?.memberId,
+        volumes: this.#features.add(new NodeVolumes(this.#runtime)),
         listenForApi: () => this.#gateway.listenForProxies(),
         store,
       }),
@@ -620,7 +624,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /** Adds the features that need the key-value store. */
-  #addStoreFeatures(): { objects: NodeObjects; functions: NodeFunctions; apps: AppConnections } {
+  #addStoreFeatures(toVolume: VolumeVisitors['serve']): {
+    objects: NodeObjects
+    functions: NodeFunctions
+    apps: AppConnections
+  } {
     const features = this.#features
     const options = this.#options
     const { directory } = this
@@ -659,7 +667,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       wakeHost: () => this.wakeHost(),
       crowded,
     })
-    features.add(new NodeDomains({ ...common, options, objects, apps, crowded }))
+    features.add(new NodeDomains({ ...common, options, objects, apps, crowded, toVolume }))
     return { objects, functions, apps }
   }
 

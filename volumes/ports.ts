@@ -14,10 +14,12 @@ import { CommandError } from '../base/command-error.ts'
 import { cutOff, spliceHalfOpen } from '../base/streams.ts'
 import { onAbort } from '../client/signals.ts'
 import { gated } from '../functions/serving/gate.ts'
+import { type PrimaryRecord, primaryOf } from '../protocol/volume-records.ts'
 import type { Route } from '../protocol/volumes.ts'
 import type { Primary } from './primary.ts'
-import { type PrimaryRecord, primaryOf, type VolumeStore } from './store.ts'
+import type { VolumeStore } from './store.ts'
 import { dialTarget } from './targets.ts'
+import { Visitors } from './visitors.ts'
 
 /** A new connection waits this long for a primary whose program listens. */
 const WAIT_MS_MAX = 60_000
@@ -42,7 +44,7 @@ export interface Links {
    * Tells the nearest node that this is the primary, and returns that node's key. `accept` gets the
    * connections from other machines.
    */
-  offer(term: number, accept: (port: number) => Promise<Joiner | null>): string | undefined
+  offer(term: number, accept: (route: Route) => Promise<Joiner | null>): string | undefined
 }
 
 /** Joins a caller's connection to the one that the program has taken. */
@@ -63,6 +65,7 @@ export class Ports {
   readonly #local = new Set<Duplex>()
   readonly #remote = new Map<Duplex, number>()
   readonly #closed = new AbortController()
+  readonly #visitors = new Visitors()
   #primary: Primary | null = null
   #record: PrimaryRecord | null = null
 
@@ -90,10 +93,12 @@ export class Ports {
   serve(primary: Primary): () => Promise<void> {
     const { term } = primary
     this.#primary = primary
+    const ports = [...new Set(this.#parts.mappings.map(({ listen }) => listen))]
     let announced: string | undefined
     const announce = (): void => {
-      const nodeKey = this.#parts.links.offer(term.number, (port) => this.#toProgram(port))
-      if (nodeKey !== undefined && nodeKey !== announced) term.announce(nodeKey).catch(() => {})
+      const nodeKey = this.#parts.links.offer(term.number, (route) => this.#toProgram(route))
+      if (nodeKey !== undefined && nodeKey !== announced)
+        term.announce(nodeKey, ports).catch(() => {})
       announced = nodeKey
     }
     announce()
@@ -116,6 +121,7 @@ export class Ports {
 
   close(): void {
     this.#closed.abort()
+    this.#visitors.close()
     for (const server of this.#servers) server.close()
     for (const caller of this.#callers) cutOff(caller)
   }
@@ -127,7 +133,7 @@ export class Ports {
     )
     const endMs = performance.now() + WAIT_MS_MAX
     for (; !caller.destroyed && performance.now() < endMs; await sleep(RETRY_MS)) {
-      const join = await this.#toProgram(port)
+      const join = await this.#toProgram({ port })
       if (join !== null) return join(caller)
       const { term = 0, nodeKey } = this.#record ?? {}
       if (this.#primary !== null || nodeKey === undefined) continue
@@ -142,11 +148,16 @@ export class Ports {
     caller.destroy()
   }
 
-  async #toProgram(port: number): Promise<Joiner | null> {
+  async #toProgram({ port, visitor }: Pick<Route, 'port' | 'visitor'>): Promise<Joiner | null> {
     const primary = this.#primary
     const target = this.#parts.mappings.find(({ listen }) => listen === port)?.target
     if (!primary?.isServing || target === undefined) return null
-    const program = await dialTarget(target)
+    let program = await dialTarget(target)
+    if (program !== null && visitor !== undefined) {
+      const host = `${program.remoteAddress}`
+      program.destroy()
+      program = await this.#visitors.dial(visitor, { host, port: target }).catch(() => null)
+    }
     if (program === null) return null
     return (caller) => {
       this.#local.add(caller.once('close', () => this.#local.delete(caller)))

@@ -28,7 +28,9 @@ export interface PrimaryParts {
   readonly isLocal: (path: string) => boolean
   readonly limits: LogLimits
   readonly say: (line: string) => void
-  /** Aborts when `run` is told to stop. */
+  /** Takes why the program keeps failing, or null once it runs steadily. */
+  readonly noteFailure: (text: string | null) => void
+  /** Aborts when the program is to stop. */
   readonly stop: AbortSignal
 }
 
@@ -91,7 +93,7 @@ export class Primary {
   }
 
   async #keepRunning(): Promise<TermEnd> {
-    const { stop, say, targets } = this.#parts
+    const { stop, say, targets, noteFailure } = this.#parts
     const isOver = (): boolean => stop.aborted || this.term.ended.aborted
     for (let failures = 0; !isOver(); await sleep(RESTART_MS)) {
       const startMs = performance.now()
@@ -101,7 +103,9 @@ export class Primary {
       failures = performance.now() - startMs > STEADY_MS ? 1 : failures + 1
       const how = code === null ? 'was killed' : `has ended with exit code ${code}`
       say(problem ?? `the program ${how}${failures < FAILURES_MAX ? ', and is started again' : ''}`)
-      if (failures >= FAILURES_MAX) return 'failing'
+      if (failures < FAILURES_MAX) continue
+      noteFailure(problem ?? `it ${how}`)
+      return 'failing'
     }
     return 'finished'
   }
@@ -114,6 +118,7 @@ export class Primary {
       onFailure: (error) => this.#fail(error),
     })
     this.isServing = true
+    const steady = setTimeout(() => this.#parts.noteFailure(null), STEADY_MS)
     const listeners = [
       onAbort(stop, () => program.stop()),
       onAbort(this.term.ended, () => program.kill()),
@@ -122,6 +127,7 @@ export class Primary {
       return await program.ended
     } finally {
       this.isServing = false
+      clearTimeout(steady)
       for (const forget of listeners) forget()
     }
   }

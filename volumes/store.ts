@@ -7,32 +7,24 @@ import { CommandError } from '../base/command-error.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import type { KvItem } from '../protocol/protocol.ts'
-import { volumeBucketOf, volumePrefixOf } from '../protocol/volumes.ts'
+import {
+  type BaseRecord,
+  decodeBase,
+  type PrimaryRecord,
+  primaryOf,
+  type RunnerRecord,
+  runnersOf,
+  SEQUENCE_DIGITS,
+  type VolumeKeys,
+  volumeKeysOf,
+} from '../protocol/volume-records.ts'
+import { isVolumeFile, volumeBucketOf, volumePrefixOf } from '../protocol/volumes.ts'
+
+export type { BaseRecord }
 
 export const FORMAT = 1
-const SEQUENCE_DIGITS = 15
 const IN_FILE = 1
 const INLINE = 0
-
-/** The value of the key `base`. The volume exists from the moment that this key does. */
-export interface BaseRecord {
-  readonly format: number
-  /** It is random, and tells this volume from an earlier one of the same name. */
-  readonly volumeId: string
-  /** The base holds the batches up to this one. */
-  readonly sequence: number
-  /** The file of the manifest, and its size. */
-  readonly file: string
-  readonly bytes: number
-}
-
-/** The value of the key `primary`, with the revision at which it was created. */
-export interface PrimaryRecord {
-  readonly term: number
-  readonly machine: string
-  /** The node through which the primary takes connections. */
-  readonly nodeKey?: string | undefined
-}
 
 export interface LogFile {
   readonly file: string
@@ -47,41 +39,67 @@ export type LogEntry = { readonly sequence: number } & (LogFile | { readonly bat
 /** A file or a batch is gone, as after the primary has stored a newer base. */
 export class Outdated extends Error {}
 
+export function requireFormat(name: string, base: BaseRecord): BaseRecord {
+  if (base.format === FORMAT) return base
+  throw new CommandError(
+    'unsupported',
+    `the volume ${name} must have format ${FORMAT}, but has ${base.format}`,
+    'Upgrade raft-p2p on this machine',
+  )
+}
+
+interface StoreOptions {
+  readonly generation?: number | undefined
+  /** Reads the base, the log and the files as the connected member has them. */
+  readonly isStale?: boolean
+}
+
 export class VolumeStore {
   readonly client: Client
   readonly name: string
   readonly bucket: string
   readonly prefix: string
-  readonly keys: Readonly<Record<'base' | 'primary' | 'step' | 'log', string>>
+  readonly generation: number
+  readonly keys: VolumeKeys
+  /** The range that holds the logs of all generations. */
+  readonly allLogs: Readonly<Record<'from' | 'to', string>>
+  readonly #consistency: 'stale' | 'linearizable'
 
-  constructor(client: Client, name: string) {
-    const prefix = volumePrefixOf(name)
+  constructor(client: Client, name: string, { generation = 0, isStale }: StoreOptions = {}) {
     this.client = client
     this.name = name
     this.bucket = volumeBucketOf(name)
-    this.prefix = prefix
-    this.keys = {
-      base: `${prefix}base`,
-      primary: `${prefix}primary`,
-      step: `${prefix}step`,
-      log: `${prefix}log/`,
-    }
+    this.prefix = volumePrefixOf(name)
+    this.generation = generation
+    this.keys = volumeKeysOf(name, generation)
+    this.allLogs = { from: `${this.prefix}log-`, to: `${this.prefix}log0` }
+    this.#consistency = isStale ? 'stale' : 'linearizable'
+  }
+
+  /** Returns the store whose log is that of this generation. */
+  at(generation: number | undefined): VolumeStore {
+    const isStale = this.#consistency === 'stale'
+    return new VolumeStore(this.client, this.name, { generation, isStale })
   }
 
   async base(signal: AbortSignal): Promise<BaseRecord | null> {
-    const text = await this.client.get(this.keys.base, { signal })
-    const base: BaseRecord | null = text === null ? null : JSON.parse(text)
-    if (base === null || base.format === FORMAT) return base
+    const item = await this.client.getItem(this.keys.base, this.#reading(signal))
+    const base = item && decodeBase(item.value)
+    if (item === null || base !== null) return base && requireFormat(this.name, base)
     throw new CommandError(
-      'unsupported',
-      `the volume ${this.name} must have format ${FORMAT}, but has ${base.format}`,
-      'Upgrade raft-p2p on this machine',
+      'not-empty',
+      `a volume needs the keys under ${this.prefix} for itself, but ${this.keys.base} has another value`,
+      'Give the volume another name',
     )
   }
 
   async primary(signal: AbortSignal): Promise<PrimaryRecord | null> {
     const item = await this.client.getItem(this.keys.primary, { signal })
     return item && primaryOf(item)
+  }
+
+  async runners(): Promise<Map<string, RunnerRecord>> {
+    return runnersOf((await this.client.listBytes(this.keys.runners)).items)
   }
 
   logKey(sequence: number): string {
@@ -99,49 +117,51 @@ export class VolumeStore {
 
   async log(signal: AbortSignal): Promise<LogEntry[]> {
     const entries: LogEntry[] = []
-    for await (const item of this.client.listBytes(this.keys.log, { signal }))
+    for await (const item of this.client.listBytes(this.keys.log, this.#reading(signal)))
       entries.push(decodeEntry(item))
     return entries
   }
 
   async read(file: string, signal: AbortSignal): Promise<Buffer> {
-    const content = await this.client.files.get(this.bucket, file, { signal })
+    const content = await this.client.files.get(this.bucket, file, this.#reading(signal))
     if (content === null) throw new Outdated(`the file ${this.bucket}/${file} is missing`)
     const { buffer, byteOffset, length } = await content.bytes()
     return Buffer.from(buffer, byteOffset, length)
   }
 
-  /**
-   * A primary removes the files that the volume does not need, so the bucket must have no others.
-   */
-  async createBucket(signal: AbortSignal): Promise<void> {
+  /** Throws if the bucket has other files than a volume's. Returns whether it exists. */
+  async requireFreeBucket(signal: AbortSignal): Promise<boolean> {
     const { client, bucket } = this
     try {
       for await (const { key } of client.files.list(bucket, { signal })) {
-        if (termOfFile(key) !== null) continue
+        if (isVolumeFile(key)) continue
         throw new CommandError(
           'not-empty',
           `a new volume needs the bucket ${bucket} for itself, but that has the file ${key}`,
           'Give the volume another name',
         )
       }
+      return true
     } catch (error) {
       if ((error as CommandError).code !== 'not-found') throw error
-      // If another machine has been faster, the listing now succeeds.
-      await askFiles(client, 'createBucket', { bucket, isPublic: false }, { signal }).catch((why) =>
-        client.files
-          .list(bucket, { signal })
-          .next()
-          .catch(() => Promise.reject(why)),
-      )
+      return false
     }
   }
-}
 
-export const baseOf = ({ value }: KvItem): BaseRecord => JSON.parse(`${Buffer.from(value)}`)
+  async createBucket(signal: AbortSignal): Promise<void> {
+    const { client, bucket } = this
+    if (await this.requireFreeBucket(signal)) return
+    try {
+      await askFiles(client, 'createBucket', { bucket, isPublic: false }, { signal })
+    } catch (error) {
+      // Another machine may have been faster.
+      if (!(await this.requireFreeBucket(signal))) throw error
+    }
+  }
 
-export function primaryOf({ value, createRevision }: KvItem): PrimaryRecord {
-  return { ...JSON.parse(`${Buffer.from(value)}`), term: createRevision }
+  #reading(signal: AbortSignal): { signal: AbortSignal; consistency: 'stale' | 'linearizable' } {
+    return { signal, consistency: this.#consistency }
+  }
 }
 
 export function decodeEntry(item: KvItem): LogEntry {
@@ -162,9 +182,3 @@ export function encodeEntry(entry: LogEntry): Buffer {
 }
 
 export type FileKind = 'log' | 'packs' | 'manifests'
-
-/** Returns the term of the primary that wrote the file, or null if it is not a volume's file. */
-export function termOfFile(file: string): number | null {
-  const [, term] = /^(?:log|packs|manifests)\/(\d+)-[0-9a-f]{12}$/.exec(file) ?? []
-  return term === undefined ? null : Number(term)
-}

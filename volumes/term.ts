@@ -5,20 +5,31 @@
  * also conditional on the transaction before it, so an attempt that timed out cannot be applied
  * after a later one. A write that fails is repeated for as long as the lease lasts.
  */
+
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
+import { askFiles } from '../client/file-requests.ts'
+import { versionOf } from '../client/files/requests.ts'
+import { isTransient } from '../client/retry.ts'
 import { HostLease } from '../functions/workerd/cluster/lease.ts'
 import type { Step } from '../protocol/kv/transaction.ts'
+import { isVolumeFile } from '../protocol/volumes.ts'
 import type { FileKind, VolumeStore } from './store.ts'
 
 const RETRY_MS = { first: 50, max: 1000 }
+const REMOVED_AT_ONCE = 200
 
 export interface TermParts {
   readonly store: VolumeStore
   readonly ttlMs: number
   readonly say: (line: string) => void
+  /**
+   * The `run` that is to be the primary, or a command such as `undo volume`. A command's writes are
+   * repeated only through an outage, and fail if they are refused.
+   */
+  readonly candidate: { readonly id: string; readonly isCommand?: boolean }
 }
 
 export class Term {
@@ -29,20 +40,29 @@ export class Term {
   /** The files that this primary has begun to upload, and that no key names yet. */
   readonly unnamed = new Set<string>()
   readonly #say: TermParts['say']
+  readonly #candidate: TermParts['candidate']
   #steps = 0
   #last: Promise<unknown> = Promise.resolve()
   #lastFailure = ''
 
-  /** Returns null if the volume has a primary. */
+  /** Returns null if the volume has a primary, or another one is to be next (handover.ts). */
   static async begin(parts: TermParts): Promise<Term | null> {
     const { client, keys } = parts.store
-    const { ttlMs } = parts
+    const { ttlMs, candidate } = parts
+    const [primary, next] = await Promise.all([
+      client.getItem(keys.primary),
+      client.getItem(keys.next),
+    ])
+    if (primary !== null || (next && `${Buffer.from(next.value)}` !== candidate.id)) return null
     const lease = await HostLease.grant({ client: () => client, ttlMs, clock: SYSTEM_CLOCK })
     try {
       const { succeeded, revision } = await client.txn({
-        if: [[keys.primary, 'absent']],
+        if: [
+          [keys.primary, 'absent'],
+          [keys.next, 'revision', '=', next?.revision ?? 0],
+        ],
         do: [
-          ['put', keys.primary, JSON.stringify({ machine: hostname() }), { lease: lease.id }],
+          ['put', keys.primary, primaryValue(candidate), { lease: lease.id }],
           ['put', keys.step, '0', { lease: lease.id }],
         ],
       })
@@ -55,7 +75,8 @@ export class Term {
     return null
   }
 
-  private constructor(number: number, lease: HostLease, { store, say }: TermParts) {
+  private constructor(number: number, lease: HostLease, { store, say, candidate }: TermParts) {
+    this.#candidate = candidate
     this.number = number
     this.lease = lease
     this.store = store
@@ -75,9 +96,9 @@ export class Term {
     return result
   }
 
-  /** Tells the replicas through which node they reach this primary. */
-  announce(nodeKey: string): Promise<void> {
-    const value = JSON.stringify({ machine: hostname(), nodeKey })
+  /** Tells the replicas and the nodes through which node they reach this primary. */
+  announce(nodeKey: string, ports: readonly number[]): Promise<void> {
+    const value = primaryValue(this.#candidate, { nodeKey, ports })
     return this.commit([['put', this.store.keys.primary, value, { lease: this.lease.id }]])
   }
 
@@ -90,6 +111,31 @@ export class Term {
     return file
   }
 
+  /**
+   * Removes the files that neither `needed` nor `unnamed` has. This machine may be replaced without
+   * knowing it. So it uses a listing only after a further transaction, and names the versions,
+   * which an undo renews for the files that it needs again.
+   */
+  removeFilesBut(needed: () => Iterable<string>): Promise<void> {
+    const { client, bucket } = this.store
+    return this.persist(async (signal) => {
+      const unused = new Map<string, number>()
+      for await (const file of client.files.list(bucket, { signal }))
+        if (isVolumeFile(file.key)) unused.set(file.key, versionOf(file))
+      for (const file of [...needed(), ...this.unnamed]) unused.delete(file)
+      if (unused.size > 0) await this.commit([])
+      for (const all = [...unused]; all.length > 0; ) {
+        const some = all.splice(0, REMOVED_AT_ONCE)
+        const request = {
+          bucket,
+          keys: some.map(([key]) => key),
+          versions: some.map(([, one]) => one),
+        }
+        await askFiles(client, 'remove', request, { signal })
+      }
+    })
+  }
+
   /** Repeats the attempt until it succeeds, or the term ends. */
   async persist<T>(attempt: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const signal = this.ended
@@ -100,6 +146,7 @@ export class Term {
         if (pauseMs === RETRY_MS.max) this.#lastFailure = ''
         return result
       } catch (error) {
+        if (this.#candidate.isCommand && !isTransient(error)) throw error
         const { message } = error as Error
         if (!signal.aborted && pauseMs === RETRY_MS.max && message !== this.#lastFailure) {
           this.#lastFailure = message
@@ -135,4 +182,8 @@ export class Term {
     void this.lease.release()
     throw new Error('this machine is no longer the primary')
   }
+}
+
+function primaryValue({ id, isCommand }: TermParts['candidate'], more: object = {}): string {
+  return JSON.stringify({ machine: hostname(), runner: isCommand ? undefined : id, ...more })
 }

@@ -1,17 +1,20 @@
 /** One machine's part in a volume: it is a replica, and becomes the primary when there is none. */
+
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../base/command-error.ts'
 import { isTransient } from '../client/retry.ts'
-import { onAbort } from '../client/signals.ts'
+import { linkedSignal, onAbort } from '../client/signals.ts'
 import { LocalCopy } from './copy/local-copy.ts'
 import type { VolumeFolder } from './folder.ts'
 import { FileSystem } from './fuse/file-system.ts'
+import { untilAskedToYield } from './handover.ts'
 import { writeBase } from './log/base-writer.ts'
 import { LogReader } from './log/log-reader.ts'
 import { restore } from './log/restore.ts'
 import { Primary, type PrimaryParts, type TermEnd } from './primary.ts'
 import { Program } from './program.ts'
+import { Runner } from './runner.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
 import { whyTargetsAreTaken } from './targets.ts'
 import { Term } from './term.ts'
@@ -21,10 +24,11 @@ const RETRY_MS = { first: 200, max: 10_000 }
 const ABSTAIN_MS = 10_000
 /** If machines start together, the one that has files should create the volume. */
 const EMPTY_START_MS = 1000
+const STRAY_CHECK_MS = 5000
 /** These errors do not pass by themselves. */
 const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
 
-export interface VolumeParts extends Omit<PrimaryParts, 'folder'> {
+export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'> {
   readonly store: VolumeStore
   readonly folder: VolumeFolder
   readonly ttlMs: number
@@ -34,12 +38,15 @@ export interface VolumeParts extends Omit<PrimaryParts, 'folder'> {
 
 export class Volume {
   readonly #parts: VolumeParts
+  readonly #runner: Runner
   #abstainsUntilMs = 0
+  #generation = 0
   #lastLine = ''
   #pauseMs = RETRY_MS.first
 
   constructor(parts: VolumeParts) {
     this.#parts = parts
+    this.#runner = new Runner(parts.store, parts.ttlMs)
   }
 
   /**
@@ -47,8 +54,17 @@ export class Volume {
    * the program could not be stored at the stop.
    */
   async run(): Promise<void> {
-    const { stop } = this.#parts
     await this.#tryMount()
+    const ended = new AbortController()
+    const reporting = this.#runner.run(ended.signal)
+    await this.#rounds().finally(() => {
+      ended.abort()
+      return reporting
+    })
+  }
+
+  async #rounds(): Promise<void> {
+    const { stop } = this.#parts
     while (!stop.aborted) {
       const end = await this.#round().catch((error) => this.#recover(error))
       if (end === 'finished') return
@@ -83,6 +99,7 @@ export class Volume {
     // The primary may just have cut the log, which needs no message unless it keeps happening.
     if (!(error instanceof Outdated) || this.#pauseMs === RETRY_MS.max)
       this.#say(`the local copy is not current, and is fetched again: ${error.message}`)
+    if (this.#pauseMs === RETRY_MS.max) this.#runner.problem = error.message
     await sleep(this.#pauseMs, null, { signal: stop }).catch(() => {})
     this.#pauseMs = Math.min(2 * this.#pauseMs, RETRY_MS.max)
     return null
@@ -90,16 +107,25 @@ export class Volume {
 
   /** Restores the copy, keeps it current, and takes over. */
   async #round(): Promise<TermEnd | null> {
-    const { store, folder, stop } = this.#parts
-    const base = await this.#ask(() => store.base(stop))
+    const { folder, stop } = this.#parts
+    Object.assign(this.#runner, { copy: null, revision: () => 0 })
+    const base = await this.#ask(() => this.#parts.store.base(stop))
     if (base === null) return this.#create()
+    const store = this.#parts.store.at(base.generation)
+    if (store.generation !== this.#generation) {
+      // An undo may have removed the cause of the program's failures.
+      this.#runner.noteFailure(null)
+      this.#abstainsUntilMs = 0
+      this.#generation = store.generation
+    }
     await this.#join(base)
     folder.contents.close()
     const copy = await restore({ store, contents: folder.contents, signal: stop }, base)
     const reader = new LogReader(store, copy, stop)
+    Object.assign(this.#runner, { copy, revision: () => reader.revision })
     let term: Term | null = null
     try {
-      term = await this.#followUntilElected(reader)
+      term = await this.#followUntilElected(store, reader)
       const { ended } = term
       await reader.catchUp((request) => this.#ask(request, ended))
       const current = await this.#ask(() => store.base(ended), ended)
@@ -111,22 +137,30 @@ export class Volume {
     }
   }
 
-  async #followUntilElected(reader: LogReader): Promise<Term> {
-    const { store, stop } = this.#parts
+  async #followUntilElected(store: VolumeStore, reader: LogReader): Promise<Term> {
+    const { stop } = this.#parts
     for (;;) {
       const revision = await reader.catchUp((request) => this.#ask(request))
       this.#pauseMs = RETRY_MS.first
+      this.#runner.problem = undefined
       const primary = await this.#ask(() => store.primary(stop))
       if (primary !== null) {
-        this.#say(`this machine is a replica; the primary is ${primary.machine}`)
+        this.#say(
+          primary.runner === undefined
+            ? `waiting for a command on ${primary.machine}, which holds the volume`
+            : `this machine is a replica; the primary is ${primary.machine}`,
+        )
         await reader.follow(revision)
-      } else if (performance.now() < this.#abstainsUntilMs)
-        await sleep(RETRY_MS.first, null, { signal: stop })
-      else {
-        const term = await this.#ask(() => Term.begin(this.#parts))
-        if (term !== null) return term
+        continue
       }
+      const term = performance.now() < this.#abstainsUntilMs ? null : await this.#begin(store)
+      if (term !== null) return term
+      await sleep(RETRY_MS.first, null, { signal: stop })
     }
+  }
+
+  #begin(store: VolumeStore): Promise<Term | null> {
+    return this.#ask(() => Term.begin({ ...this.#parts, store, candidate: this.#runner }))
   }
 
   async #create(): Promise<TermEnd | null> {
@@ -134,7 +168,7 @@ export class Volume {
     folder.requireUnused()
     if (!folder.hasFiles) await sleep(EMPTY_START_MS, null, { signal: stop })
     await this.#ask(() => store.createBucket(stop))
-    const term = await this.#ask(() => Term.begin(this.#parts))
+    const term = await this.#begin(store)
     if (term === null) {
       this.#say('waiting for another machine, which creates the volume')
       return sleep(RETRY_MS.first, null, { signal: stop })
@@ -167,16 +201,46 @@ export class Volume {
       this.#say(`the cluster has the folder's files, and the originals are in ${folder.originals}`)
   }
 
-  async #lead(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd> {
-    const { folder, serve } = this.#parts
+  /** Returns null if the program was stopped for another primary. */
+  async #lead(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd | null> {
+    const { folder, serve, stop } = this.#parts
+    const runner = this.#runner
+    Object.assign(runner, { copy, problem: undefined, revision: () => Number.POSITIVE_INFINITY })
     this.#say('this machine is the primary, and starts the program')
-    const primary = new Primary({ ...this.#parts, folder: folder.path }, term, copy, base)
+    const ending = linkedSignal(stop)
+    let hasYielded = false
+    void untilAskedToYield(term.store, runner.id, ending.signal).then(() => {
+      if (ending.signal.aborted) return
+      hasYielded = true
+      this.#say('a command takes the volume from this machine, so the program is stopped')
+      ending.abort()
+    })
+    const noteFailure = (text: string | null): void => runner.noteFailure(text)
+    const parts = { ...this.#parts, folder: folder.path, stop: ending.signal, noteFailure }
+    const primary = new Primary(parts, term, copy, base)
     const drain = serve(primary)
+    const check = setInterval(() => this.#warnOfStrayFiles(), STRAY_CHECK_MS)
     try {
-      return await primary.run()
+      const end = await primary.run()
+      return hasYielded && end === 'finished' ? null : end
     } finally {
+      clearInterval(check)
+      ending.abort()
       await drain()
     }
+  }
+
+  /** A process that the program only asks to start, such as a Docker container, lacks the mount. */
+  #warnOfStrayFiles(): void {
+    const { folder } = this.#parts
+    try {
+      if (!folder.hasFiles) return
+    } catch {
+      return
+    }
+    this.#say(
+      `warning: a process that is no child of the program has written into ${folder.path}. Those files are not in the volume, and are not replicated`,
+    )
   }
 
   /** Repeats a request through an outage, which is no reason to restore the copy again. */

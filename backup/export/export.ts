@@ -20,6 +20,8 @@ import { inParallel } from '../../base/in-parallel.ts'
 import { PARALLEL_CHUNKS } from '../../client/admin/cluster-calls.ts'
 import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
+import { volumeOfItem } from '../../protocol/volume-records.ts'
+import { volumeBucketOf } from '../../protocol/volumes.ts'
 import type { Exported } from '../calls/types.ts'
 import type { Stage } from '../state-copy.ts'
 import { isLasting } from '../user-keys.ts'
@@ -32,6 +34,7 @@ import { filePart, type Part } from './part.ts'
 import type { Source } from './sources.ts'
 import { Spool } from './spool.ts'
 import { StoredFiles } from './stored-files.ts'
+import { type Volumes, volumePart, volumesIn } from './volumes.ts'
 import { PartWriter } from './writer.ts'
 
 /**
@@ -43,6 +46,13 @@ interface Exporting {
   readonly hasSecrets: boolean
   readonly signal: AbortSignal
   readonly stage: Stage
+}
+
+interface Found {
+  readonly spool: Spool
+  readonly files: StoredFiles
+  readonly apps: Apps
+  readonly volumes: Volumes
 }
 
 export async function exportAll(
@@ -83,7 +93,8 @@ async function writeAll(
   try {
     const apps = appsIn(spool, await tokensAt(instant, source))
     const files = new StoredFiles(spool, source)
-    const parts = await planOf(spool, files, apps, instant)
+    const volumes = volumesIn(spool, files)
+    const parts = await planOf({ spool, files, apps, volumes }, instant, signal)
     const writer = new PartWriter(folder)
     await writer.open()
     let total = 0
@@ -101,6 +112,7 @@ async function writeAll(
       ...{ format: 'raft-p2p-export', version: 1, clusterId, index, backup, hasSecrets },
       at: new Date(instant.atMs).toISOString(),
       apps: [...apps.keys()],
+      ...(volumes.size > 0 && { volumes: [...volumes.keys()] }),
       buckets: files.buckets(),
     })
     const secrets = [...apps.values()].flatMap((one) => Object.keys(one?.secrets ?? {}))
@@ -115,17 +127,18 @@ async function writeAll(
 }
 
 /**
- * Lists the parts to export. Databases come first, because the cluster deletes their old chunks
- * soonest if the hold that protects them (sources.ts) expires.
+ * Lists the parts to export. Volumes and databases come first, because the cluster deletes their
+ * old chunks soonest if the hold that protects them (sources.ts) expires.
  */
 async function planOf(
-  spool: Spool,
-  files: StoredFiles,
-  apps: Apps,
+  { spool, files, apps, volumes }: Found,
   { hasSecrets, logTimeMs }: Instant,
+  signal: AbortSignal,
 ): Promise<() => Iterable<Part>> {
   const buckets = files.buckets().map(({ name }) => name)
-  const groups: (() => Iterable<Part>)[] = []
+  const ofVolumes = [...volumes.keys()].map(volumeBucketOf)
+  const volumeParts = Array.from(volumes, (one) => volumePart(spool, files, one, signal))
+  const groups: (() => Iterable<Part>)[] = [() => volumeParts]
   for (const bucket of buckets)
     if (bucket.startsWith(APP_BUCKET_PREFIX)) groups.push(await appBucketParts(files, bucket, apps))
   for (const app of apps) {
@@ -134,22 +147,34 @@ async function planOf(
   }
   return function* () {
     for (const group of groups) yield* group()
-    yield filePart('keys.jsonl', () => keyLines(spool, apps, logTimeMs))
+    yield filePart('keys.jsonl', () => keyLines({ spool, apps, volumes }, logTimeMs))
     for (const bucket of buckets.filter((one) => !one.startsWith(APP_BUCKET_PREFIX))) {
-      if (bucket !== ASSETS_BUCKET) yield filePart(`buckets/${bucket}/`, () => [])
+      const isVolume = ofVolumes.includes(bucket)
+      if (bucket !== ASSETS_BUCKET && !isVolume) yield filePart(`buckets/${bucket}/`, () => [])
       // Skip the assets of an exported app. Those of its current version are written to its folder.
-      for (const [key, object] of files.list(bucket))
-        if (appPartAt(bucket, key) !== 'assets' || !apps.get(key.split('/', 1)[0] as string))
-          yield files.partOf(`buckets/${bucket}/${key}`, object)
+      for (const [key, object] of files.list(bucket)) {
+        const part = appPartAt(bucket, key)
+        if (
+          part === 'volume'
+            ? isVolume
+            : part === 'assets' && apps.get(key.split('/', 1)[0] as string)
+        )
+          continue
+        yield files.partOf(`buckets/${bucket}/${key}`, object)
+      }
     }
   }
 }
 
-function* keyLines(spool: Spool, apps: Apps, logTimeMs: number): Generator<string> {
+function* keyLines(
+  { spool, apps, volumes }: Omit<Found, 'files'>,
+  logTimeMs: number,
+): Generator<string> {
   const tally = new Tally()
   yield `${encodeKeyLine({ kind: 'header' })}\n`
   for (const item of spool.items('keys', '')) {
-    if (!isLasting(item) || storesApp(apps, item.key)) continue
+    if (!isLasting(item) || storesApp(apps, item.key) || volumes.has(volumeOfItem(item) ?? ''))
+      continue
     const line = keyLineOf(item, logTimeMs)
     tally.add(line)
     yield `${encodeKeyLine(line)}\n`

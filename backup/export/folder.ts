@@ -8,8 +8,8 @@ import * as fs from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
+import { unlessUnsupported } from '../../base/files/unsupported.ts'
 import { syncFolder } from '../../objects/chunks/chunk-files.ts'
-import { unlessUnsupported } from '../targets/folder.ts'
 
 /** The subfolder with the data for resuming. It is removed when the export is complete. */
 export const UNFINISHED = '.unfinished'
@@ -107,6 +107,13 @@ export class ExportFolder {
     } catch (error) {
       return this.#unlessRefused(error)
     }
+  }
+
+  /** Moves a folder from the scratch folder to its path, in place of that of an earlier run. */
+  placeFolder(from: string, path: string): void {
+    this.makeFolder(dirname(path))
+    if (this.#statOf(path)) fs.rmSync(join(this.root, path), { recursive: true })
+    fs.renameSync(from, join(this.root, path))
   }
 
   /** Returns false if the file system refuses the path, or has a file there. */

@@ -4,7 +4,7 @@ import { CommandError } from '../../base/command-error.ts'
 import type { FileMetadata } from '../../protocol/objects.ts'
 import type { Content } from './folder.ts'
 
-/** A file, the files of one Durable Object, or a folder. */
+/** A file, the files of one Durable Object, a folder, or a volume. */
 export interface Part {
   /**
    * The path that the part should have. It is a folder if this ends with a slash and `size` is 0.
@@ -26,6 +26,8 @@ export interface Part {
 export interface Output {
   /** Writes the part's own file, or an additional file if `name` is given. */
   put(content: Content, name?: string): Promise<void>
+  /** Makes a finished folder at a scratch path the part itself. `files` are its regular files. */
+  putFolder(path: string, files: readonly Buffer[]): Promise<void>
   advance(bytes: number): void
   /** Returns an unused path on the disk of the export. The part removes what it makes there. */
   scratchPath(): string

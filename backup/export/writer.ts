@@ -5,7 +5,8 @@
  * so the journal is not synced.
  */
 
-import { appendFileSync, createReadStream } from 'node:fs'
+import { isUtf8 } from 'node:buffer'
+import { appendFileSync, createReadStream, statSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -153,9 +154,19 @@ export class PartWriter {
       }
       entries.push({ ...place, size: draft.size, sha256: draft.sha256 })
     }
+    const putFolder = async (from: string, files: readonly Buffer[]): Promise<void> => {
+      folder.placeFolder(from, own.path)
+      for (const file of files) {
+        // A file whose name SHA256SUMS cannot hold is exported under that name, but is not listed.
+        const path = `${own.path}/${file}`
+        if (!isUtf8(file) || flawOf(path) !== null) continue
+        const { size } = statSync(join(folder.root, path))
+        entries.push({ path, size, sha256: `${await folder.hashOf(path)}` })
+      }
+    }
     let isWhole = true
     try {
-      await part.write({ put, advance, scratchPath: () => folder.scratchPath() })
+      await part.write({ put, putFolder, advance, scratchPath: () => folder.scratchPath() })
     } catch (error) {
       const { code, message } = error as CommandError
       // EFBIG is for a file above the limit of its file system, such as 4 GiB on FAT.

@@ -2,12 +2,14 @@
  * Makes a catalog consistent again after it has lost rows. The remaining rows of files and buckets
  * are kept, and the rest is derived from them.
  */
+
 import { randomBytes } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { decodeObject } from '../../node/state/catalog/catalog.ts'
 import { type Chunk, chunksOfExtent, encodeChunk, KEYS } from '../../node/state/catalog/records.ts'
 import { addTo, createStore } from '../../node/state/catalog/rows.ts'
+import { appPartAt } from '../../protocol/app-storage.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { APP_BUCKET_PREFIX, encodeMessage } from '../../protocol/objects.ts'
 
@@ -50,7 +52,9 @@ export async function rebuildCatalog(
       if (blobs.has(extent.blob)) addTo(catalog, KEYS.shared(extent.blob), 1)
       for (const { name, size } of blobs.has(extent.blob) ? [] : chunksOfExtent(extent)) {
         const crc = chunks.get(name)?.crc ?? crc32((await readChunk(name)) ?? '')
-        const isOfApp = bucket.startsWith(APP_BUCKET_PREFIX)
+        const isOfApp =
+          bucket.startsWith(APP_BUCKET_PREFIX) ||
+          appPartAt(bucket, key.slice(bucket.length + 2)) === 'volume'
         const chunk: Chunk = {
           name,
           size,

@@ -1,4 +1,5 @@
 /** Backups in a folder, which may be the mount point of a disk that comes and goes. */
+
 import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import { lchown, mkdir, readdir, rm, rmdir } from 'node:fs/promises'
@@ -8,6 +9,7 @@ import { CommandError } from '../../base/command-error.ts'
 import { nullIfAbsent } from '../../base/files/absent.ts'
 import { isDiskFull } from '../../base/files/disk-full.ts'
 import type { Owner } from '../../base/files/owner.ts'
+import { unlessUnsupported } from '../../base/files/unsupported.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { syncFolder } from '../../objects/chunks/chunk-files.ts'
 import { writeTo } from '../../objects/chunks/file-parts.ts'
@@ -139,9 +141,4 @@ export class FolderTarget implements Target {
         : new CommandError('io', `${join(this.#root, path)} cannot be used: ${error.message}`)
     })
   }
-}
-
-/** Some network file systems, such as SMB shares, have no fsync. */
-export function unlessUnsupported(error: NodeJS.ErrnoException): void {
-  if (!['EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(`${error.code}`)) throw error
 }

@@ -7,7 +7,6 @@
  */
 
 import { CommandError, failureOf } from '../../base/command-error.ts'
-import { inParallel } from '../../base/in-parallel.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { persistently } from '../../client/admin/cluster-calls.ts'
@@ -57,16 +56,14 @@ import type { ObjectPath } from '../../options/object-paths.ts'
 import { ASSETS_BUCKET } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { Pass } from './differences.ts'
-import { type AppFiles, restoreFiles } from './files.ts'
+import { type AppFiles, renewVersions, restoreFiles } from './files.ts'
 import { restoreKeys } from './keys.ts'
 import { ABSENT } from './planned.ts'
-import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
 
 /** The error codes with which a request or a wait fails when the app's deploy lock is lost. */
 const LOCK_ENDS = ['lock-lost', 'aborted', 'ABORT_ERR']
 const LATE_PASSES_MAX = 3
-const PARALLEL_RENEWALS = 16
 
 type Steps = readonly [
   restoring: Stopped & { is: 'restoring' },
@@ -198,7 +195,8 @@ export class AppUndo {
     if (blobs.length === 0) return
     const pathOf = (app: string): ObjectPath => ({ bucket: ASSETS_BUCKET, key: filesPrefix(app) })
     const only = new Set(blobs.map((blob) => fileKey(this.#name, blob)))
-    if (pass.planned) await inParallel(only, PARALLEL_RENEWALS, (key) => renewVersion(pass, key))
+    // An earlier deploy's delete of an asset may still be in flight (blob-files.ts).
+    if (pass.planned) await renewVersions(pass, ASSETS_BUCKET, only)
     await restoreFiles({ ...pass, isMissingOnly: true }, pathOf(name), pathOf(this.#name), {
       only,
       isInternal: () => true,
@@ -297,17 +295,6 @@ export class AppUndo {
   #namespaceFor(id: string): string {
     return this.#old.name === this.#name ? id : `${id}-${this.#name}`
   }
-}
-
-/**
- * Gives an asset's file a new version. An earlier deploy's delete of the asset may still be in
- * flight, and fails only if the version has changed (blob-files.ts). If a full cluster refuses
- * this, the undo goes on anyway.
- */
-async function renewVersion({ client, signal }: Pass, key: string): Promise<void> {
-  await insist(client, 'closeObject', { bucket: ASSETS_BUCKET, key }, { signal }).catch((error) => {
-    if (!['not-found', 'quota', 'disk-full'].includes(failureOf(error).code)) throw error
-  })
 }
 
 function isInternal(key: string): boolean {

@@ -9,7 +9,7 @@ import type { UndoResult } from '../../protocol/undo.ts'
 import { namedOf, openTarget, PLACE } from '../calls/opening.ts'
 import type { BackupTarget } from '../calls/types.ts'
 import { runUndo } from './undo.ts'
-import { checkWanted, SCHEDULED, type UndoKind, type Wanted } from './wanted.ts'
+import { checkWanted, isWhole, SCHEDULED, type UndoKind, type Wanted } from './wanted.ts'
 
 export interface UndoOptions {
   /**
@@ -19,11 +19,13 @@ export interface UndoOptions {
   readonly at?: number | Date | undefined
   /** Restores under this prefix, path or name, and leaves the original. */
   readonly to?: string | undefined
-  /** Only adds what is missing, and changes or removes nothing. Not available for apps. */
+  /**
+   * Only adds what is missing, and changes or removes nothing. Not available for apps and volumes.
+   */
   readonly missingOnly?: boolean | undefined
   /**
    * Restores only the key or file with exactly this name, instead of treating the name as a prefix.
-   * Not available for apps.
+   * Not available for apps and volumes.
    */
   readonly exact?: boolean | undefined
   /** Restores from a backup instead of a restore point. `{}` means the scheduled target. */
@@ -90,6 +92,15 @@ export function undoApp(
   return undo(db, 'app', name, options)
 }
 
+/** Brings back all files of a volume. Its program stops meanwhile. */
+export function undoVolume(
+  db: Client,
+  name: string,
+  options?: Omit<UndoOptions, 'missingOnly' | 'exact'>,
+): Promise<UndoResult> {
+  return undo(db, 'volume', name, options)
+}
+
 async function undo(
   client: Client,
   kind: UndoKind,
@@ -130,11 +141,11 @@ async function undo(
 
 /** An unknown option is refused, because a misspelt `dryRun` would change data. */
 function wantedOf(kind: UndoKind, subject: string, options: UndoOptions): Wanted {
-  const where = `the undo of ${kind === 'app' ? 'an app' : kind}`
+  const where = `the undo of ${kind === 'app' ? 'an app' : kind === 'volume' ? 'a volume' : kind}`
   checkFields(
     where,
     options,
-    kind === 'app' ? APP_RULES : { ...APP_RULES, missingOnly: FLAG, exact: FLAG },
+    isWhole(kind) ? APP_RULES : { ...APP_RULES, missingOnly: FLAG, exact: FLAG },
   )
   if (typeof subject !== 'string')
     throw new TypeError(`${where} takes a string after the client, but got ${typeof subject}`)

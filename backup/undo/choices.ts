@@ -11,7 +11,7 @@ import { alignedLines } from '../../base/text/columns.ts'
 import type { Counts } from './differences.ts'
 import type { Source } from './sources.ts'
 import type { Wanted } from './wanted.ts'
-import { commandAt } from './wanted.ts'
+import { commandAt, isWhole } from './wanted.ts'
 
 /**
  * Comparing with an earlier source reads its whole snapshot, so the comparisons stop after this
@@ -62,7 +62,7 @@ export async function choicesOf(
   }
   const head = [noun.toUpperCase(), 'TAKEN', 'BRINGS BACK', 'CHANGES', 'REMOVES', 'NOTE']
   if (better === undefined) notes.push(`None of these ${noun}s brings anything back.`)
-  else if (wanted.kind === 'app')
+  else if (isWhole(wanted.kind))
     notes.push(
       advice`To see what would return: ${commandAt(wanted, better.id, { 'dry-run': true })}`,
     )

@@ -5,6 +5,8 @@
  * The *plan* is the list of differences that the undo has found before it writes (planned.ts).
  */
 
+import { failureOf } from '../../base/command-error.ts'
+import { inParallel } from '../../base/in-parallel.ts'
 import { persistently, SLOW } from '../../client/admin/cluster-calls.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { listPages, versionOf } from '../../client/files/requests.ts'
@@ -22,6 +24,7 @@ import { chunksOf, type OldFile, uploadAll } from './uploads.ts'
 const BATCH = { keys: 200, bytes: 200_000 }
 /** The minimum size of an object's row in the state, without its key and data. */
 const ROW_BYTES = 100
+const PARALLEL_RENEWALS = 16
 
 type Kind = Revival | 'removed'
 
@@ -75,6 +78,22 @@ export async function restoreFiles(
     batch = new Batch(pass, bucket, app)
   }
   await batch.run()
+}
+
+/**
+ * Gives the files new versions, so that a delete which names the old ones fails. If a full cluster
+ * refuses this, the undo goes on anyway.
+ */
+export function renewVersions(
+  { client, signal }: Pass,
+  bucket: string,
+  keys: Iterable<string>,
+): Promise<unknown> {
+  return inParallel(keys, PARALLEL_RENEWALS, async (key) => {
+    await insist(client, 'closeObject', { bucket, key }, { signal }).catch((error) => {
+      if (!['not-found', 'quota', 'disk-full'].includes(failureOf(error).code)) throw error
+    })
+  })
 }
 
 /** The files of one bucket that are compared and written together. */

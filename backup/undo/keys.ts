@@ -6,6 +6,7 @@ import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
+import { volumeOfItem } from '../../protocol/volume-records.ts'
 import { isLasting, isSpared } from '../user-keys.ts'
 import { below, merged, type Pass } from './differences.ts'
 import { ABSENT } from './planned.ts'
@@ -15,7 +16,8 @@ const BATCH = { keys: 500, bytes: 4 * 1024 * 1024 }
 /**
  * Makes the keys under `to` equal to those under `from` in the *source*, a restore point or a
  * backup. Keys that are attached to a client's lease are left alone. So are the keys of jobs
- * (`once` and schedules) and of apps, unless `to` lies within their prefix.
+ * (`once` and schedules) and of apps, unless `to` lies within their prefix. The keys of a
+ * volume are always left alone, because they are of no use without its files.
  */
 export async function restoreKeys(pass: Pass, from: string, to: string): Promise<void> {
   const { client, source, tally, planned, isMissingOnly, signal } = pass
@@ -40,6 +42,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
     if (pass.isExact && rest.length > 0) break
     const key = Buffer.concat([Buffer.from(to), rest])
     if (isSpared(key, to) || (now && !isLasting(now))) continue
+    if ([was, now].some((one) => one && volumeOfItem({ key, value: one.value }))) continue
     const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null
     if (old === null && (now === null || isMissingOnly)) continue
     if (old && now && (isMissingOnly || isEqual(old, now))) {

@@ -32,7 +32,8 @@ import type { FrontEnd, Stage } from './front-end.ts'
 import { restoreKeys } from './keys.ts'
 import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
-import { commandAt, type Wanted } from './wanted.ts'
+import { VolumeUndo } from './volume.ts'
+import { commandAt, isWhole, type Wanted } from './wanted.ts'
 
 /** The restore point number that an app's record has while it is restored from a backup. */
 export const NO_POINT = 0
@@ -53,6 +54,7 @@ export interface Job {
 
 export class Restoration {
   readonly app: AppUndo | null
+  readonly volume: VolumeUndo | null
   /** The differences between the source and the current state. */
   plan = new Tally(() => {})
   readonly #job: Job
@@ -62,7 +64,8 @@ export class Restoration {
   #written: Counts | undefined
   #passes = 0
 
-  private constructor(job: Job, source: Source, app: AppUndo | null) {
+  private constructor(job: Job, source: Source, app: AppUndo | null, volume: VolumeUndo | null) {
+    this.volume = volume
     this.#job = job
     this.#source = source
     this.app = app
@@ -73,7 +76,11 @@ export class Restoration {
     const { kind, from, to } = job.wanted
     const app =
       kind === 'app' ? await persistently(() => AppUndo.of(job.access, source, from, to)) : null
-    const restoration = new Restoration(job, source, app)
+    const volume =
+      kind === 'volume'
+        ? await persistently(() => VolumeUndo.of(job.access.client, source, from, to))
+        : null
+    const restoration = new Restoration(job, source, app, volume)
     restoration.plan = await restoration.#compare()
     return restoration
   }
@@ -105,16 +112,17 @@ export class Restoration {
   /** `wasAsked` says that the user has confirmed the plan. */
   async run(wasAsked: boolean): Promise<Partial<Counts> & { readonly pointBefore: number | null }> {
     const { frontEnd, access, wanted } = this.#job
-    const { app } = this
+    const { app, volume } = this
     const { noun, id } = this.#source
     const command = commandAt(wanted, id)
     // Check a backup for damage first in two cases. An app cannot run on partial data, so it must
     // not be stopped for a damaged backup. And without a restore point, removals are final.
     const isFinal = this.plan.counts.removed > 0 && wanted.isWithoutPoint
-    if ((app !== null || isFinal) && noun === 'backup')
+    if ((isWhole(wanted.kind) || isFinal) && noun === 'backup')
       this.#requireWhole(await this.#pass('checking', { planned: null, readsData: true }))
     let isRunning = true
-    const hasBegun = (): boolean => this.#passes > 0 || app?.mayBeStopped === true
+    const hasBegun = (): boolean =>
+      volume?.mayHaveChanged ?? (this.#passes > 0 || app?.mayBeStopped === true)
     const afterWayBack = (text: Text): Text => joined([this.wayBack, text].filter(Boolean), ' ')
     const remedy = (): Text => afterWayBack(advice`Finish it with: ${command}`)
     const forget = frontEnd.atExit?.(() => {
@@ -137,6 +145,7 @@ export class Restoration {
     }
     const work =
       app?.run(frontEnd.signal, restoring, secureApp, this.#write) ??
+      volume?.run(frontEnd.warn, this.#secure, this.#write) ??
       this.#secure().then(() => this.#write())
     const record = await work
       .catch((error) => {
@@ -225,7 +234,7 @@ export class Restoration {
         signal: ended.signal,
       }
       const work =
-        this.app?.pass(pass) ??
+        (this.app ?? this.volume)?.pass(pass) ??
         (kind === 'keys'
           ? restoreKeys(pass, from, to)
           : restoreFiles(pass, pathOf(from), pathOf(to)))

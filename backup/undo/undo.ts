@@ -15,6 +15,7 @@ import { coversAppState } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { PointInfo } from '../../protocol/points.ts'
 import type { UndoResult } from '../../protocol/undo.ts'
+import { volumeBucketOf, volumePrefixOf } from '../../protocol/volumes.ts'
 import { backupAt } from '../calls/list.ts'
 import type { Repository } from '../repository.ts'
 import { type Choices, choicesOf, earlierLines } from './choices.ts'
@@ -25,7 +26,7 @@ import { ifKnown, insist } from './requests.ts'
 import { type Job, NO_POINT, Restoration } from './restoration.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
 import { requireStateSpace } from './state-space.ts'
-import { commandAt, SCHEDULED, type Wanted, type When } from './wanted.ts'
+import { commandAt, isWhole, SCHEDULED, type Wanted, type When } from './wanted.ts'
 
 const IN_BACKUPS =
   'A backup may have what no point has: add --from TARGET, or --from backup for the scheduled target.'
@@ -52,6 +53,7 @@ export async function runUndo(
   const job = { frontEnd, access, wanted }
   if (wanted.kind === 'files')
     await persistently(() => refuseAppState(access, wanted.to), { signal })
+  if (!isWhole(wanted.kind)) await persistently(() => refuseVolume(client, wanted), { signal })
   if (openTarget) return undoFrom(job, await chooseBackup(client, wanted, openTarget))
   const from = (point: PointInfo): Promise<Outcome> =>
     whileRenewing(client, point.blob, () =>
@@ -79,6 +81,21 @@ async function refuseAppState(access: Access, path: string): Promise<void> {
     'unsafe',
     `${bucket} holds the state of the function ${name}, which must be restored whole`,
     advice`Use: ${onCluster(`undo app ${name}`)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
+  )
+}
+
+async function refuseVolume(client: Client, { kind, to }: Wanted): Promise<void> {
+  const { volumes = [] } = await client.status()
+  const found = volumes.find(({ name }) =>
+    kind === 'files'
+      ? pathOf(to).bucket === volumeBucketOf(name)
+      : `${to}/`.startsWith(volumePrefixOf(name)),
+  )
+  if (found === undefined) return
+  throw new CommandError(
+    'unsafe',
+    `${to} holds a part of the volume ${found.name}, which must be restored whole`,
+    advice`Use: ${onCluster(`undo volume ${found.name}`)}`,
   )
 }
 
@@ -145,7 +162,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
       code === 'not-found' && (await choose({ added: 0, changed: 0, removed: 0, same: 0 }))
     throw choices ? new CommandError(code, message, joined(choices.lines, '\n')) : error
   })
-  const { app, planId } = restoration
+  const { app, volume, planId } = restoration
   if (frontEnd.ifPlan !== undefined && frontEnd.ifPlan !== planId)
     throw new CommandError(
       'compare-failed',
@@ -162,7 +179,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
     advice`Choose an earlier ${noun} with --at${noun === 'point' ? advice`: ${onCluster('points')}` : ''}`,
   ]
   const title = `${noun} ${id} of ${timeText(source.atMs)} (${source.reason})`
-  if (app === null && total === counts.removed)
+  if (!isWhole(wanted.kind) && total === counts.removed)
     throw new CommandError(
       'not-found',
       `${title} has no ${wanted.kind} at ${JSON.stringify(wanted.from)}`,
@@ -176,8 +193,10 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
       ),
     )
   const plan = [
-    `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
-    ...(app?.notes ?? examples),
+    volume
+      ? `From ${title}:`
+      : `From ${title}: ${counts.added} to bring back, ${counts.changed} to change, ${counts.removed} to remove, ${counts.same} unchanged.`,
+    ...((app ?? volume)?.notes ?? examples),
     ...(app && databases.size > 0 ? ['Its databases go back to that time.'] : []),
     ...(publicCount > 0
       ? [`Anybody can read ${counted(publicCount, 'file')} again, by the ACL public-read.`]
@@ -185,7 +204,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
   ]
   const dryRun = wanted.isDryRun
   const summary = { [noun]: id, ...counts, dryRun, pointBefore: null }
-  if (app === null && total === counts.same)
+  if (!isWhole(wanted.kind) && total === counts.same)
     return { summary, plan, planId, ending: ['Nothing differs.', ...remedy] }
   if (choices?.isRefused) {
     const why = `${title} brings nothing back, and would remove ${visible.removed} and change ${visible.changed}`
@@ -193,7 +212,11 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
       throw new CommandError('not-found', `${why}, so nothing was changed`, joined(remedy, '\n'))
     plan.push('Without --at this undo is refused, because it brings nothing back.', ...remedy)
   }
-  if (wanted.when === null && !choices?.isRefused && counts.changed + counts.removed > 0)
+  if (
+    wanted.when === null &&
+    !choices?.isRefused &&
+    (volume || counts.changed + counts.removed > 0)
+  )
     plan.push(...(await earlierLines(wanted, source)))
   await requireStateSpace(job.access.client, restoration.plan.growthBytes)
   if (dryRun) return { summary, plan, planId, ending: ['Nothing was changed.'] }

@@ -6,11 +6,12 @@ import { checkName } from '../../functions/build/names.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { pathOf } from '../../options/object-paths.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import { checkVolumeName } from '../../volumes/name.ts'
 
 /** With this value, `--from` means the target of the schedule. */
 export const SCHEDULED = 'backup'
 
-export type UndoKind = 'keys' | 'files' | 'app'
+export type UndoKind = 'keys' | 'files' | 'app' | 'volume'
 export type When = { readonly id: number } | { readonly untilMs: number }
 type Flags = Readonly<Record<string, unknown>>
 
@@ -28,13 +29,17 @@ export interface Wanted {
   readonly targetFlags: Flags
 }
 
+/** An app or a volume is restored only as a whole. */
+export const isWhole = (kind: UndoKind): boolean => kind === 'app' || kind === 'volume'
+
 /** Throws UsageError. */
 export function checkWanted({ kind, from, to, isExact }: Wanted): void {
   if (kind === 'keys' && to.startsWith(FUNCTIONS_PREFIX))
     throw new UsageError(
       `the keys under ${FUNCTIONS_PREFIX} belong to functions; use undo app, or --to`,
     )
-  for (const name of kind === 'keys' ? [] : [from, to]) (kind === 'app' ? checkName : pathOf)(name)
+  const checks = { keys: String, files: pathOf, app: checkName, volume: checkVolumeName }
+  for (const name of [from, to]) checks[kind](name)
   for (const name of isExact ? [from, to] : [])
     if ((kind === 'files' ? pathOf(name).key : name) === '')
       throw new UsageError(

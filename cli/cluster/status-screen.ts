@@ -21,6 +21,7 @@ import { domainText } from '../../diagnosis/domains.ts'
 import { counted, objectsOf, roomText, survivalText } from '../../diagnosis/objects.ts'
 import { isMissed, roleText } from '../../diagnosis/often-away.ts'
 import { linkText } from '../../diagnosis/reach.ts'
+import { volumeText } from '../../diagnosis/volumes.ts'
 import { zoneText } from '../../diagnosis/zone-loss.ts'
 import { alignedLines } from '../output/tables.ts'
 import type { View } from '../output/types.ts'
@@ -164,7 +165,8 @@ function facts(status: NodeStatus, look: Look): string[] {
   const domains = (status.domains ?? []).map(
     (one) => ['domain', domainText(one, status.reports)] as const,
   )
-  return [...Object.entries(rows), ...zones, ...domains].map(
+  const volumes = (status.volumes ?? []).map((one) => ['volume', volumeText(one)] as const)
+  return [...Object.entries(rows), ...zones, ...volumes, ...domains].map(
     ([label, text]) => `${dim(label.padEnd(8))} ${shownText(text, look)}`,
   )
 }

@@ -9,6 +9,7 @@ import {
   fallbackLines,
   hasObjects,
   heldCollection,
+  volumeLines,
 } from '../../backup/new-cluster/held-collection.ts'
 import { randomId, withFormerLayout } from '../../backup/new-cluster/inheritance.ts'
 import { type Salvaged, salvage } from '../../backup/new-cluster/salvage.ts'
@@ -130,7 +131,7 @@ export const recover: Run = (invocation) =>
         isHeld: hasObjects(old),
         isFormer,
       },
-      [...layout, ...fallbackLines(old)],
+      [...layout, ...fallbackLines(old), ...volumeLines(old)],
     )
   })
 

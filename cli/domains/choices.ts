@@ -9,13 +9,13 @@ import { readPair } from '../../node/gateway/certificate.ts'
 import { type Domain, validityOf } from '../../protocol/domains.ts'
 import { CommandError, type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 
-type Target = Pick<Domain, 'kind' | 'to'>
+type Target = Pick<Domain, 'kind' | 'to' | 'port'>
 
-const ONE_TARGET = 'one of --app NAME, --bucket NAME and --s3'
+const ONE_TARGET = 'one of --app NAME, --volume NAME, --bucket NAME and --s3'
 
 /**
- * Returns the app, bucket or S3 API that the domain leads to. Without a flag, an existing domain
- * keeps its target.
+ * Returns the app, volume, bucket or S3 API that the domain leads to. Without a flag, an existing
+ * domain keeps its target.
  */
 export async function targetOf(
   invocation: Invocation,
@@ -25,9 +25,11 @@ export async function targetOf(
 ): Promise<Target> {
   const app = textFlag(invocation, 'app')
   const bucket = textFlag(invocation, 'bucket')
+  const volume = textFlag(invocation, 'volume')
   const isS3 = switchFlag(invocation, 's3')
-  if ([app !== null, bucket !== null, isS3].filter(Boolean).length > 1)
+  if ([app !== null, volume !== null, bucket !== null, isS3].filter(Boolean).length > 1)
     throw new UsageError(`a domain takes only ${ONE_TARGET}`)
+  if (volume !== null) return volumeTarget(access, volume)
   if (isS3) return { kind: 's3', to: '' }
   if (bucket !== null) {
     const found = (await callAdmin(access.client, 'buckets.list', {})).find(
@@ -40,7 +42,8 @@ export async function targetOf(
       onCluster(`bucket public ${bucket}`),
     )
   }
-  if (app === null && before !== null) return { kind: before.kind, to: before.to }
+  if (app === null && before !== null)
+    return { kind: before.kind, to: before.to, ...(before.port && { port: before.port }) }
   const apps = await functionNames(access)
   if (app !== null && !apps.includes(app))
     throw new CommandError('not-found', `there is no function ${app}`, 'Deploy it first')
@@ -49,6 +52,23 @@ export async function targetOf(
     app ?? (apps.length === 1 ? apps[0] : records.find((one) => one?.hosts.includes(name))?.name)
   if (to !== undefined) return { kind: 'app', to }
   throw new UsageError(`${name} needs ${ONE_TARGET}, because the cluster has ${apps.length} apps`)
+}
+
+async function volumeTarget({ client }: Access, given: string): Promise<Target> {
+  const [, to = given, digits] = /^(.*):(\d+)$/.exec(given) ?? []
+  const port = digits === undefined ? undefined : Number(digits)
+  const { ports } = (await client.status()).volumes?.find(({ name }) => name === to) ?? {}
+  if (ports === undefined)
+    throw new CommandError(
+      'not-found',
+      `there is no volume ${to}`,
+      'Start it first, with `raft-p2p run`',
+    )
+  if (ports.length > 0 && (port === undefined || ports.includes(port)))
+    return { kind: 'volume', to, ...(port && { port }) }
+  throw new UsageError(
+    `the domain needs a running primary that listens on ${port ?? 'a port'} with --port, but ${to} has ${ports.join(', ') || 'none'}`,
+  )
 }
 
 /**

@@ -5,7 +5,7 @@ import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 
 export const DOMAIN: CommandGroup = {
   usage: 'domain',
-  help: 'serve an app, the S3 API or a bucket under a host name, with HTTPS',
+  help: 'serve an app, a program of `run`, the S3 API or a bucket under a host name, with HTTPS',
   actions: [
     {
       usage: 'domain list',
@@ -20,6 +20,8 @@ export const DOMAIN: CommandGroup = {
       flags: {
         'app NAME':
           'it leads to this app (default: the only app, or the one deployed with this name as --host)',
+        'volume NAME[:PORT]':
+          'it leads to the program of `run`, at this port of its --port (default: the first)',
         s3: 'it leads to the S3 API',
         'bucket NAME': 'it leads to the public files of this bucket',
         'challenge TYPE':

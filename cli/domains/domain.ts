@@ -107,6 +107,7 @@ export const add: Run = async (invocation) => {
         acme === before?.acme ? before : { certificate: before?.certificate, email: before?.email }
       return JSON.stringify({
         ...kept,
+        port: undefined,
         ...target,
         ...source,
         acme,

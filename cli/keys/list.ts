@@ -1,8 +1,11 @@
 /** The `list` command, for the command line and the shell. */
+
 import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
 import type { Consistency, KvItem, ListOptions } from '../../client/client.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
+import { volumeOfLogKey } from '../../protocol/volume-records.ts'
+import { volumePrefixOf } from '../../protocol/volumes.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import { jsonLine, linesOf } from './keys.ts'
@@ -65,9 +68,14 @@ async function eachPage(
   { signal }: View,
   take: (items: readonly KvItem[]) => Promise<void>,
 ): Promise<{ more: boolean; hidden: string[] }> {
-  const hiding = all || prefix.length > 0 ? [] : INTERNAL_PREFIXES
-  const hiddenUnder = ({ key }: KvItem) =>
-    hiding.find((one) => String.fromCharCode(...key.subarray(0, one.length)) === one)
+  const hiddenUnder = ({ key }: KvItem): string | undefined => {
+    if (all || prefix.length > 0) return undefined
+    const volume = volumeOfLogKey(key)
+    if (volume !== null) return volumePrefixOf(volume)
+    return INTERNAL_PREFIXES.find(
+      (one) => String.fromCharCode(...key.subarray(0, one.length)) === one,
+    )
+  }
   const hidden = new Set<string>()
   let left = limit ?? Number.POSITIVE_INFINITY
   for (let after: Uint8Array | undefined; ; ) {

@@ -3,6 +3,7 @@
  * deleted.
  */
 
+import { hostname } from 'node:os'
 import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
@@ -40,6 +41,7 @@ export const leave: Run = async (invocation) => {
   const service = serviceCommand(invocation.io.env, path)
   const remains = [
     ...dutyLosses(status, others).map(({ text }) => text),
+    ...volumeLines(status),
     ...(service === null ? [] : [advice`Its service idles until: ${service} uninstall`]),
     ...whatStays(path, serviceTopicPath(invocation.io.env, path)),
   ]
@@ -64,6 +66,17 @@ export const leave: Run = async (invocation) => {
     ...votes.lines,
     ...remains,
   ])
+}
+
+function volumeLines({ volumes = [] }: NodeStatus): string[] {
+  return volumes
+    .filter(({ primary, replicas }) =>
+      [primary, ...replicas.map((one) => one.machine)].includes(hostname()),
+    )
+    .map(
+      ({ name }) =>
+        `The volume ${name} stays in the cluster. Stop its \`run\` on this machine, or give it another node with --connect. Its local copy is not deleted.`,
+    )
 }
 
 async function stateOf(

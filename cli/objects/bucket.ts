@@ -42,6 +42,8 @@ export const create: Run = async (invocation) => {
   })
 }
 
+const USES = { state: "an app's data", assets: "apps' assets", volume: 'a volume' }
+
 export const list: Run = suggestingStale((invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets.list', {})
@@ -59,7 +61,7 @@ export const list: Run = suggestingStale((invocation) =>
             : 'private',
         timeText(createdMs),
         ...(isLimited ? [limitsText(limits)] : []),
-        ...(appPart ? [appPart === 'state' ? "an app's data" : "apps' assets"] : []),
+        ...(appPart ? [USES[appPart]] : []),
       ],
     )
     const heads = ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])]

@@ -11,7 +11,7 @@ const EXCLUDE = {
   'exclude PATTERN': 'in a folder, leave out what matches this pattern of .gitignore; repeatable',
 }
 const DATES = "A file's date and executable bit are copied too."
-const STALE = {
+export const STALE = {
   stale: 'read what the connected member knows, also without a majority; it may be behind',
 }
 

@@ -8,8 +8,9 @@ import type { Client } from '../../client/client.ts'
 import { repeatedly, versionOf } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { APP_BUCKETS_START, appWarningOf } from '../../protocol/app-storage.ts'
+import { APP_BUCKETS_STARTS, appWarningOf } from '../../protocol/app-storage.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
+import { VOLUME_BUCKET_PREFIX } from '../../protocol/volumes.ts'
 import {
   CommandError,
   EXIT,
@@ -165,7 +166,7 @@ const removeFolder: Run = async (invocation) => {
 }
 
 function mayBeOfApp({ bucket }: ObjectPath): boolean {
-  return bucket.startsWith(APP_BUCKETS_START)
+  return APP_BUCKETS_STARTS.some((one) => bucket.startsWith(one))
 }
 
 async function appWarningAt(client: Client, path: ObjectPath): Promise<string[]> {
@@ -183,6 +184,8 @@ async function appWarningAt(client: Client, path: ObjectPath): Promise<string[]>
 async function deletionAt(client: Client, path: ObjectPath, isOfApp: boolean): Promise<Deletion> {
   const files = { kind: 'files', name: `${path.bucket}/${path.key}` } as const
   if (!isOfApp) return files
+  if (path.bucket.startsWith(VOLUME_BUCKET_PREFIX))
+    return { kind: 'volume', name: path.bucket.slice(VOLUME_BUCKET_PREFIX.length) }
   const { bucketOf } = await import('../../functions/workerd/account.ts')
   const { functionNames } = await import('../../functions/store/versions.ts')
   // Ignore a failure. A user with a grant on the bucket may lack the right to list apps.

@@ -3,7 +3,7 @@
  * a chunk.
  */
 
-import { advice } from '../../base/pure/advice.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { safetyPoint } from '../../client/admin/safety-point.ts'
 import type { Client } from '../../client/client.ts'
@@ -14,6 +14,7 @@ import { FALLBACKS_LEVEL } from '../../node/state/catalog/changes.ts'
 import { unitOf } from '../../node/state/catalog/fallbacks.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { EarlierVersion } from '../../protocol/objects.ts'
+import { volumeBucketOf } from '../../protocol/volumes.ts'
 import {
   CommandError,
   EXIT,
@@ -37,7 +38,7 @@ export const salvage: Run = (invocation) => {
     const buckets = named
       ? [named]
       : (await ask(client, 'buckets.list', {})).map(({ name }) => name)
-    const { featureLevel, members } = await client.status()
+    const { featureLevel, members, volumes = [] } = await client.status()
     if (featureLevel < FALLBACKS_LEVEL)
       throw new CommandError(
         'unsupported',
@@ -63,6 +64,12 @@ export const salvage: Run = (invocation) => {
         ? []
         : [
             advice`No earlier version helps with ${counted(lost.length, 'other')}. See: ${CHECK_FILES}`,
+            ...volumes
+              .filter(({ name }) => lost.some(({ bucket }) => bucket === volumeBucketOf(name)))
+              .map(
+                ({ name }) =>
+                  advice`The volume ${name} has lost a part of its data. While its primary runs, copy the files with the program's own means. Otherwise go back to a point, or with --from to a backup: ${onCluster(`undo volume ${name}`)}`,
+              ),
           ]
     if (offers.length === 0) {
       report(invocation, { salvaged: [], changed: [], lost }, [

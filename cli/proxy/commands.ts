@@ -13,7 +13,7 @@ export const PROXY: Entry = {
   flags: {
     'api-port PORT': `for the HTTP and etcd APIs and the dashboard (default: ${PROXY_PORTS.api})`,
     's3-port PORT': `for S3 (default: ${PROXY_PORTS.s3})`,
-    'apps-port PORT': `for apps (default: ${PROXY_PORTS.apps})`,
+    'apps-port PORT': `for apps and the programs of \`run\` (default: ${PROXY_PORTS.apps})`,
     ...CLIENT,
   },
   load: async () => (await import('./proxy.ts')).proxy,

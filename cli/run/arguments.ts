@@ -1,7 +1,7 @@
 /** Reads the command line of `run`. */
 import { isIP } from 'node:net'
 import ignore from 'ignore'
-import { isVolumeName } from '../../protocol/volumes.ts'
+import { checkVolumeName } from '../../volumes/name.ts'
 import type { PortMapping } from '../../volumes/ports.ts'
 import { type Invocation, textFlag, UsageError } from '../command.ts'
 
@@ -17,12 +17,8 @@ export interface RunArguments {
 const EXAMPLE = 'For example: run notes --volume ./data --port 8080:3000 -- ./notes-server'
 
 export function argumentsOf(invocation: Invocation): RunArguments {
-  const [name, ...command] = invocation.args
-  if (!isVolumeName(name)) {
-    throw new UsageError(
-      `the name must have 1 to 50 lowercase letters, digits and inner hyphens, but is ${JSON.stringify(name)}`,
-    )
-  }
+  const [given, ...command] = invocation.args
+  const name = checkVolumeName(given)
   if (command.length === 0) throw new UsageError('run needs a command after --', EXAMPLE)
   const folder = textFlag(invocation, 'volume')
   if (folder === null) throw new UsageError("run needs --volume with the program's folder", EXAMPLE)

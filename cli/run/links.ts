@@ -67,7 +67,7 @@ export class VolumeLinks implements Links {
   async #accept(stream: Duplex): Promise<void> {
     stream.on('error', () => {})
     const route = decodeRoute(`${await takeHead(stream, ROUTE_BYTES).catch(() => '')}`)
-    const join = route && route.term === this.#offer?.term && (await this.#offer.accept(route.port))
+    const join = route && route.term === this.#offer?.term && (await this.#offer.accept(route))
     if (!join) return void stream.destroy()
     stream.write(ACCEPTED)
     join(stream)

@@ -2,6 +2,7 @@
  * The commands that the shell can offer. Using cli/table.ts would be an import cycle, because
  * `join`, `demo` and `repl` open a shell.
  */
+
 import { ALERTS, BENCH, CLUSTER_COMMANDS } from '../cluster/commands.ts'
 import { D1 } from '../d1/commands.ts'
 import type { Entry } from '../declaration.ts'
@@ -12,6 +13,7 @@ import { LOCK_COMMANDS } from '../locks/commands.ts'
 import { BUCKET, FILES, LAYOUT } from '../objects/commands.ts'
 import { UNDO_COMMANDS } from '../undo/commands.ts'
 import { USER } from '../users/commands.ts'
+import { VOLUMES } from '../volumes/commands.ts'
 
 export const CLIENT_COMMANDS: readonly Entry[] = [
   ...KEY_COMMANDS,
@@ -31,6 +33,7 @@ export const PASSED_COMMANDS: readonly Entry[] = [
   USER,
   ...FUNCTION_COMMANDS.filter(({ usage }) => !/^(dev|serve)\b/.test(usage)),
   D1,
+  VOLUMES,
   ...UNDO_COMMANDS,
   DOMAIN,
   ALERTS,

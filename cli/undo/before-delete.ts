@@ -2,7 +2,7 @@
  * Takes the restore point before a command deletes many keys or files, and says how to undo that.
  */
 
-import { commandAt, type UndoKind } from '../../backup/undo/wanted.ts'
+import { commandAt, isWhole, type UndoKind } from '../../backup/undo/wanted.ts'
 import { isLasting, isSpared } from '../../backup/user-keys.ts'
 import { CommandError, failureOf } from '../../base/command-error.ts'
 import { advice, plain, type Text } from '../../base/pure/advice.ts'
@@ -10,6 +10,8 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import { volumeOfItem } from '../../protocol/volume-records.ts'
+import { volumePrefixOf } from '../../protocol/volumes.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
 const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
@@ -76,9 +78,9 @@ export class DeleteGuard {
   #undoLines({ point, isOfUser }: WayBack): Text[] {
     const { kind, name, isWider, notes = [] } = this.#deletion
     const from = undoPrefixOf(name)
-    const command = commandAt({ kind, from, to: from, isMissingOnly: kind !== 'app' }, point)
+    const command = commandAt({ kind, from, to: from, isMissingOnly: !isWhole(kind) }, point)
     const more = isWider || from !== name ? ', and later deletes under a wider prefix' : ''
-    const what = `this${kind === 'app' ? ", and all later changes of the app's data" : more}`
+    const what = `this${isWhole(kind) ? `, and all later changes of the ${kind}'s data` : more}`
     // For a named user, print the command without cluster flags. An administrator must run it, and
     // those flags would select the user's credentials.
     const line = isOfUser
@@ -113,8 +115,18 @@ export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[])
     const notes = others.length > 0 ? [`Repeat that for each other app, such as ${others[0]}`] : []
     return { kind: 'app', name: app ?? name.split('/')[1] ?? '', notes }
   }
+  const volumes = [...new Set(items.flatMap((item) => volumeOfItem(item) ?? []))]
+  const [own] = volumes.filter((one) => name.startsWith(volumePrefixOf(one).slice(0, -1)))
+  if (own !== undefined && volumes.length === 1) return { kind: 'volume', name: own }
   const [lost] = items.filter((item) => !isLasting(item) || isSpared(item.key, name))
   const example = lost && escapeControls(new TextDecoder().decode(lost.key))
   const note = `That leaves out the keys of leases, jobs and apps, such as ${example}`
-  return { kind: 'keys', name, notes: lost ? [note] : [] }
+  return {
+    kind: 'keys',
+    name,
+    notes: [
+      ...(lost ? [note] : []),
+      ...volumes.map((one) => `The volume ${one} returns with \`undo volume ${one}\`.`),
+    ],
+  }
 }

@@ -43,7 +43,7 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
   },
   {
     usage: 'undo',
-    help: 'bring keys, files or an app back as they were at a restore point or a backup',
+    help: 'bring keys, files, an app or a volume back as they were at a restore point or a backup',
     actions: [
       {
         usage: 'undo keys <prefix>',
@@ -67,6 +67,11 @@ export const UNDO_COMMANDS: readonly CommandGroup[] = [
         usage: 'undo app <name>',
         help: "bring back a function's code and all its data",
         ...undoOf('app', { 'to NAME': 'restore under this name, and leave the original' }),
+      },
+      {
+        usage: 'undo volume <name>',
+        help: 'stop the program of `run`, bring back all of its files, and start it again',
+        ...undoOf('volume', { 'to NAME': 'restore under this name, and leave the original' }),
       },
     ],
   },

@@ -38,7 +38,11 @@ export function undo(kind: UndoKind): Run {
           return isAsked(invocation)
         },
         inStage: (stage, work) =>
-          withProgress(invocation, { ...stage, unit: kind === 'files' ? 'files' : 'keys' }, work),
+          withProgress(
+            invocation,
+            { ...stage, unit: kind === 'files' || kind === 'volume' ? 'files' : 'keys' },
+            work,
+          ),
         warn: (text) => warn(invocation.io, text),
         atExit: atAnyEnd,
       })

@@ -8,6 +8,8 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { hostNameOf } from '../../objects/s3/host-style.ts'
+import { needsCallGrant } from '../../protocol/access-setting.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
 import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { Admission } from '../admission.ts'
@@ -244,11 +246,7 @@ export class Router {
       const { name } = found.record
       const mayCall = await this.#parts.mayCall(proxy.user, name).catch(() => null)
       if (mayCall === null) return refused(503, 'this node cannot look up users now')
-      if (!mayCall)
-        return refused(
-          403,
-          `this user needs a grant for the app: raft-p2p user grant USER --call ${name}`,
-        )
+      if (!mayCall) return refused(403, needsCallGrant(name))
     }
     if (outgoing !== undefined) found.meter.watch(incoming, outgoing)
     try {
@@ -259,10 +257,6 @@ export class Router {
       refused(error instanceof NoMajority ? 503 : 502, (error as Error).message)
     }
   }
-}
-
-function hostNameOf(header: string): string {
-  return header.toLowerCase().replace(/\.?(:\d*)?$/, '')
 }
 
 /**

@@ -40,6 +40,8 @@ export interface ForwarderParts {
   /** The headers that a caller may not send, beside PEER_HEADER. */
   readonly dropped?: readonly string[]
   readonly gate?: Gate | undefined
+  /** Gives each request a connection of its own. */
+  readonly closesConnections?: boolean
 }
 
 export interface Extras {
@@ -61,7 +63,7 @@ export class Forwarder {
       IS_NODE && 'path' in target ? new PooledGets(target.path, WORKERD_IDLE_MS_MAX, gate) : null
     this.#omitted = [...NOT_IN_REQUEST, ...(parts.dropped ?? [])]
     this.#agent = new Agent({
-      keepAlive: true,
+      keepAlive: !parts.closesConnections,
       noDelay: true,
       ...('path' in target && { timeout: WORKERD_IDLE_MS_MAX }),
     })

@@ -5,7 +5,13 @@
 
 import type { LongList } from '../../base/pure/long-list.ts'
 import type { Sliced } from '../../base/pure/slices.ts'
-import type { ClaimRequest, ClaimStatus, KeyRange, WatchPosition } from '../../protocol/protocol.ts'
+import type {
+  ClaimRequest,
+  ClaimStatus,
+  KeyRange,
+  KvItem,
+  WatchPosition,
+} from '../../protocol/protocol.ts'
 import type { Catalog } from './catalog/catalog.ts'
 import type { Change } from './kv/history/history.ts'
 import type { Leases } from './kv/leases.ts'
@@ -46,6 +52,8 @@ export interface ChangeHistory {
   readonly catalog?: Catalog | null
   /** @internal Whether the key exists in this node's state. */
   hasKey?(key: Uint8Array): boolean
+  /** @internal The keys with this prefix in this node's state. They are valid until it changes. */
+  itemsUnder?(prefix: Uint8Array): Iterable<KvItem>
   /** @internal Ends each lease that has keys only under the prefix. Only a restore may call it. */
   endLeasesUnder?(prefix: Uint8Array): void
   /** @internal Only the key-value machine has claims. */

@@ -24,7 +24,7 @@ export const NODE_SHARE: Share = { pool: 'apps', owner: '' }
  * R2 object, so R2 objects are in the pool of users, and not in that of the state of apps.
  */
 export function shareOf(caller: Caller, { bucket, key }: ObjectPath): Share {
-  const isState = appPartAt(bucket, key) === 'state'
+  const isState = ['state', 'volume'].includes(`${appPartAt(bucket, key)}`)
   return {
     pool: caller === ANONYMOUS ? 'anonymous callers' : isState ? 'apps' : 'users',
     owner: caller.name ?? '',

@@ -10,8 +10,8 @@ import { mark } from '../../base/pure/marks.ts'
 import { APP_CHUNKS_LEVEL, type BlobFields } from '../../node/state/catalog/changes.ts'
 import type { Destination } from '../../node/state/catalog/limits.ts'
 import { CHUNK_BYTES, chunkName, type Extent } from '../../node/state/catalog/records.ts'
+import { appPartAt } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX } from '../../protocol/objects.ts'
-import { VOLUME_BUCKET_PREFIX } from '../../protocol/volumes.ts'
 import { admitData, requireBlobSize } from '../admission.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host } from '../host.ts'
@@ -77,7 +77,8 @@ export class Transfers {
       )
     // Like an app's data, a volume's must survive as many failures as the keys that name it.
     const isOfApp =
-      !isPoint && [APP_BUCKET_PREFIX, VOLUME_BUCKET_PREFIX].some((one) => to.bucket.startsWith(one))
+      !isPoint &&
+      (to.bucket.startsWith(APP_BUCKET_PREFIX) || appPartAt(to.bucket, to.key) === 'volume')
     await admit(0)
     const { id, begun } = this.pending.begin(isPoint ? to : undefined)
     try {

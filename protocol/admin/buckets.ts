@@ -39,7 +39,7 @@ const LIMITS = {
   staleReads: optional(FLAG),
 }
 const BUCKET_INFO: Field<BucketInfo> = object<BucketInfo>({
-  appPart: optional(words(['state', 'assets'])),
+  appPart: optional(words(['state', 'assets', 'volume'])),
   name: TEXT,
   createdMs: WHOLE,
   isPublic: FLAG,

@@ -16,6 +16,8 @@ import type { NodeObjects } from '../../objects/in-node/node-objects.ts'
 import { hostNameOf } from '../../objects/s3/host-style.ts'
 import { withoutWildcard } from '../../protocol/domains.ts'
 import type { DomainStatus, MemberReport, NodeStatus } from '../../protocol/status.ts'
+import { volumeKeysOf } from '../../protocol/volume-records.ts'
+import type { VolumeVisitors } from '../proxy/volume-visitors.ts'
 import type { AppConnections, AppConnectionsParts } from './app-connections.ts'
 import { Certificates } from './certificates.ts'
 import { DnsChallenges, type DnsChallengesParts } from './dns-challenges.ts'
@@ -26,6 +28,7 @@ import { isOld, retryInMs } from './renewal.ts'
 interface NodeDomainsParts extends DnsChallengesParts, Pick<AppConnectionsParts, 'crowded'> {
   readonly apps: AppConnections
   readonly objects: NodeObjects
+  readonly toVolume: VolumeVisitors['serve']
 }
 
 /**
@@ -48,7 +51,7 @@ export class NodeDomains implements Feature {
   readonly #visitors = new Map<Duplex, Visit>()
   #httpsPort: number | undefined
   #checked: unknown = null
-  /** The domains whose app or bucket does not exist. */
+  /** The domains whose app, bucket or volume does not exist. */
   #orphans: readonly KnownDomain[] = []
 
   constructor(parts: NodeDomainsParts) {
@@ -71,7 +74,7 @@ export class NodeDomains implements Feature {
       tls: { contextOf: (name) => this.#table.contextOf(hostNameOf(name)) },
       takes: (socket) => this.#takes(socket),
       evicted: (origin, socket) => {
-        if (this.#visitors.get(socket)?.domain.kind === 'app')
+        if (['app', 'volume'].includes(`${this.#visitors.get(socket)?.domain.kind}`))
           this.#parts.crowded('at the HTTPS port', origin)
       },
       addressing: (socket) => {
@@ -99,7 +102,8 @@ export class NodeDomains implements Feature {
     this.#checked = all
     for (const [socket, { host, domain }] of this.#visitors) {
       const now = this.#table.find(host)?.domain
-      if (now?.kind !== domain.kind || now.to !== domain.to) socket.destroy()
+      if (now?.kind !== domain.kind || now.to !== domain.to || now.port !== domain.port)
+        socket.destroy()
     }
   }
 
@@ -132,8 +136,10 @@ export class NodeDomains implements Feature {
     // that domain's app.
     if (state === null || this.#table.all.size === 0 || !runtime.readiness().ready) return
     this.#orphans = [...this.#table.all.values()].filter(({ domain: { kind, to } }) =>
-      kind === 'app'
-        ? state.hasKey?.(Buffer.from(`functions/${to}`)) === false
+      kind === 'app' || kind === 'volume'
+        ? state.hasKey?.(
+            Buffer.from(kind === 'app' ? `functions/${to}` : volumeKeysOf(to).base),
+          ) === false
         : kind === 'bucket' && state.catalog?.bucket(to) === null,
     )
   }
@@ -148,8 +154,11 @@ export class NodeDomains implements Feature {
         socket.once('close', () => this.#visitors.delete(socket)),
         { ...known, host },
       )
-      if (known.domain.kind !== 'app') return false
-      void this.#toApp(socket, host, known.domain.to)
+      const { kind, to, port } = known.domain
+      const visitor = { address: `${socket.remoteAddress}`, domain: host }
+      if (kind === 'app') void this.#toApp(socket, host, to)
+      else if (kind !== 'volume') return false
+      else void this.#parts.toVolume(socket.setKeepAlive(true, 60_000), { name: to, port }, visitor)
     }
     return true
   }

@@ -16,23 +16,31 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { integer } from '../../base/pure/shapes.ts'
-import { splice, takeHead } from '../../base/streams.ts'
+import { splice, takeHead, takeHttpHead } from '../../base/streams.ts'
+import { HEAD_BYTES_MAX, refuseOn } from '../../functions/http-server.ts'
 import type { Feature } from '../../node/features.ts'
 import { type Caller, whyExpired } from '../../node/gateway/access/access.ts'
 import type { TokenEpochs } from '../../node/gateway/access/client-tokens.ts'
 import type { NodeObjects } from '../../objects/in-node/node-objects.ts'
+import { hostNameOf } from '../../objects/s3/host-style.ts'
+import { callerPrefixOf, needsCallGrant } from '../../protocol/access-setting.ts'
+import { rangeOf } from '../../protocol/kv/keys.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
 import { ANY_APP, PROXY_ADDRESS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
 import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
 import { isVolumeName, VOLUME_SERVICE } from '../../protocol/volumes.ts'
 import type { AppConnections } from '../domains/app-connections.ts'
+import type { NodeVolumes } from '../volumes.ts'
 import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
 import { type VolumeLink, VolumeRoutes, type VolumeRoutesParts } from './volume-routes.ts'
+import { VolumeVisitors } from './volume-visitors.ts'
 
 /** Opens the connection for a stream, or returns null if this node cannot serve it. */
 type Dial = (link: Link) => Promise<Duplex | null>
 
 interface NodeProxiesParts extends Omit<VolumeRoutesParts, 'links'> {
   readonly name: string
+  readonly volumes: NodeVolumes
   readonly isReady: () => boolean
   readonly tokens: () => TokenEpochs
   readonly listenForApi: () => Promise<number>
@@ -50,10 +58,12 @@ interface Link extends VolumeLink {
 }
 
 const isPort = integer(1, 65_535)
+const NO_HOST = 'no volume has this name, and apps need a node with --functions'
 const SILENT_TICKS_MAX = 60
 const CLOSE = { stopping: 1001, unauthorised: 4401 }
 
 export class NodeProxies implements Feature {
+  readonly visitors: VolumeVisitors
   readonly #parts: NodeProxiesParts
   readonly #links = new Set<Link>()
   readonly #services: Readonly<Partial<Record<ProxyService, Dial>>>
@@ -64,6 +74,7 @@ export class NodeProxies implements Feature {
   constructor(parts: NodeProxiesParts) {
     this.#parts = parts
     this.#volumes = new VolumeRoutes({ ...parts, links: this.#links })
+    this.visitors = new VolumeVisitors(parts.volumes, this.#volumes)
     const { listenForApi, store } = parts
     this.#isStrict = parts.tokens().access === 'strict'
     this.#services = {
@@ -166,10 +177,39 @@ export class NodeProxies implements Feature {
     const service = 'tellKey' in link.socket && PROXY_SERVICES.find((one) => one === name)
     const dial =
       service && !this.#isDraining && this.#isStillAdmitted(link) && this.#services[service]
+    if (dial && service === 'apps' && this.#parts.volumes.names.length > 0)
+      return this.#serveByHost(link, stream, dial)
     const far = dial ? await dial(link).catch(() => null) : null
     if (far === null) return void stream.destroy()
     stream.write(ACCEPTED)
     splice(stream, far)
+  }
+
+  /**
+   * Leads a connection for `NAME.localhost` to the volume of that name, unless an app has it. The
+   * first request decides, because a browser uses a connection for only one host name.
+   */
+  async #serveByHost(link: Link, stream: Duplex, toApps: Dial): Promise<void> {
+    const { volumes } = this.#parts
+    stream.on('error', () => {}).write(ACCEPTED)
+    const first = await takeHttpHead(stream, HEAD_BYTES_MAX).catch(() => null)
+    if (first === null) return void stream.destroy()
+    stream.unshift(Buffer.concat([Buffer.from(first.head, 'latin1'), first.rest]))
+    const host = hostNameOf(/\r\nhost:[ \t]*(\S*)/i.exec(first.head)?.[1])
+    const name = volumes.names.find((one) => host === `${one}.localhost` && !volumes.hasApp(one))
+    if (name === undefined) {
+      const far = await toApps(link).catch(() => null)
+      return far ? splice(stream, far) : refuseOn(stream, 503, NO_HOST)
+    }
+    const { user, role } = link.caller
+    const isChecked = this.#isStrict && user && role !== 'admin'
+    if (isChecked && !user.mayRead(rangeOf(toBytes(callerPrefixOf(name)))))
+      return refuseOn(stream, 403, needsCallGrant(name))
+    return this.visitors.serve(
+      stream,
+      { name },
+      { address: PROXY_ADDRESS, s3Port: link.s3Port ?? 0 },
+    )
   }
 }
 

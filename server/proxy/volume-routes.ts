@@ -8,15 +8,13 @@ import type { Duplex } from 'node:stream'
 import { spliceHalfOpen, takeHead } from '../../base/streams.ts'
 import type { Caller } from '../../node/gateway/access/access.ts'
 import { VOLUME_PROTOCOL } from '../../node/transport/member-streams.ts'
-import { rangeOf } from '../../protocol/kv/keys.ts'
-import { toBytes } from '../../protocol/kv/transaction.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
 import {
   decodeRoute,
   encodeRoute,
   ROUTE_BYTES,
   type Route,
-  volumePrefixOf,
+  volumeRangeOf,
 } from '../../protocol/volumes.ts'
 import type { Tunnels } from './tunnels.ts'
 
@@ -47,13 +45,15 @@ export class VolumeRoutes {
 
   /** Takes a stream of this link, after the name of its service. The primary itself accepts it. */
   serve(link: VolumeLink, stream: Duplex): Promise<void> {
+    return relay(stream, (route) => (mayRun(link, route.name) ? this.dial(route) : undefined))
+  }
+
+  /** Opens a stream towards the primary. The caller must write the route into it. */
+  dial(route: Route): Promise<Duplex> | undefined {
     const { node, nodeKey, memberIdOf } = this.#parts
-    return relay(stream, (route) => {
-      if (!mayRun(link, route.name)) return undefined
-      if (route.nodeKey === nodeKey) return this.#toPrimary(route)
-      const member = memberIdOf(route.nodeKey)
-      return member === undefined ? undefined : node.connect(member, VOLUME_PROTOCOL)
-    })
+    if (route.nodeKey === nodeKey) return this.#toPrimary(route)
+    const member = memberIdOf(route.nodeKey)
+    return member === undefined ? undefined : node.connect(member, VOLUME_PROTOCOL)
   }
 
   #toPrimary({ name, term }: Route): Promise<Duplex> | undefined {
@@ -64,7 +64,7 @@ export class VolumeRoutes {
 }
 
 function mayRun({ caller: { role, user } }: VolumeLink, name: string): boolean {
-  return role !== 'read' && (user?.mayWriteKeys(rangeOf(toBytes(volumePrefixOf(name)))) ?? true)
+  return role !== 'read' && (user?.mayWriteKeys(volumeRangeOf(name)) ?? true)
 }
 
 async function relay(

@@ -108,7 +108,7 @@ export class Contents {
   remove(id: number): void {
     this.#close(id)
     this.#sums.delete(id)
-    fs.rmSync(this.#pathOf(id), { force: true })
+    fs.rmSync(this.pathOf(id), { force: true })
   }
 
   /**
@@ -116,7 +116,7 @@ export class Contents {
    * data. A sparse file is emptied, because reading its holes would take longer than fetching it.
    */
   adopt({ id, size }: File): boolean {
-    const { blocks = 0 } = fs.statSync(this.#pathOf(id), { throwIfNoEntry: false }) ?? {}
+    const { blocks = 0 } = fs.statSync(this.pathOf(id), { throwIfNoEntry: false }) ?? {}
     const isKept = blocks > 0 && blocks * 512 >= size / 16
     if (isKept) this.#sums.delete(id)
     else this.remove(id)
@@ -139,7 +139,7 @@ export class Contents {
     const length = Math.max(0, Math.min(blocks.length, file.size - offset))
     for (let at = 0; at < length; ) {
       const count = fs.readSync(this.#descriptor(file), blocks, at, length - at, offset + at)
-      if (count === 0) throw new DamagedCopy(`${this.#pathOf(file.id)} is cut short`)
+      if (count === 0) throw new DamagedCopy(`${this.pathOf(file.id)} is cut short`)
       at += count
     }
     blocks.fill(0, length)
@@ -152,7 +152,7 @@ export class Contents {
     for (let at = 0; at < length; at += BLOCK_BYTES) {
       const block = blocks.subarray(at, Math.min(length, at + BLOCK_BYTES))
       if (sumOf(block) !== (sums?.[first + blockAt(at)] ?? 0))
-        throw new DamagedCopy(`the disk or another program has changed ${this.#pathOf(file.id)}`)
+        throw new DamagedCopy(`the disk or another program has changed ${this.pathOf(file.id)}`)
     }
   }
 
@@ -174,10 +174,10 @@ export class Contents {
   #openFile(id: number, mayCreate: boolean): number {
     const { O_CREAT, O_RDWR } = fs.constants
     try {
-      return fs.openSync(this.#pathOf(id), O_RDWR | (mayCreate ? O_CREAT : 0), 0o600)
+      return fs.openSync(this.pathOf(id), O_RDWR | (mayCreate ? O_CREAT : 0), 0o600)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-      throw new DamagedCopy(`${this.#pathOf(id)} is missing`)
+      throw new DamagedCopy(`${this.pathOf(id)} is missing`)
     }
   }
 
@@ -187,7 +187,7 @@ export class Contents {
     if (descriptor !== undefined) fs.closeSync(descriptor)
   }
 
-  #pathOf(id: number): string {
+  pathOf(id: number): string {
     return `${this.folder}/${id}`
   }
 }

@@ -35,6 +35,13 @@ export class Tree {
   readonly inodes = new Map<number, Inode>()
   nextId = ROOT_ID
 
+  get sizeBytes(): number {
+    let bytes = 0
+    for (const inode of this.inodes.values())
+      if (isFile(inode) && !inode.isLocal) bytes += inode.size
+    return bytes
+  }
+
   /** Makes an inode that is in no folder yet. */
   add(given: Pick<Inode, 'id' | 'mode' | 'target'>, atUs: number): Inode {
     const { id, mode, target } = given

@@ -90,7 +90,14 @@ export async function writeBase(
 
   const manifest = await encodeManifest({ nextId, packs: packs.list }, rows)
   const file = await term.upload('manifests', manifest)
-  const base = { format: FORMAT, volumeId: last.volumeId, sequence, file, bytes: manifest.length }
+  const base = {
+    format: FORMAT,
+    volumeId: last.volumeId,
+    generation: store.generation,
+    sequence,
+    file,
+    bytes: manifest.length,
+  }
   await log.stored()
   await term.commit([
     ['put', store.keys.base, JSON.stringify(base)],

@@ -13,8 +13,10 @@ import { decodeManifest, hashOf, type Piece } from './manifest.ts'
 
 const PARALLEL_PACKS = 2
 
+export type FileSource = Pick<VolumeStore, 'bucket' | 'read'>
+
 export async function restore(
-  { store, contents, signal }: { store: VolumeStore; contents: Contents; signal: AbortSignal },
+  { store, contents, signal }: { store: FileSource; contents: Contents; signal: AbortSignal },
   base: BaseRecord,
 ): Promise<LocalCopy> {
   const { nextId, packs, rows } = await decodeManifest(await store.read(base.file, signal))

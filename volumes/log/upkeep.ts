@@ -2,7 +2,7 @@
  * Keeps the log short. The primary moves small batches from the keys into files, stores a new base
  * when the log outweighs it, and then removes the files that nothing needs.
  */
-import { type BaseRecord, encodeEntry, type LogEntry, termOfFile } from '../store.ts'
+import { type BaseRecord, encodeEntry, type LogEntry } from '../store.ts'
 import { type BaseParts, writeBase } from './base-writer.ts'
 import { batchesIn } from './batches.ts'
 
@@ -81,7 +81,10 @@ export class Upkeep {
     this.#base = base
     this.#replace(this.#entries.filter(({ sequence }) => sequence > base.sequence))
     this.#checkedWeight = 0
-    await this.#removeAllBut(files)
+    await this.#parts.term.removeFilesBut(() => [
+      ...files,
+      ...this.#entries.flatMap((entry) => ('file' in entry ? entry.file : [])),
+    ])
   }
 
   /** Replaces the first run of consecutive entries with batches by one that names a file. */
@@ -112,23 +115,6 @@ export class Upkeep {
     this.#weight = 0
     this.#inline = { count: 0, bytes: 0 }
     for (const entry of entries) this.note(entry)
-  }
-
-  /**
-   * This machine may have been replaced as the primary without knowing it, so it leaves the files
-   * of later terms alone. A later primary cannot need an older file that this one does not.
-   */
-  async #removeAllBut(files: readonly string[]): Promise<void> {
-    const { term } = this.#parts
-    const { client, bucket } = term.store
-    await term.persist(async (signal) => {
-      const unused = new Set<string>()
-      for await (const { key } of client.files.list(bucket, { signal }))
-        if ((termOfFile(key) ?? Number.POSITIVE_INFINITY) <= term.number) unused.add(key)
-      const logFiles = this.#entries.flatMap((entry) => ('file' in entry ? entry.file : []))
-      for (const file of [...files, ...logFiles, ...term.unnamed]) unused.delete(file)
-      for (const file of unused) await client.files.delete(bucket, file, { signal })
-    })
   }
 }
 

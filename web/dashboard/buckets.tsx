@@ -107,7 +107,7 @@ function BucketList({ store, cluster, status }: Props) {
         )}
       </Card>
       {ofApps.length > 0 && (
-        <Card title="Buckets of apps" aside="their databases, R2 objects and large assets">
+        <Card title="Buckets of apps" aside="their databases, R2 objects, large assets and volumes">
           <Table heads={heads} rows={ofApps.map(rowOf)} empty="" />
         </Card>
       )}

@@ -9,12 +9,15 @@ import { sizeText } from '../../diagnosis/diagnosis.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { appWarningOf, coversAppState } from '../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX, type BucketInfo, type FileInfo } from '../../protocol/objects.ts'
+import { VOLUME_BUCKET_PREFIX } from '../../protocol/volumes.ts'
 import { Confirmation, numberText, Problem } from './elements.tsx'
 import { problemOf } from './hooks.ts'
 
 const KEYS_AT_ONCE = 1000
 
 export function undoCommand({ name, appPart }: BucketInfo, prefix: string, point: number): string {
+  if (appPart === 'volume')
+    return `raft-p2p undo volume ${name.slice(VOLUME_BUCKET_PREFIX.length)} --at ${point}`
   return appPart === 'state' && coversAppState(prefix)
     ? `raft-p2p undo app ${name.slice(APP_BUCKET_PREFIX.length)} --at ${point}`
     : `raft-p2p undo files ${pastable(undoPrefixOf(`${name}/${prefix}`))} --at ${point} --missing-only`

@@ -1,6 +1,8 @@
 /** Decides what a caller without credentials may read, and which objects are an app's. Pure. */
+
 import { ASSETS_BUCKET, appPartAt } from '../../../protocol/app-storage.ts'
 import { APP_BUCKET_PREFIX, type AppPart } from '../../../protocol/objects.ts'
+import { VOLUME_BUCKET_PREFIX } from '../../../protocol/volumes.ts'
 import type { Catalog } from './catalog.ts'
 import type { ObjectPath } from './objects.ts'
 import { type BucketSettings, KEYS } from './records.ts'
@@ -16,7 +18,9 @@ export function isPublicObject(
   const isPublished =
     publicPrefixOf(settings, path.key) !== undefined ||
     catalog.attributes(path.bucket, path.key)?.isPublic === true
-  return isPublished && !isAppInternal(catalog, path)
+  return (
+    isPublished && !isAppInternal(catalog, path) && appPartAt(path.bucket, path.key) !== 'volume'
+  )
 }
 
 /** Whether anybody may list the keys that begin with the path's key. */
@@ -62,6 +66,12 @@ export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
  */
 export function appPartOf(catalog: Catalog, path: ObjectPath): AppPart | null {
   if (path.bucket === ASSETS_BUCKET && path.key === '') return 'assets'
+  if (path.bucket.startsWith(VOLUME_BUCKET_PREFIX) && path.key === '') {
+    const [first] = catalog.table.scan(KEYS.object(path.bucket, 'manifests/'))
+    return first
+      ? appPartAt(path.bucket, first.key.slice(KEYS.object(path.bucket, '').length))
+      : null
+  }
   const part = appPartAt(path.bucket, path.key)
   return part !== 'state' || isAppState(catalog, path) ? part : null
 }

@@ -16,6 +16,7 @@ import {
   REVOKE_CODE,
 } from '../../../protocol/etcd/requests.ts'
 import { OBJECTS_CODE, OBJECTS_LEVEL } from '../../../protocol/objects.ts'
+import type { KvItem } from '../../../protocol/protocol.ts'
 import {
   type ClaimRequest,
   type ClaimStatus,
@@ -39,6 +40,7 @@ import {
   MALFORMED_RESULT,
   needsLogTime,
   OPERATIONS,
+  rangeOf,
   rowOfCode,
   type WatchPosition,
 } from '../../../protocol/protocol.ts'
@@ -176,6 +178,10 @@ export class KvMachine implements StateMachine, ChangeHistory {
 
   hasKey(key: Uint8Array): boolean {
     return this.#keyspace.itemOf(key) !== null
+  }
+
+  itemsUnder(prefix: Uint8Array): Iterable<KvItem> {
+    return this.#keyspace.sorted.entries(rangeOf(prefix))
   }
 
   oldestClaims(queue: Uint8Array, countMax: number): number[] {

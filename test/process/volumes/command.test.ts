@@ -50,6 +50,8 @@ mounted(
     fs.rmSync(join(second.folder, 'mine'))
     second.start()
     await second.says('a replica')
+    fs.writeFileSync(join(first.folder, 'stray'), 'from outside')
+    await first.says('are not replicated')
     await first.run.kill()
     assert.equal(await second.ask('/tree'), tree)
   },

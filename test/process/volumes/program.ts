@@ -5,7 +5,7 @@ import { callAt, treeOf } from './random-calls.ts'
 
 const [root = '', port] = process.argv.slice(2)
 
-createServer((request, response) => {
+const server = createServer((request, response) => {
   const { pathname, searchParams } = new URL(`${request.url}`, 'http://localhost')
   const number = (name: string) => Number(searchParams.get(name))
   const answers: Record<string, () => unknown> = {
@@ -15,7 +15,15 @@ createServer((request, response) => {
       ),
     '/tree': () => treeOf(root, searchParams.has('exact')),
     '/sh': () => `${execSync(`(${searchParams.get('line')}) 2>&1 || true`, { cwd: root })}`,
+    '/headers': () => request.headers,
     '/exit': () => process.exit(number('code')),
   }
   response.end(JSON.stringify(answers[pathname]?.()))
 }).listen(Number(port), '127.0.0.1')
+
+server.on('upgrade', (_, socket) => {
+  socket.write(
+    'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n',
+  )
+  socket.on('error', () => {}).pipe(socket)
+})

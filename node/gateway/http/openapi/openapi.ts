@@ -270,6 +270,7 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
         | 'isDrill'
         | 'withheld'
         | 'domains'
+        | 'volumes'
         | 'alerts'
       >,
       Json
@@ -287,11 +288,22 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       objects: ref('Objects'),
       s3Url: TEXT,
       alerts: TEXT,
+      volumes: list(
+        object({
+          name: TEXT,
+          sizeBytes: orNull(WHOLE),
+          storedBytes: WHOLE,
+          primary: orNull(TEXT),
+          ports: list(WHOLE),
+          replicas: list(object({ machine: TEXT, behindMs: WHOLE }, { problem: TEXT })),
+          failures: list(object({ machine: TEXT, failure: TEXT })),
+        }),
+      ),
       domains: list(
         object(
           {
             name: TEXT,
-            kind: oneOfWords('app', 's3', 'bucket'),
+            kind: oneOfWords('app', 's3', 'bucket', 'volume'),
             to: TEXT,
             isAutomatic: FLAG,
             isPending: FLAG,

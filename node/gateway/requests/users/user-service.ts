@@ -28,6 +28,7 @@ import {
   envelopeOf,
   type Principal,
 } from '../../../../protocol/users.ts'
+import { volumeRangeOf } from '../../../../protocol/volumes.ts'
 import type {
   CommandBatch,
   NodeStatus,
@@ -168,7 +169,9 @@ export class User {
       },
       status: () => {
         const whole = node.status()
-        const { objects, ...status } = whole
+        const { objects, volumes: all = [], ...rest } = whole
+        const volumes = all.filter(({ name }) => this.mayRead(volumeRangeOf(name)))
+        const status = volumes.length === 0 ? rest : { ...rest, volumes }
         const visible = this.mayRead(ALL_KEYS) ? status : withoutCounts(status)
         const seesFiles = objects && this.objectRights?.read.includes('')
         return withVerdictOf(whole, seesFiles ? { ...visible, objects } : visible)

@@ -1,0 +1,36 @@
+/** The commands for the volumes of `run`. */
+import type { CommandGroup } from '../declaration.ts'
+import { CLIENT, DESTRUCTIVE } from '../flags.ts'
+import { STALE } from '../objects/commands.ts'
+
+export const VOLUMES: CommandGroup = {
+  usage: 'volumes',
+  help: 'list the volumes of `run`, or move, copy or remove one',
+  actions: [
+    {
+      usage: 'volumes list',
+      help: 'list the volumes, with their primaries and replicas',
+      isDefault: true,
+      flags: CLIENT,
+      load: async () => (await import('./volumes.ts')).list,
+    },
+    {
+      usage: 'volumes move <name> [machine]',
+      help: 'stop the program, and start it on the replica with this host name, or on any replica',
+      flags: CLIENT,
+      load: async () => (await import('./volumes.ts')).move,
+    },
+    {
+      usage: 'volumes copy <name> <folder>',
+      help: "copy a volume's files as of one instant into a new folder, while the program goes on",
+      flags: { ...STALE, ...CLIENT },
+      load: async () => (await import('./copy.ts')).copy,
+    },
+    {
+      usage: 'volumes remove <name>',
+      help: 'remove a volume that no machine runs, with its files in the cluster',
+      flags: { 'without-point': 'take no restore point first', ...DESTRUCTIVE, ...CLIENT },
+      load: async () => (await import('./volumes.ts')).remove,
+    },
+  ],
+}

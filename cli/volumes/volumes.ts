@@ -1,0 +1,115 @@
+/** `volumes list`, `volumes move` and `volumes remove`. */
+import { commandAt } from '../../backup/undo/wanted.ts'
+import { advice, onCluster } from '../../base/pure/advice.ts'
+import { escapeControls } from '../../base/text/escape.ts'
+import { callAdmin } from '../../client/admin/call.ts'
+import { safetyPoint } from '../../client/admin/safety-point.ts'
+import { listed } from '../../diagnosis/finding.ts'
+import { volumeText } from '../../diagnosis/volumes.ts'
+import { holding, moveTo } from '../../volumes/handover.ts'
+import { checkVolumeName } from '../../volumes/name.ts'
+import { VolumeStore } from '../../volumes/store.ts'
+import { CommandError, EXIT, markDone, type Run, report, switchFlag, warn } from '../command.ts'
+import { OPERATOR, withClient } from '../connect/with-client.ts'
+import { mayProceed } from '../output/confirm.ts'
+import { existing } from './named.ts'
+
+export const list: Run = async (invocation) => {
+  const { volumes = [] } = await withClient(invocation, 'read', (one) => one.status(), OPERATOR)
+  const lines = volumes.map((one) => escapeControls(volumeText(one)))
+  const none =
+    'There are no volumes that you may read. The first `raft-p2p run` of a name makes one.'
+  return report(invocation, { volumes }, lines.length === 0 ? [none] : lines)
+}
+
+export const move: Run = (invocation) => {
+  const [given, wanted] = invocation.args
+  const name = checkVolumeName(given)
+  return withClient(invocation, 'write', async (client) => {
+    const store = new VolumeStore(client, name)
+    await existing(store)
+    const primary = await store.primary(client.closed)
+    const replicas = [...(await store.runners())].filter(([id]) => id !== primary?.runner)
+    const [[id, replica] = []] = replicas
+      .filter(([, { machine }]) => machine === (wanted ?? machine))
+      .sort(
+        ([, a], [, b]) =>
+          Number('problem' in a) - Number('problem' in b) || a.behindMs - b.behindMs,
+      )
+    const machine = replica?.machine ?? wanted
+    if (id === undefined || replica === undefined) {
+      const names = listed(replicas.map(([, one]) => one.machine)) || 'none'
+      if (machine === undefined || machine !== primary?.machine)
+        throw new CommandError(
+          'not-found',
+          `a move needs a replica${wanted ? ` on ${wanted}` : ''}, but ${name} has ${names}`,
+          'Start the same `raft-p2p run` line on that machine',
+        )
+    } else if (
+      replica.behindMs > 0 ||
+      replica.problem !== undefined ||
+      replica.sizeBytes === undefined
+    )
+      throw new CommandError(
+        'unsafe',
+        `a move needs a current replica, but ${machine} is behind`,
+        advice`Wait until it has caught up. See: ${onCluster('volumes')}`,
+      )
+    else await moveTo(store, id)
+    return report(invocation, { name, primary: machine }, [
+      escapeControls(`The primary of ${name} is ${machine}.`),
+    ])
+  })
+}
+
+export const remove: Run = (invocation) => {
+  const name = checkVolumeName(invocation.args[0])
+  return withClient(invocation, 'admin', async (client) => {
+    const store = new VolumeStore(client, name)
+    await existing(store)
+    await requireStopped(store)
+    const { points, domains = [] } = await client.status()
+    const hasPoint =
+      !switchFlag(invocation, 'without-point') && (points?.schedule ?? 'off') !== 'off'
+    const what = [
+      `This removes the volume ${name} with all of its files.`,
+      hasPoint ? 'A restore point is taken first.' : 'No restore point is taken first.',
+      ...domains
+        .filter(({ kind, to }) => kind === 'volume' && to === name)
+        .map((one) => `The domain ${one.name} then leads nowhere.`),
+    ]
+    if (!(await mayProceed(invocation, { what, value: { name } }))) return EXIT.ok
+    const say = (line: string): void => warn(invocation.io, line)
+    const point = await holding(store, say, async (term) => {
+      await requireStopped(store)
+      const id = hasPoint
+        ? await safetyPoint(client, `before the removal of the volume ${name}`)
+        : null
+      await term.commit([
+        ['delete', store.keys.base],
+        ['deleteRange', store.allLogs],
+      ])
+      markDone(invocation, `the volume ${name} is removed, but its bucket is not`)
+      await term.removeFilesBut(() => [])
+      await callAdmin(client, 'buckets.remove', { bucket: store.bucket }).catch(({ message }) =>
+        say(`the bucket ${store.bucket} stays: ${message}`),
+      )
+      return id
+    })
+    const undo = commandAt({ kind: 'volume', from: name, to: name }, point)
+    return report(invocation, { name, point }, [
+      `Removed the volume ${name}. Each of its machines still has a copy, in the folder of --volume.`,
+      ...(point === null ? [] : [advice`To undo this: ${undo}`]),
+    ])
+  })
+}
+
+async function requireStopped(store: VolumeStore): Promise<void> {
+  const machines = [...(await store.runners()).values()].map(({ machine }) => machine)
+  if (machines.length === 0) return
+  throw new CommandError(
+    'unsafe',
+    `a volume is removed only when no machine runs it, but ${store.name} runs on ${listed(machines)}`,
+    'Stop `run`, or its service, there',
+  )
+}

@@ -1,0 +1,88 @@
+/** What `status` says about the volumes of `raft-p2p run`. */
+import { onCluster } from '../base/pure/advice.ts'
+import type { NodeStatus, VolumeStatus } from '../protocol/status.ts'
+import { durationText, type Finding, finding, listed, sizeText, step } from './finding.ts'
+
+const BEHIND_MS_MAX = 30_000
+
+export function volumeText(volume: VolumeStatus): string {
+  const { name, primary, replicas, sizeBytes, storedBytes } = volume
+  if (primary === null && replicas.length === 0)
+    return `${name}: runs nowhere; its bucket holds ${sizeText(storedBytes)}`
+  const others = replicas.map(
+    ({ machine, behindMs }) =>
+      `${machine}${behindMs > 0 ? ` (${durationText(behindMs)} behind)` : ''}`,
+  )
+  const parts = [
+    ...(sizeBytes === null ? [] : [sizeText(sizeBytes)]),
+    primary === null ? 'no primary' : `primary ${primary}`,
+    others.length === 0 ? 'no replica' : `replica${others.length > 1 ? 's' : ''} ${listed(others)}`,
+  ]
+  return `${name}: ${parts.join(', ')}`
+}
+
+/** A drill starts no program, and without a leader the keys of dead machines do not expire. */
+export function volumeFindings({
+  volumes = [],
+  isDrill,
+  leaderId,
+  members,
+}: NodeStatus): Finding[] {
+  if (isDrill || leaderId === null) return []
+  return volumes.flatMap((one) => [
+    ...machineFindings(one, members.length > 1),
+    ...failureFindings(one),
+    ...lagFindings(one),
+  ])
+}
+
+function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: boolean): Finding[] {
+  const count = replicas.length + Number(primary !== null)
+  if (count > 1) return []
+  if (count === 0) {
+    const steps = [
+      step('Start its `raft-p2p run` line on its machines'),
+      step('Or, if you no longer need its files, remove it', onCluster(`volumes remove ${name}`)),
+    ]
+    const problem = `No machine runs the program of the volume ${name}.`
+    return [finding('volume-down', { subject: name, problem, steps })]
+  }
+  return [
+    finding('volume-no-replica', {
+      subject: name,
+      severity: hasOthers ? 'warning' : 'notice',
+      problem: `Only ${primary ?? replicas[0]?.machine} runs the volume ${name}, so no machine can take over.`,
+      steps: [step('Start the same `raft-p2p run` line on another machine')],
+    }),
+  ]
+}
+
+function failureFindings({ name, failures }: VolumeStatus): Finding[] {
+  if (failures.length === 0) return []
+  const causes = failures.map(({ machine, failure }) => `On ${machine}, ${failure}.`)
+  const steps = [
+    step('Read what `run` and the program print there'),
+    step(
+      'If its files are at fault, see what an undo would do',
+      onCluster(`undo volume ${name} --dry-run`),
+    ),
+  ]
+  const problem = `The program of the volume ${name} keeps failing. ${causes.join(' ')}`
+  return [finding('volume-failing', { subject: name, problem, steps })]
+}
+
+function lagFindings({ name, replicas }: VolumeStatus): Finding[] {
+  const causes = replicas
+    .filter(({ behindMs, problem }) => behindMs >= BEHIND_MS_MAX || problem !== undefined)
+    .map(({ machine, behindMs, problem }) =>
+      problem === undefined
+        ? `${machine} is ${durationText(behindMs)} behind.`
+        : `${machine} cannot fetch it: ${problem}.`,
+    )
+  if (causes.length === 0) return []
+  const problem = `A replica of the volume ${name} is not current, and would be slow to take over. ${causes.join(' ')}`
+  const steps = [
+    step("Check that machine's disk and line. A new replica needs time for its first copy"),
+  ]
+  return [finding('volume-replica-behind', { subject: name, problem, steps })]
+}

@@ -1,0 +1,136 @@
+/**
+ * The keys and files of a volume (docs/internals/volumes.md). `run` writes them, and the nodes and
+ * commands read them. Older programs may use the same prefixes, so a name alone proves nothing.
+ */
+import { decodeJson } from '../base/json.ts'
+import {
+  type Checked,
+  hex,
+  integer,
+  listOf,
+  objectOf,
+  optional,
+  text,
+} from '../base/pure/shapes.ts'
+import type { VolumeStatus } from './status.ts'
+import { isVolumeName, volumePrefixOf } from './volumes.ts'
+
+export const MACHINE_CHARS_MAX = 255
+export const PROBLEM_CHARS_MAX = 300
+export const SEQUENCE_DIGITS = 15
+
+const isBase = objectOf({
+  format: integer(1),
+  /** It is random, and tells this volume from an earlier one of the same name. */
+  volumeId: text(64),
+  /** An undo begins a new log, under other keys. The first log has no generation. */
+  generation: optional(integer(0)),
+  /** The base holds the batches up to this one. */
+  sequence: integer(0),
+  /** The file of the manifest, and its size. */
+  file: text(100),
+  bytes: integer(0),
+})
+/** The value of the key `base`. The volume exists from the moment that this key does. */
+export type BaseRecord = Checked<typeof isBase>
+
+const isPrimary = objectOf({
+  machine: text(MACHINE_CHARS_MAX),
+  /** The id of the `run`. It is absent while a command such as `undo volume` holds the volume. */
+  runner: optional(text(64)),
+  /** The node through which the primary takes connections, and the ports of its `--port`. */
+  nodeKey: optional(hex(64)),
+  ports: optional(listOf(integer(1, 65_535), 1000)),
+})
+/** The value of the key `primary`. `term` is the revision at which the key was created. */
+export type PrimaryRecord = Checked<typeof isPrimary> & { readonly term: number }
+
+const isRunner = objectOf({
+  machine: text(MACHINE_CHARS_MAX),
+  sizeBytes: optional(integer(0)),
+  behindMs: integer(0),
+  /** Why the machine's copy is not current, and why the program has last failed there. */
+  problem: optional(text(PROBLEM_CHARS_MAX)),
+  failure: optional(text(PROBLEM_CHARS_MAX)),
+})
+/** What each `run` says about itself, in a key with its own lease. */
+export type RunnerRecord = Checked<typeof isRunner>
+
+export interface StoredKey {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  readonly createRevision: number
+}
+
+export type VolumeKeys = Readonly<
+  Record<'base' | 'primary' | 'step' | 'next' | 'runners' | 'log', string>
+>
+
+export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
+  const prefix = volumePrefixOf(name)
+  return {
+    base: `${prefix}base`,
+    primary: `${prefix}primary`,
+    step: `${prefix}step`,
+    next: `${prefix}next`,
+    runners: `${prefix}runners/`,
+    log: `${prefix}log${generation === 0 ? '' : `-${generation}`}/`,
+  }
+}
+
+const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
+
+export function decodeBase(value: Uint8Array): BaseRecord | null {
+  const base = decodeJson(value)
+  return isBase(base) ? base : null
+}
+
+export function primaryOf({ value, createRevision }: StoredKey): PrimaryRecord | null {
+  const primary = decodeJson(value)
+  return isPrimary(primary) ? { ...primary, term: createRevision } : null
+}
+
+/** Returns the name of the volume whose log has this key, or null. */
+export function volumeOfLogKey(key: Uint8Array): string | null {
+  const [, name] = /^volumes\/([^/]+)\/log(?:-\d+)?\/\d{15}$/.exec(textOf(key)) ?? []
+  return isVolumeName(name) ? name : null
+}
+
+/** Returns the name of the volume whose base or log this is, or null. */
+export function volumeOfItem({ key, value }: Pick<StoredKey, 'key' | 'value'>): string | null {
+  const [, name] = /^volumes\/([^/]+)\/base$/.exec(textOf(key)) ?? []
+  return isVolumeName(name) && decodeBase(value) !== null ? name : volumeOfLogKey(key)
+}
+
+/** Returns what the `run`s say, by their ids. `items` are the keys under `runners`. */
+export function runnersOf(items: Iterable<StoredKey>): Map<string, RunnerRecord> {
+  const runners = new Map<string, RunnerRecord>()
+  for (const { key, value } of items) {
+    const runner = decodeJson(value)
+    if (isRunner(runner)) runners.set(`${textOf(key).split('/').at(-1)}`, isRunner.pick(runner))
+  }
+  return runners
+}
+
+export function volumeStatusOf(
+  { name, storedBytes }: Pick<VolumeStatus, 'name' | 'storedBytes'>,
+  primary: PrimaryRecord | null,
+  runners: ReadonlyMap<string, RunnerRecord>,
+): VolumeStatus {
+  const own = runners.get(primary?.runner ?? '')
+  const replicas = [...runners.values()].filter((one) => one !== own)
+  const sizeBytes = [own, ...replicas].find((one) => one?.sizeBytes !== undefined)?.sizeBytes
+  return {
+    name,
+    storedBytes,
+    sizeBytes: sizeBytes ?? null,
+    primary: primary?.runner === undefined ? null : primary.machine,
+    ports: primary?.ports ?? [],
+    replicas: replicas
+      .map(({ machine, behindMs, problem }) => ({ machine, behindMs, ...(problem && { problem }) }))
+      .sort((a, b) => (a.machine < b.machine ? -1 : 1)),
+    failures: [...runners.values()].flatMap(({ machine, failure }) =>
+      failure === undefined ? [] : { machine, failure },
+    ),
+  }
+}

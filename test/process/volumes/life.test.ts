@@ -1,0 +1,227 @@
+// timeout: 500 s
+// long
+/** A volume is listed, moved, copied, undone, exported, backed up and removed. */
+import { execSync } from 'node:child_process'
+import fs from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import {
+  cleanUp,
+  eventually,
+  NodeProcess,
+  raft,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+import { Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
+import { treeOf } from './random-calls.ts'
+
+const mounted = mayMount() ? test : test.skip
+const asRoot = process.getuid?.() === 0 ? mounted : test.skip
+test.after.each(cleanUp)
+
+const at = ({ node }: Machine, line: string) =>
+  raft([...line.split(' '), '--data', `${node.options.data}`])
+
+async function ok(machine: Machine, line: string): Promise<string> {
+  const { code, stdout, stderr } = await at(machine, line)
+  assert.is(code, 0, `${line}: ${stdout}${stderr}`)
+  return stdout
+}
+
+async function refused(machine: Machine, line: string, text: string | RegExp): Promise<void> {
+  const { code, stderr } = await at(machine, line)
+  assert.is.not(code, 0, line)
+  assert.match(stderr, text)
+}
+
+async function pair(): Promise<[Machine, Machine]> {
+  const machines = await machinesOf(2, 1)
+  await ok(machines[0] as Machine, 'config set restore-points=on')
+  for (const one of machines) {
+    one.start()
+    await one.says('this machine is')
+  }
+  return machines as [Machine, Machine]
+}
+
+/** The calls leave a base, files of the log, and batches in keys. */
+async function fill(machine: Machine, seed: number): Promise<string[]> {
+  await machine.ask(`/calls?seed=${seed}&from=0&count=600`)
+  for (let count = 0; count < 3; count++) await machine.sh('head -c 1500000 /dev/urandom > large')
+  for (let count = 0; count < 60; count++) await machine.sh(`echo ${seed} ${count} >> small`)
+  return machine.ask('/tree')
+}
+
+function hasFindings({ node }: Machine, wanted: string): Promise<unknown> {
+  let kinds = ''
+  return eventually(
+    () => `the findings "${wanted}"; seen: "${kinds}"`,
+    async () => {
+      const all = diagnose(await node.status()).findings.map(({ kind }) => kind)
+      kinds = all.filter((kind) => kind.startsWith('volume')).join()
+      return kinds === wanted
+    },
+    60_000,
+  )
+}
+
+asRoot('status shows the machines, and a move keeps the last write', async () => {
+  const machines = await machinesOf(3, 1)
+  const [first, , third] = machines as [Machine, Machine, Machine]
+  const named = (name: string) => [
+    'unshare',
+    '--uts',
+    'sh',
+    '-c',
+    `hostname ${name} && exec "$@"`,
+    'sh',
+  ]
+  for (const [index, one] of machines.entries()) {
+    one.start(undefined, named(`m${index + 1}`))
+    await one.says('this machine is')
+    if (index === 0) await hasFindings(first, 'volume-no-replica')
+  }
+  await first.sh('head -c 2048 /dev/urandom > file')
+  const line = /notes: 2(\.0)? KiB, primary m1, replicas m2 and m3\n/
+  await eventually('the line', async () => line.test(await ok(first, 'volumes')))
+  assert.match((await at(first, 'status')).stdout, line)
+  await hasFindings(first, '')
+  await refused(first, 'volumes move notes m4', 'needs a replica on m4, but notes has m')
+  await first.sh('echo last > last')
+  assert.match(await ok(first, 'volumes move notes m3'), 'The primary of notes is m3.')
+  assert.is(await primaryOf(machines), third)
+  assert.is(await first.sh('cat last'), 'last\n')
+
+  for (let count = 1; count <= 3; count++) {
+    await third.ask('/exit?code=7').catch(() => {})
+    await eventually('the failure', () => third.run.stderr.split('exit code 7').length > count)
+  }
+  await hasFindings(first, 'volume-failing')
+  assert.match((await at(first, 'status')).stdout, /On m3, it has ended with exit\s+code 7/)
+  await Promise.all(machines.map(({ run }) => run.stop()))
+  await hasFindings(first, 'volume-down')
+})
+
+asRoot('a replica with a full disk is a finding, and gets no move', async () => {
+  const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
+  first.start()
+  await first.says('is the primary')
+  await first.sh('head -c 3000000 /dev/urandom > large')
+  fs.mkdirSync(second.folder)
+  const mount = `mount -t tmpfs -o size=1m none ${second.folder} && exec "$@"`
+  second.start(undefined, ['unshare', '--mount', 'sh', '-c', mount, 'sh'])
+  await hasFindings(first, 'volume-replica-behind')
+  await refused(first, 'volumes move notes', 'needs a current replica')
+})
+
+mounted('an undo goes back on every machine, and can be undone', async () => {
+  const machines = await pair()
+  const [first] = machines
+  const before = await fill(first, 1)
+  await ok(first, 'points take')
+  const after = await fill(first, 2)
+  assert.match(await ok(first, 'undo volume notes --dry-run'), 'Nothing was changed')
+  assert.equal(await first.ask('/tree'), after)
+  await ok(first, 'put other value')
+  await refused(first, 'undo keys volumes/notes/', 'undo volume notes')
+  await refused(first, 'undo files vol-notes', 'undo volume notes')
+  await at(first, 'undo keys v --at 1')
+  assert.equal(await first.ask('/tree'), after)
+
+  const { pointBefore } = JSON.parse(await ok(first, 'undo volume notes --json'))
+  assert.equal(await first.ask('/tree'), before)
+  const later = await fill(first, 3)
+  await (await primaryOf(machines)).run.kill()
+  const survivor = await primaryOf(machines)
+  assert.equal(await survivor.ask('/tree'), later)
+  await ok(first, `undo volume notes --at ${pointBefore}`)
+  assert.equal(await survivor.ask('/tree'), after)
+
+  await ok(first, 'undo volume notes --at 1 --to earlier')
+  const folder = join(temporaryDirectory(), 'copy')
+  await ok(first, `volumes copy earlier ${folder}`)
+  assert.equal(treeOf(folder), before)
+  await refused(first, 'undo volume notes --at 1 --to earlier', 'needs a free name')
+  await refused(first, 'undo volume absent --at 1', 'has no volume absent')
+})
+
+mounted('a volume is removed only when it is stopped, and an undo brings it back', async () => {
+  const machines = await pair()
+  const [first] = machines
+  const tree = await fill(first, 1)
+  assert.match(
+    await ok(first, 'files rm vol-notes --recursive --dry-run'),
+    'holds the volume notes',
+  )
+  assert.match(await ok(first, 'bucket list'), 'a volume')
+  await refused(first, 'volumes remove notes', 'only when no machine runs it')
+  await Promise.all(machines.map(({ run }) => run.stop()))
+  const [, hint] =
+    /To undo this: .*(undo volume notes --at \d+)/.exec(await ok(first, 'volumes remove notes')) ??
+    []
+  assert.is(await ok(first, 'list volumes/'), '')
+  assert.not.match(await ok(first, 'bucket list'), 'vol-notes')
+  await ok(first, `${hint}`)
+  first.start()
+  await first.says('is the primary')
+  assert.equal(await first.ask('/tree'), tree)
+})
+
+mounted('an export, an undo from a backup and a restored cluster have the same files', async () => {
+  const [first, second] = await pair()
+  const tree = await fill(first, 1)
+  const root = temporaryDirectory()
+  const target = `${root}/backups --no-encryption`
+  await ok(first, `backup init ${target}`)
+  await ok(first, `backup run ${target}`)
+  await ok(first, `export --all ${root}/export`)
+  assert.equal(treeOf(`${root}/export/volumes/notes`), tree)
+  assert.match(
+    `${execSync('sha256sum -c SHA256SUMS', { cwd: `${root}/export` })}`,
+    'notes/small: OK',
+  )
+  assert.not.match(fs.readFileSync(`${root}/export/keys.jsonl`, 'utf8'), 'volumes/')
+  assert.not.ok(fs.existsSync(`${root}/export/buckets`))
+
+  await fill(first, 2)
+  await ok(first, `undo volume notes --from ${target}`)
+  assert.equal(await first.ask('/tree'), tree)
+
+  // The folder of the first machine is then ahead of the restored cluster.
+  await fill(first, 3)
+  await Promise.all([first.run.kill(), second.run.kill(), first.node.kill()])
+  const data = temporaryDirectory()
+  const restored = await raft(['backup', 'restore', ...target.split(' '), '--data', data])
+  assert.is(restored.code, 0, restored.stderr)
+  const node = new NodeProcess({ ...first.node.options, data })
+  await node.ready()
+  const again = Object.assign(new Machine(node, [first.port, first.target]), {
+    folder: first.folder,
+  })
+  again.start()
+  await again.says('is the primary')
+  assert.equal(await again.ask('/tree'), tree)
+})
+
+mounted('a member that is cut off still copies the files', async () => {
+  const machines = await machinesOf(3)
+  const [first, ...others] = machines as [Machine, ...Machine[]]
+  first.start()
+  await first.says('is the primary')
+  const tree = await fill(first, 1)
+  await eventually(
+    'all copies',
+    async () => (await first.node.status()).objects?.missingCopies === 0,
+  )
+  await Promise.all(others.map(({ node }) => node.kill()))
+  await eventually('no leader', async () => (await first.node.status()).leaderId === null)
+  const folder = join(temporaryDirectory(), 'copy')
+  await refused(first, `volumes copy notes ${folder} --timeout 2s`, 'add --stale')
+  await ok(first, `volumes copy notes ${folder} --stale`)
+  assert.equal(treeOf(folder), tree)
+  await refused(first, `volumes copy notes ${folder} --stale`, 'needs a new folder')
+})
+
+test.run()

@@ -1,0 +1,92 @@
+/**
+ * Takes a volume from its primary. While the key `next` exists, only the one that it names may
+ * become the primary, and any other stops its program as at a Ctrl-C. The key has the lease of the
+ * command that asks, so the volume goes on if that command dies.
+ */
+import { randomBytes } from 'node:crypto'
+import { CommandError } from '../base/command-error.ts'
+import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
+import { HostLease } from '../functions/workerd/cluster/lease.ts'
+import type { VolumeStore } from './store.ts'
+import { Term } from './term.ts'
+
+const TTL_MS = 10_000
+const POLL_MS = 100
+/** It covers the program's time to stop, and the primary's time to store the rest. */
+const WAIT_MS_MAX = 60_000
+
+/** Resolves when that `run` is the primary. */
+export function moveTo(store: VolumeStore, runner: string): Promise<unknown> {
+  return asNext(store, runner, (signal) =>
+    polled(store, signal, async () => (await store.primary(signal))?.runner === runner || null),
+  )
+}
+
+/** Runs `work` as the volume's primary, while the program runs nowhere. */
+export function holding<T>(
+  store: VolumeStore,
+  say: (line: string) => void,
+  work: (term: Term) => Promise<T>,
+): Promise<T> {
+  const id = randomBytes(8).toString('hex')
+  return asNext(store, id, async (signal) => {
+    const parts = { store, say, ttlMs: TTL_MS, candidate: { id, isCommand: true } }
+    const term = await polled(store, signal, () => Term.begin(parts))
+    return work(term).finally(() => term.lease.release())
+  })
+}
+
+/** Resolves when another than this `run` is to be the primary, or the signal has aborted. */
+export async function untilAskedToYield(
+  { client, keys }: VolumeStore,
+  runner: string,
+  signal: AbortSignal,
+): Promise<void> {
+  for (; !signal.aborted; await SYSTEM_CLOCK.wait(10 * POLL_MS, signal)) {
+    try {
+      for await (const event of client.watch({ key: keys.next }, { initial: true, signal }))
+        if (event.type === 'put' && `${Buffer.from(event.value)}` !== runner) return
+    } catch {
+      // The watch begins again.
+    }
+  }
+}
+
+async function asNext<T>(
+  { client, keys, name }: VolumeStore,
+  id: string,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const lease = await HostLease.grant({ client: () => client, ttlMs: TTL_MS, clock: SYSTEM_CLOCK })
+  try {
+    const { succeeded } = await client.txn({
+      if: [[keys.next, 'absent']],
+      do: [['put', keys.next, id, { lease: lease.id }]],
+    })
+    if (succeeded) return await work(lease.ended)
+    throw new CommandError(
+      'locked',
+      `another command is moving, restoring or removing the volume ${name}`,
+      'Try again when it has ended',
+    )
+  } finally {
+    await lease.release()
+  }
+}
+
+async function polled<T>(
+  { name }: VolumeStore,
+  signal: AbortSignal,
+  attempt: () => Promise<T | null>,
+): Promise<T> {
+  const ageMs = SYSTEM_CLOCK.measure()
+  for (; ageMs() < WAIT_MS_MAX && !signal.aborted; await SYSTEM_CLOCK.wait(POLL_MS)) {
+    const result = await attempt()
+    if (result !== null) return result
+  }
+  throw new CommandError(
+    'timeout',
+    `the volume ${name} was not handed over in time`,
+    'Its data is unchanged, and any of its machines may now run the program',
+  )
+}

@@ -1,0 +1,92 @@
+/**
+ * Passes the requests that come through a domain or `raft-p2p proxy` to the program. Unlike the
+ * callers of `--port`, these visitors speak HTTP, and get the checks and headers that an app's do.
+ *
+ * Their connections lead through the primary's gate to a server on loopback, and from there to the
+ * program.
+ */
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { connect, type Socket } from 'node:net'
+import { listenOnLoopback } from '../base/streams.ts'
+import { callerOf } from '../functions/caller.ts'
+import { HttpServer, refuseOn } from '../functions/http-server.ts'
+import { Forwarder } from '../functions/serving/forward.ts'
+import { refuse } from '../functions/serving/pass-back.ts'
+import { hostNameOf } from '../objects/s3/host-style.ts'
+import { FOREIGN_PAGE, isFromForeignPage, USUAL_S3_PORTS } from '../protocol/proxy.ts'
+import type { Visitor } from '../protocol/volumes.ts'
+
+/** Programs believe these headers if they come from loopback, so a visitor must not set them. */
+const DROPPED = [
+  ...['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto'],
+  ...['x-real-ip', 'cf-connecting-ip'],
+]
+
+interface Visit {
+  readonly visitor: Visitor
+  readonly forwarder: Forwarder
+}
+
+export class Visitors {
+  /** The open connections, by their port at the dialling end. */
+  readonly #visits = new Map<number | undefined, Visit>()
+  readonly #http = new HttpServer({
+    request: (incoming, outgoing) =>
+      this.#admit(incoming, (status, text) => refuse(outgoing, status, text))?.request(
+        incoming,
+        outgoing,
+        () => {},
+      ),
+    upgrade: (incoming, socket, head) =>
+      this.#admit(incoming, (status, text) => refuseOn(socket, status, text))?.upgrade(
+        incoming,
+        socket,
+        head,
+        () => {},
+      ),
+    handOverFor: () => null,
+  })
+  #port: Promise<number> | undefined
+
+  /** Returns a connection whose requests go to the program at `target`. */
+  async dial(visitor: Visitor, target: { host: string; port: number }): Promise<Socket> {
+    this.#port ??= listenOnLoopback(this.#http.server)
+    const port = await this.#port
+    const socket = connect({ host: '127.0.0.1', port, noDelay: true, allowHalfOpen: true })
+    await once(
+      socket.on('error', () => {}),
+      'connect',
+    )
+    const { address } = callerOf(visitor.address, {}, () => false)
+    const added = ({ headers }: IncomingMessage): string[] => [
+      ...['x-forwarded-for', address, 'x-real-ip', address, 'x-forwarded-host', `${headers.host}`],
+      ...['x-forwarded-proto', 'domain' in visitor ? 'https' : 'http'],
+    ]
+    // A program may close an idle connection at any time, and would fail the request that meets it.
+    const forwarder = new Forwarder({ target, added, dropped: DROPPED, closesConnections: true })
+    const { localPort } = socket
+    this.#visits.set(localPort, { visitor, forwarder })
+    return socket.once('close', () => this.#visits.delete(localPort))
+  }
+
+  close(): void {
+    this.#http.server.close()
+  }
+
+  #admit(
+    { socket, method, headers }: IncomingMessage,
+    refused: (status: number, text: string) => void,
+  ): Forwarder | null {
+    const { visitor, forwarder = null } = this.#visits.get(socket.remotePort) ?? {}
+    if (visitor === undefined) socket.destroy()
+    else if ('domain' in visitor) {
+      if (hostNameOf(headers.host ?? '') === visitor.domain) return forwarder
+      refused(421, 'Host must be the domain for which this connection was opened')
+    } else {
+      if (!isFromForeignPage(method, headers, [...USUAL_S3_PORTS, visitor.s3Port])) return forwarder
+      refused(403, FOREIGN_PAGE)
+    }
+    return null
+  }
+}

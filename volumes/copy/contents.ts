@@ -11,6 +11,8 @@ import type { Inode } from './tree.ts'
 
 const OPEN_FILES_MAX = 128
 const BLOCK_BYTES = 16 * 1024
+/** No block has this checksum. */
+const NO_SUM = Number.NaN
 
 type File = Pick<Inode, 'id' | 'size'>
 
@@ -79,11 +81,12 @@ export class Contents {
       const start = index * BLOCK_BYTES - offset
       const part = bytes.subarray(Math.max(0, start), Math.min(count, start + BLOCK_BYTES))
       const edge = index === first ? head : tail
-      // A full disk may end the write within a block that it was to replace wholly.
-      if (part.length < BLOCK_BYTES && start >= 0 && start + BLOCK_BYTES <= bytes.length)
-        this.#readUnchecked(file, index, edge)
-      if (part.length < BLOCK_BYTES) edge.set(part, Math.max(0, -start))
-      this.#note(file, index, part.length < BLOCK_BYTES ? edge : part)
+      if (part.length === BLOCK_BYTES) this.#note(file, index, part)
+      else if (start >= 0 && start + BLOCK_BYTES <= bytes.length) this.#noteTorn(file, index, part)
+      else {
+        edge.set(part, Math.max(0, -start))
+        this.#note(file, index, edge)
+      }
     }
     return count
   }
@@ -161,6 +164,17 @@ export class Contents {
     const sums = this.#sums.get(id) ?? [0]
     sums[index] = sumOf(block)
     this.#sums.set(id, sums)
+  }
+
+  /**
+   * A full disk has ended a write within a block that it was to replace wholly, and so had not
+   * read. Old data behind `part` can no longer be checked, so such a block counts as damaged.
+   */
+  #noteTorn(file: File, index: number, part: Uint8Array): void {
+    const sums = this.#sums.get(file.id) ?? []
+    const hasRest = index * BLOCK_BYTES + part.length < file.size
+    if (hasRest && (sums[index] ?? 0) !== 0) sums[index] = NO_SUM
+    else this.#note(file, index, part)
   }
 
   #descriptor({ id, size }: File): number {

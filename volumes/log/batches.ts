@@ -12,13 +12,21 @@ const { BROTLI_OPERATION_FLUSH, BROTLI_PARAM_LGWIN, BROTLI_PARAM_QUALITY } = zli
 const HEAD_BYTES = 15
 const KINDS = { alone: 0, beginsStream: 1, continuesStream: 2 }
 const STREAMED_BYTES_MAX = 512 * 1024
+/** A writer ends a batch at 2 MiB, after a change of at most 1 MiB (log-writer.ts). */
+const RAW_BYTES_MAX = 16 * 1024 * 1024
+/** A manifest is made from one string, which cannot yield more than this. */
+const FILE_BYTES_MAX = 2 ** 30
 const STREAM = { params: { [BROTLI_PARAM_QUALITY]: 4, [BROTLI_PARAM_LGWIN]: 22 } }
 const ALONE = { params: { [BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 256 * 1024 }
 
 export const compress = (bytes: Uint8Array): Promise<Buffer> =>
   promisify(zlib.brotliCompress)(bytes, ALONE)
-export const decompress = (bytes: Uint8Array): Promise<Buffer> =>
-  promisify(zlib.brotliDecompress)(bytes, { chunkSize: ALONE.chunkSize })
+/** Rejects with a RangeError as soon as the result exceeds `bytesMax`. */
+export const decompress = (bytes: Uint8Array, bytesMax = FILE_BYTES_MAX): Promise<Buffer> =>
+  promisify(zlib.brotliDecompress)(bytes, {
+    chunkSize: ALONE.chunkSize,
+    maxOutputLength: Math.max(1, bytesMax),
+  })
 
 export interface Batch {
   readonly sequence: number
@@ -50,8 +58,9 @@ class FlushedStream {
     this.#stream = stream.on('error', () => {})
   }
 
-  pass(bytes: Uint8Array): Promise<Buffer> {
-    const result = this.#last.then(() => this.#pass(bytes))
+  /** Rejects with a RangeError, and ends the stream, as soon as the output exceeds `bytesMax`. */
+  pass(bytes: Uint8Array, bytesMax = Number.POSITIVE_INFINITY): Promise<Buffer> {
+    const result = this.#last.then(() => this.#pass(bytes, bytesMax))
     this.#last = result.catch(() => {})
     return result
   }
@@ -60,13 +69,20 @@ class FlushedStream {
     void this.#last.then(() => this.#stream.destroy())
   }
 
-  #pass(bytes: Uint8Array): Promise<Buffer> {
+  #pass(bytes: Uint8Array, bytesMax: number): Promise<Buffer> {
     const stream = this.#stream
     const parts: Buffer[] = []
-    const take = (): void => {
-      for (let part = stream.read(); part !== null; part = stream.read()) parts.push(part)
-    }
+    let room = bytesMax
     return new Promise((resolve, reject) => {
+      const take = (): void => {
+        for (let part = stream.read(); part !== null; part = stream.read()) {
+          parts.push(part)
+          room -= part.length
+          if (room >= 0) continue
+          stream.destroy()
+          return reject(new RangeError(`the output must have at most ${bytesMax} bytes`))
+        }
+      }
       stream.on('readable', take).once('error', reject)
       stream.write(bytes, (error) => {
         take()
@@ -110,15 +126,22 @@ export class BatchDecoder {
 
   /** Returns the batch's changes. Call it for every batch, in their order. */
   async decode({ sequence, kind, rawBytes, payload }: Batch): Promise<Buffer> {
+    if (rawBytes > RAW_BYTES_MAX)
+      throw new Error(
+        `batch ${sequence} must have at most ${RAW_BYTES_MAX} bytes, but declares ${rawBytes}`,
+      )
     if (kind === KINDS.beginsStream) {
       this.close()
       this.#stream = new FlushedStream(zlib.createBrotliDecompress())
     }
-    const changes = await (kind === KINDS.alone ? decompress(payload) : this.#stream?.pass(payload))
-    if (changes?.length !== rawBytes)
-      throw new Error(
-        `batch ${sequence} must have ${rawBytes} bytes, but has ${changes?.length ?? 0}`,
-      )
+    const wrongSize = (found: number | 'more'): Error =>
+      new Error(`batch ${sequence} must have ${rawBytes} bytes, but has ${found}`)
+    const output =
+      kind === KINDS.alone ? decompress(payload, rawBytes) : this.#stream?.pass(payload, rawBytes)
+    const changes = await output?.catch((error) => {
+      throw error instanceof RangeError ? wrongSize('more') : error
+    })
+    if (changes?.length !== rawBytes) throw wrongSize(changes?.length ?? 0)
     return changes
   }
 

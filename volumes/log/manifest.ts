@@ -47,6 +47,7 @@ export async function decodeManifest(
   file: Uint8Array,
 ): Promise<Header & { readonly rows: () => Generator<Row> }> {
   const text = await decompress(file)
+  if (text.at(-1) !== 0x0a) throw new Error('a manifest must end with a newline, but is cut short')
   const start = text.indexOf('\n') + 1
   function* rows(): Generator<Row> {
     for (let at = start; at < text.length; ) {

@@ -20,6 +20,7 @@ import { STATE_DECODERS } from './decoders-state.ts'
 import { TEXT_DECODERS } from './decoders-text.ts'
 import { TRANSFER_DECODERS } from './decoders-transfer.ts'
 import { USER_DECODERS } from './decoders-users.ts'
+import { VOLUME_DECODERS } from './decoders-volumes.ts'
 import type { AnyRow } from './rows.ts'
 
 export const DECODERS: readonly AnyRow[] = [
@@ -40,6 +41,7 @@ export const DECODERS: readonly AnyRow[] = [
   ...FUNCTION_DECODERS,
   ...TEXT_DECODERS,
   ...TRANSFER_DECODERS,
+  ...VOLUME_DECODERS,
 ]
 
 /** Why an export with the name of a decoder, or a file that reads JSON or text, needs no row. */
@@ -197,20 +199,14 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/etcd/http2/hpack.ts#HeaderDecoder': 'damaged frames: etcd/http2.test.ts',
   'node/gateway/etcd/http2/huffman.ts#decodeHuffman': 'damaged frames: etcd/http2.test.ts',
   'node/gateway/etcd/http2/session.ts': 'damaged frames: etcd/http2.test.ts',
-  'volumes/copy/changes.ts#decodeChanges': 'reads what a primary stored; any error ends the replay',
-  'volumes/copy/changes.ts': 'reads what a primary stored; any error ends the replay',
-  'volumes/log/batches.ts#BatchDecoder': 'reads what a primary stored; any error ends the replay',
+  'volumes/log/batches.ts#BatchDecoder': 'is asynchronous: fuzz/volume-files.test.ts',
   'volumes/log/log-reader.ts#LogReader': 'reads what a primary stored; any error ends the replay',
   'volumes/log/log-reader.ts': 'reads what a primary stored; any error ends the replay',
-  'volumes/log/manifest.ts#decodeManifest':
-    'reads what a primary stored; any error ends the replay',
-  'volumes/log/manifest.ts': 'reads what a primary stored; any error ends the replay',
+  'volumes/log/manifest.ts#decodeManifest': 'is asynchronous: fuzz/volume-files.test.ts',
+  'volumes/log/manifest.ts': 'is asynchronous: fuzz/volume-files.test.ts',
   'volumes/copy/tree.ts#isFile': 'tests the bits of a mode',
-  'volumes/store.ts#decodeEntry': 'reads what a primary stored; any error ends the replay',
-  'volumes/store.ts': 'reads what a primary stored; any error ends the replay',
   'volumes/ports.ts': "reads the kernel's table of sockets with one pattern",
   'protocol/volumes.ts#isVolumeName': 'compares a text with a pattern',
-  'protocol/volumes.ts#decodeRoute': 'matches a text of a fixed size with one pattern',
   'functions/store/record.ts#isFunctionName': 'compares a text with a pattern',
   'functions/store/record.ts#isBinding': 'looks a name up',
   'functions/bindings/assets.ts': 'URLs that the runtime has read',

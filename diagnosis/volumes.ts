@@ -1,4 +1,4 @@
-/** What `status` says about the volumes of `raft-p2p run`. */
+/** What `status` says about the volumes of `run`. */
 import { onCluster } from '../base/pure/advice.ts'
 import type { NodeStatus, VolumeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, listed, sizeText, step } from './finding.ts'
@@ -41,7 +41,7 @@ function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: b
   if (count > 1) return []
   if (count === 0) {
     const steps = [
-      step('Start its `raft-p2p run` line on its machines'),
+      step('Start its `run` line on its machines'),
       step('Or, if you no longer need its files, remove it', onCluster(`volumes remove ${name}`)),
     ]
     const problem = `No machine runs the program of the volume ${name}.`
@@ -52,7 +52,7 @@ function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: b
       subject: name,
       severity: hasOthers ? 'warning' : 'notice',
       problem: `Only ${primary ?? replicas[0]?.machine} runs the volume ${name}, so no machine can take over.`,
-      steps: [step('Start the same `raft-p2p run` line on another machine')],
+      steps: [step('Start the same `run` line on another machine')],
     }),
   ]
 }

@@ -30,6 +30,8 @@ const isBase = objectOf({
   /** The file of the manifest, and its size. */
   file: text(100),
   bytes: integer(0),
+  /** The size of the volume's files in the base. */
+  sizeBytes: optional(integer(0)),
 })
 /** The value of the key `base`. The volume exists from the moment that this key does. */
 export type BaseRecord = Checked<typeof isBase>

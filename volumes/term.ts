@@ -11,7 +11,7 @@ import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
 import { askFiles } from '../client/file-requests.ts'
-import { versionOf } from '../client/files/requests.ts'
+import { askToRead, listPages, versionOf } from '../client/files/requests.ts'
 import { isTransient } from '../client/retry.ts'
 import { HostLease } from '../functions/workerd/cluster/lease.ts'
 import type { Step } from '../protocol/kv/transaction.ts'
@@ -120,8 +120,13 @@ export class Term {
     const { client, bucket } = this.store
     return this.persist(async (signal) => {
       const unused = new Map<string, number>()
-      for await (const file of client.files.list(bucket, { signal }))
-        if (isVolumeFile(file.key)) unused.set(file.key, versionOf(file))
+      const query = { bucket, prefix: '' }
+      for await (const page of listPages(
+        (one) => askToRead(client, 'list', one, { signal }),
+        query,
+      ))
+        for (const file of page.files)
+          if (isVolumeFile(file.key)) unused.set(file.key, versionOf(file))
       for (const file of [...needed(), ...this.unnamed]) unused.delete(file)
       if (unused.size > 0) await this.commit([])
       for (const all = [...unused]; all.length > 0; ) {

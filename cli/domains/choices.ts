@@ -59,11 +59,7 @@ async function volumeTarget({ client }: Access, given: string): Promise<Target> 
   const port = digits === undefined ? undefined : Number(digits)
   const { ports } = (await client.status()).volumes?.find(({ name }) => name === to) ?? {}
   if (ports === undefined)
-    throw new CommandError(
-      'not-found',
-      `there is no volume ${to}`,
-      'Start it first, with `raft-p2p run`',
-    )
+    throw new CommandError('not-found', `there is no volume ${to}`, 'Start it first, with `run`')
   if (ports.length > 0 && (port === undefined || ports.includes(port)))
     return { kind: 'volume', to, ...(port && { port }) }
   throw new UsageError(

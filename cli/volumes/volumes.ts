@@ -17,8 +17,7 @@ import { existing } from './named.ts'
 export const list: Run = async (invocation) => {
   const { volumes = [] } = await withClient(invocation, 'read', (one) => one.status(), OPERATOR)
   const lines = volumes.map((one) => escapeControls(volumeText(one)))
-  const none =
-    'There are no volumes that you may read. The first `raft-p2p run` of a name makes one.'
+  const none = 'There are no volumes that you may read. The first `run` of a name makes one.'
   return report(invocation, { volumes }, lines.length === 0 ? [none] : lines)
 }
 
@@ -43,7 +42,7 @@ export const move: Run = (invocation) => {
         throw new CommandError(
           'not-found',
           `a move needs a replica${wanted ? ` on ${wanted}` : ''}, but ${name} has ${names}`,
-          'Start the same `raft-p2p run` line on that machine',
+          'Start the same `run` line on that machine',
         )
     } else if (
       replica.behindMs > 0 ||

@@ -11,7 +11,7 @@ const EXEMPT = {
   'help and reference texts are about no cluster':
     /^cli\/(.*\/commands|help\/(cheat-sheets|completion|help-text)|program)\.ts|kinds\.ts|\/openapi\//,
   'only other programs show the text':
-    /^node\/(gateway\/(etcd\/|ws\/refuse-upgrade|access\/user-access))|^server\/alerts\/|^objects\/s3\/|^client\/client|^functions\/(host\/(host|router)|workerd\/(inside|bindings)\/)|service\/unit/,
+    /^node\/(gateway\/(etcd\/|ws\/refuse-upgrade|access\/user-access))|^server\/alerts\/|^objects\/s3\/|^client\/client|^protocol\/access-setting|^functions\/(host\/(host|router)|workerd\/(inside|bindings)\/)|service\/unit/,
   'a released format relays the text alone, and protocol/advice.ts reads it as that of an older node':
     /^node\/(raft\/change|members\/autopilot|transport\/links\/)|own-copies|host\/problems/,
   'the words are a label or a pattern, and no advice':

@@ -38,8 +38,8 @@ export class Tree {
   get sizeBytes(): number {
     let bytes = 0
     for (const inode of this.inodes.values())
-      if (isFile(inode) && !inode.isLocal) bytes += inode.size
-    return bytes
+      if (isFile(inode) && !inode.isLocal && inode.links > 0) bytes += inode.size
+    return Math.min(bytes, Number.MAX_SAFE_INTEGER)
   }
 
   /** Makes an inode that is in no folder yet. */

@@ -47,7 +47,7 @@ export async function writeBase(
   // No change can come between these lines.
   const sequence = log.cut()
   const dirty = copy.takeDirty()
-  const { nextId } = copy.tree
+  const { nextId, sizeBytes } = copy.tree
   const { rows, files } = capture(copy)
 
   const turns = new Turns(term.ended)
@@ -97,6 +97,7 @@ export async function writeBase(
     sequence,
     file,
     bytes: manifest.length,
+    sizeBytes,
   }
   await log.stored()
   await term.commit([

@@ -42,10 +42,10 @@ export async function restore(
       missing[piece[2]]?.push({ inode, piece })
     if (turns.isDue) await turns.next()
   }
-  await inParallel(packs.entries(), PARALLEL_PACKS, async ([position, [file]]) => {
+  await inParallel(packs.entries(), PARALLEL_PACKS, async ([position, [file, size]]) => {
     const wanted = missing[position] ?? []
     if (wanted.length === 0) return
-    const pack = await decompress(await store.read(file, signal))
+    const pack = await decompress(await store.read(file, signal), size)
     for (const { inode, piece } of wanted) {
       const [index, hash, , at, length] = piece
       const bytes = pack.subarray(at, at + length)

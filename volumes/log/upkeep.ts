@@ -21,8 +21,17 @@ export const LOG_LIMITS: LogLimits = {
 }
 /** A log that compresses well still takes time to apply, so its changes count with this weight. */
 const RAW_WEIGHT = 1 / 16
-/** Weighing the changed files takes time, so it is done once for this share of `logBytes`. */
+/**
+ * Weighing the files takes time. So it is done once for this share of `logBytes`, and this long
+ * after any smaller change, which may have deleted large files.
+ */
 const CHECKED_SHARE = 1 / 8
+const CHECK_MS = 5000
+/**
+ * While a base is written, the cluster holds the last one, the log and the new one. So that these
+ * stay below three times the volume, rewrites may fill the log only to this share of it.
+ */
+const REWRITTEN_SHARE_MAX = 1 / 3
 
 export class Upkeep {
   readonly #parts: BaseParts
@@ -32,6 +41,7 @@ export class Upkeep {
   #weight = 0
   #checkedWeight = 0
   #inline = { count: 0, bytes: 0 }
+  #timer: NodeJS.Timeout | undefined
   #wake: () => void = () => {}
 
   constructor(parts: BaseParts, base: BaseRecord, limits: LogLimits) {
@@ -49,6 +59,11 @@ export class Upkeep {
       this.#inline.count++
       this.#inline.bytes += entry.batches.length
     }
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined
+      this.#checkedWeight = Number.NEGATIVE_INFINITY
+      this.#wake()
+    }, CHECK_MS).unref()
     this.#wake()
   }
 
@@ -73,7 +88,12 @@ export class Upkeep {
     const { logBytes } = this.#limits
     if (this.#weight < this.#checkedWeight + CHECKED_SHARE * logBytes) return false
     this.#checkedWeight = this.#weight
-    return this.#weight > logBytes + this.#base.bytes + this.#parts.copy.dirtyBytes
+    const { dirtyBytes, tree } = this.#parts.copy
+    const { sizeBytes } = tree
+    const growth = sizeBytes - (this.#base.sizeBytes ?? 0)
+    const needless = this.#weight + Math.max(0, -growth)
+    const allowed = Math.min(dirtyBytes, Math.max(0, growth) + REWRITTEN_SHARE_MAX * sizeBytes)
+    return needless > logBytes + this.#base.bytes + allowed
   }
 
   async #renewBase(): Promise<void> {

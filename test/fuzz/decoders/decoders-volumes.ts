@@ -1,6 +1,9 @@
 /** The decoders of a volume's log and routes. Any error of the former ends the replay. */
+
 import fc from 'fast-check'
+import { encodeJson } from '../../../base/json.ts'
 import type { KvItem } from '../../../protocol/protocol.ts'
+import { type BaseRecord, decodeBase } from '../../../protocol/volume-records.ts'
 import { decodeRoute, encodeRoute, type Route } from '../../../protocol/volumes.ts'
 import { type Change, decodeChanges, encodeChange } from '../../../volumes/copy/changes.ts'
 import { type Batch, batchesIn } from '../../../volumes/log/batches.ts'
@@ -70,16 +73,38 @@ export const VOLUME_DECODERS: readonly AnyRow[] = [
     decode: throwing((value) => decodeEntry({ key: KEY as Uint8Array, value } as KvItem), Error),
     again: 'no',
   }),
+  row<Uint8Array, BaseRecord>({
+    name: "the record of a volume's base",
+    covers: ['protocol/volume-records.ts#decodeBase'],
+    kind: 'bytes',
+    values: fc.record({
+      format: fc.constant(1),
+      volumeId: fc.uuid(),
+      sequence: count,
+      file: fc.string(),
+      bytes: count,
+    }),
+    encode: encodeJson,
+    decode: orNull(decodeBase),
+    again: 'no',
+  }),
   row<string, Route>({
     name: "the route to a volume's primary",
     covers: ['protocol/volumes.ts#decodeRoute'],
     kind: 'text',
-    values: fc.record({
-      name: fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/),
-      term: count,
-      port: fc.nat(65_535),
-      nodeKey: fc.stringMatching(/^[0-9a-f]{64}$/),
-    }),
+    values: fc.record(
+      {
+        name: fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/),
+        term: count,
+        port: fc.nat(65_535),
+        nodeKey: fc.stringMatching(/^[0-9a-f]{64}$/),
+        visitor: fc.oneof(
+          fc.record({ address: fc.ipV6(), domain: fc.domain() }),
+          fc.record({ address: fc.ipV4(), s3Port: fc.nat(65_535) }),
+        ),
+      },
+      { requiredKeys: ['name', 'term', 'port', 'nodeKey'] },
+    ),
     encode: encodeRoute,
     decode: orNull(decodeRoute),
   }),

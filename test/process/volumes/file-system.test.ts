@@ -1,10 +1,17 @@
 // timeout: 300 s
 // long
 /** A volume behaves like a plain folder, and its replica is equal to it. */
+
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Contents } from '../../../volumes/copy/contents.ts'
+import { holding } from '../../../volumes/handover.ts'
+import { writeBase } from '../../../volumes/log/base-writer.ts'
+import { LogReader } from '../../../volumes/log/log-reader.ts'
+import { restore } from '../../../volumes/log/restore.ts'
+import { Outdated, VolumeStore } from '../../../volumes/store.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
@@ -140,6 +147,43 @@ mounted('damage beside newly written bytes is neither read nor stored', async ()
   assert.is(await first.sh('echo more >> small').catch(() => 'no answer'), 'no answer')
   await first.says('the disk or another program has changed')
   assert.is(await first.sh('echo more >> small; cat small'), 'intact\nmore\n')
+})
+
+mounted('a copy that has missed a whole log does not count as current', async () => {
+  const [first, second] = await pair()
+  await first.sh('echo new > value')
+  await first.run.stop()
+  await second.says('is the primary')
+  await second.run.stop()
+  await asAdmin(first.node, async (admin) => {
+    const { signal } = new AbortController()
+    const store = new VolumeStore(admin, 'notes')
+    const parts = { store, contents: new Contents(temporaryDirectory()), signal }
+    const base = await store.base(signal)
+    const old = await restore(parts, base)
+    const copy = await restore({ ...parts, contents: new Contents(temporaryDirectory()) }, base)
+    await new LogReader(store, copy, signal).catchUp((request) => request())
+    const log = { cut: () => copy.sequence, stored: async () => {} }
+    await holding(store, String, (term) => writeBase({ term, copy, log }, base))
+    const failure = await new LogReader(store, old, signal)
+      .catchUp((one) => one())
+      .catch((why) => why)
+    assert.instance(failure, Outdated)
+  })
+})
+
+mounted('the bucket shrinks after large files are deleted', async () => {
+  const [first] = await pair()
+  await first.sh('head -c 12000000 /dev/urandom > large')
+  const isInBase = async () =>
+    JSON.parse(`${await asAdmin(first.node, (admin) => admin.get('volumes/notes/base'))}`)
+      .sizeBytes > 12e6
+  while (!(await isInBase())) await first.sh('head -c 2000000 /dev/urandom > other')
+  await first.sh('rm large other')
+  await eventually(
+    'the space',
+    async () => Number((await first.node.status()).objects?.bytes) < 100_000,
+  )
 })
 
 mounted('rewriting one file keeps the keys and the bucket bounded', async () => {

@@ -2,14 +2,16 @@
  * The cluster of a simulated volume: the real client, gateway and state machine for the keys, and a
  * map for the bucket. It runs one request at a time, and checks what each one has changed.
  */
+
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../client/client.ts'
 import type { Dice } from '../../../node/testing/dice.ts'
+import { decodeMessage, encodeMessage } from '../../../protocol/objects.ts'
 import type { KvItem } from '../../../protocol/protocol.ts'
 import { decodeManifest } from '../../../volumes/log/manifest.ts'
-import { baseOf, decodeEntry, VolumeStore } from '../../../volumes/store.ts'
+import { decodeEntry, VolumeStore } from '../../../volumes/store.ts'
 
 const NAME = 'sim'
 /** A pause that waits for the primary ends after this time, because there may be none. */
@@ -85,13 +87,19 @@ export class Cluster {
           const bytes = bucket.get(key)
           return bytes === undefined ? null : { bytes: async () => bytes.slice() }
         }),
-      delete: (_: string, key: string) => send('delete', async () => bucket.delete(key)),
-      async *list() {
-        yield* (await send('files', async () => [...bucket.keys()].map((key) => ({ key })))) as []
-      },
+    }
+    const admin = (_: string, request: Uint8Array) => {
+      const { type, keys } = decodeMessage(request).head as { type: string; keys: string[] }
+      return send(type === 'list' ? 'files' : 'delete', async () => {
+        if (type === 'list')
+          return encodeMessage({ files: [...bucket.keys()].map((key) => ({ key })), next: null })
+        for (const key of keys) bucket.delete(key)
+        return encodeMessage({})
+      })
     }
     const overrides: Partial<Record<keyof Client, unknown>> = {
       files,
+      admin,
       watch: (...args: Parameters<Client['watch']>) => each('watch', client.watch(...args)),
       listBytes: (...args: Parameters<Client['listBytes']>) => ({
         // biome-ignore lint/suspicious/noThenProperty: a listing is awaited for its first page.
@@ -179,7 +187,7 @@ export class Cluster {
     if (isChanged && wasPrimary)
       assert.is(+this.#text('step'), +before.step + 1, 'transactions apply once, and in order')
     if (isNewBase) {
-      const { file } = baseOf(this.#item('base') as KvItem)
+      const { file } = JSON.parse(this.#text('base'))
       const { packs } = await decodeManifest(this.#bucket.get(file) as Uint8Array)
       this.#baseFiles = [file, ...packs.map(([name]) => name)]
     }

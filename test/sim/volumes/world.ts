@@ -37,7 +37,7 @@ interface History {
 }
 
 const begin = (store: VolumeStore): Promise<Term | null> =>
-  Term.begin({ store, ttlMs: TTL_MS, say() {} })
+  Term.begin({ store, ttlMs: TTL_MS, say() {}, candidate: { id: 'sim' } })
 
 async function ask<T>(request: () => Promise<T>, signal: AbortSignal): Promise<T> {
   for (;;) {

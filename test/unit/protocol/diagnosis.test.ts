@@ -114,6 +114,15 @@ const ONE_LOST = { fewestCopies: 0, missingCopies: 3, unreadableChunks: 1 }
 const DISK = { memberId: 1, bytes: 2e7, isFull: false }
 const BACKUP = { ageMs: 9000, cron: '0 3 * * *', target: '/backups' }
 const HTTPS: Member = { servesHttps: true }
+const VOLUME = {
+  name: 'notes',
+  sizeBytes: 9,
+  storedBytes: 9,
+  primary: 'a',
+  ports: [],
+  replicas: [{ machine: 'b', behindMs: 0 }],
+  failures: [],
+}
 const DOMAIN = {
   ...({ name: 'a.test', kind: 'app', to: 'a' } as const),
   ...{ isAutomatic: true, isPending: false, validForMs: 86_400_000 },
@@ -254,6 +263,14 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'nobody serves a domain': [{ domains: [DOMAIN] }, 'degraded 3 https-down()'],
   'the app of a domain was removed':
     [{ domains: [{ ...DOMAIN, isOrphaned: true }], n3: HTTPS }, 'degraded 3 domain-orphaned()', 'remove a.test'],
+  'a volume has a replica': [{ volumes: [VOLUME] }, 'healthy 3'],
+  'a volume runs nowhere':
+    [{ volumes: [{ ...VOLUME, primary: null, replicas: [] }] }, 'degraded 3 volume-down()', 'volumes remove notes'],
+  'a volume has no replica': [{ volumes: [{ ...VOLUME, replicas: [] }] }, 'degraded 3 volume-no-replica()'],
+  'the program of a volume fails':
+    [{ volumes: [{ ...VOLUME, failures: [{ machine: 'a', failure: 'it was killed' }] }] }, 'degraded 3 volume-failing()'],
+  'a replica of a volume is behind':
+    [{ volumes: [{ ...VOLUME, replicas: [{ machine: 'b', behindMs: 30_000 }] }] }, 'degraded 3 volume-replica-behind()'],
   'visitors found no room': [{ n3: raises('visitors-refused') }, 'degraded 3 visitors-refused(n3)'],
   'a failed order':
     [{ domains: [{ ...DOMAIN, failure: 'no DNS' }], n3: HTTPS }, 'degraded 3 domain-failed()', 'add a.test'],

@@ -1,10 +1,12 @@
 /** Machines that each have a node and a `raft-p2p run` of the same volume. */
 import { spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { accessSync, constants } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { buildSync } from 'esbuild'
+import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
@@ -12,6 +14,7 @@ import {
   NodeProcess,
   ROOT,
   Running,
+  type RuntimeName,
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
@@ -53,11 +56,15 @@ export class Machine {
     this.target = target
   }
 
+  bundle(outfile: string): void {
+    const entryPoints = [this.program]
+    buildSync({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm' })
+  }
+
   /** `flags` replace the node's data directory as the way to the cluster. */
   start(flags = ['--data', `${this.node.options.data}`], prefix: string[] = []): Running {
     const outfile = join(this.folder, '../program.mjs')
-    const entryPoints = [this.program]
-    buildSync({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm' })
+    this.bundle(outfile)
     const own = ['--volume', this.folder, '--port', `${this.host}:${this.port}:${this.target}`]
     const program = [process.execPath, outfile, this.folder, `${this.target}`]
     const command = [
@@ -114,15 +121,19 @@ export async function machinesOf(
   count: number,
   nodes = count,
   args: string[] = [],
+  runtime: RuntimeName = 'node',
 ): Promise<Machine[]> {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   const all: NodeProcess[] = []
   while (all.length < nodes) {
     const listen = `127.0.0.1:${await freePort()}`
     const own = ['--no-lan', '--expect', `${nodes}`, '--restore-points', 'off', ...args]
-    all.push(new NodeProcess({ data: temporaryDirectory(), listen, env, args: own }))
+    all.push(new NodeProcess({ data: temporaryDirectory(), listen, env, args: own, runtime }))
   }
-  await agreed(all)
+  // `agreed` speaks only plain HTTP.
+  if (args.includes('--tls-cert'))
+    await Promise.all(all.map(({ running }) => running.waitForEvent('leader.changed')))
+  else await agreed(all)
   const port = await freePort()
   const machines: Machine[] = []
   for (let at = 0; at < count; at++) {
@@ -148,4 +159,22 @@ export function primaryOf(machines: readonly Machine[]): Promise<Machine> {
     },
     60_000,
   )
+}
+
+/**
+ * Writes through a replica's port, and ends the primary, by default with SIGKILL. Every other
+ * machine must then serve that write. Returns the former primary.
+ */
+export async function failOver(
+  machines: readonly Machine[],
+  end = (primary: Machine): unknown => primary.run.kill(),
+): Promise<Machine> {
+  const primary = await primaryOf(machines)
+  const others = machines.filter((one) => one !== primary && one.run.exit === null)
+  const value = randomUUID()
+  assert.is(await others[0]?.sh(`echo ${value} | tee answered`), `${value}\n`)
+  await end(primary)
+  await primaryOf(others)
+  for (const one of others) assert.is(await one.sh('cat answered'), `${value}\n`)
+  return primary
 }

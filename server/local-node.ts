@@ -808,11 +808,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   #renewTokens(): void {
+    // The endpoint file holds the tokens for local commands. It comes first, because a command
+    // whose connection is closed reads it at once. Before the node listens, there is no address to
+    // write into it.
+    if (this.#port !== 0) this.#writeEndpoint()
     this.#gateway.renewTokens(this.#tokens())
     this.#features.renewTokens()
-    // The endpoint file holds the tokens for local commands. Before the node listens, there is no
-    // address to write into it.
-    if (this.#port !== 0) this.#writeEndpoint()
   }
 
   // --- starting ----------------------------------------------------------------------------------

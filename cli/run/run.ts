@@ -5,6 +5,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { localNodes, type Target } from '../../client/locate/find-cluster.ts'
 import { leaseMsFor } from '../../functions/workerd/cluster/lease.ts'
+import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
 import { VOLUMES_LEVEL, volumeBucketOf, volumePrefixOf } from '../../protocol/volumes.ts'
 import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
@@ -38,7 +39,8 @@ export const run: Run = async (invocation) => {
     'write',
     (client, _, target) =>
       runVolume(invocation, given, { client, target }).catch((error) => {
-        throw error?.code === 'unauthorised' ? withoutGrants(given.name, error) : error
+        const isUser = target.token?.startsWith(USER_TOKEN_PREFIX)
+        throw isUser && error?.code === 'unauthorised' ? withoutGrants(given.name, error) : error
       }),
     { followLeader: false },
   )

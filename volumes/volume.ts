@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../base/command-error.ts'
 import { isTransient } from '../client/retry.ts'
 import { linkedSignal, onAbort } from '../client/signals.ts'
+import { TOKEN_EXPIRED } from '../node/gateway/access/access.ts'
 import { LocalCopy } from './copy/local-copy.ts'
 import type { VolumeFolder } from './folder.ts'
 import { FileSystem } from './fuse/file-system.ts'
@@ -27,6 +28,13 @@ const EMPTY_START_MS = 1000
 const STRAY_CHECK_MS = 5000
 /** These errors do not pass by themselves. */
 const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
+
+/**
+ * After `token rotate`, a node fails the requests of a connection that has the old token. The
+ * client then connects again, with the new token if it runs beside its node. Only a refusal of that
+ * connection is final, and it has another message.
+ */
+const isRotation = (error: unknown): boolean => (error as Error).message === TOKEN_EXPIRED
 
 export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'> {
   readonly store: VolumeStore
@@ -95,7 +103,8 @@ export class Volume {
   async #recover(error: Error & { readonly code?: string }): Promise<null> {
     const { stop } = this.#parts
     if (stop.aborted) return null
-    if (error instanceof CommandError || FINAL.includes(`${error.code}`)) throw error
+    const isFinal = error instanceof CommandError || FINAL.includes(`${error.code}`)
+    if (isFinal && !isRotation(error)) throw error
     // The primary may just have cut the log, which needs no message unless it keeps happening.
     if (!(error instanceof Outdated) || this.#pauseMs === RETRY_MS.max)
       this.#say(`the local copy is not current, and is fetched again: ${error.message}`)
@@ -150,7 +159,7 @@ export class Volume {
             ? `waiting for a command on ${primary.machine}, which holds the volume`
             : `this machine is a replica; the primary is ${primary.machine}`,
         )
-        await reader.follow(revision)
+        await reader.follow(revision).catch((error) => isRotation(error) || Promise.reject(error))
         continue
       }
       const term = performance.now() < this.#abstainsUntilMs ? null : await this.#begin(store)
@@ -249,7 +258,7 @@ export class Volume {
       try {
         return await request()
       } catch (error) {
-        if (!isTransient(error) || this.#parts.stop.aborted) throw error
+        if (!(isTransient(error) || isRotation(error)) || this.#parts.stop.aborted) throw error
         this.#say(`waiting for the cluster: ${(error as Error).message}`)
         await sleep(RETRY_MS.first, null, { signal })
       }

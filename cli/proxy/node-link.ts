@@ -2,8 +2,9 @@
 import type { Duplex } from 'node:stream'
 import { takeHead } from '../../base/streams.ts'
 import type { Socket } from '../../client/connection/connection.ts'
+import { PROXY_PROTOCOL, VOLUME_PROTOCOL } from '../../node/transport/member-streams.ts'
 import type { ProxyService } from '../../protocol/proxy.ts'
-import type { VOLUME_SERVICE } from '../../protocol/volumes.ts'
+import { VOLUME_SERVICE } from '../../protocol/volumes.ts'
 import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tunnels.ts'
 
 export interface LinkEnd {
@@ -97,7 +98,8 @@ export class NodeLink {
     const silence = new Promise<null>((resolve) => {
       watch = setInterval(() => this.isSuspect && resolve(null), NOTE_MS / 4)
     })
-    const opening = this.#open(service.padEnd(SERVICE_BYTES) + head).catch(() => null)
+    const protocol = service === VOLUME_SERVICE ? VOLUME_PROTOCOL : PROXY_PROTOCOL
+    const opening = this.#open(protocol, service.padEnd(SERVICE_BYTES) + head).catch(() => null)
     const stream = await Promise.race([opening, silence])
     clearInterval(watch)
     if (stream === null) void opening.then((late) => late?.destroy())
@@ -108,8 +110,8 @@ export class NodeLink {
     this.#socket.terminate?.()
   }
 
-  async #open(head: string): Promise<Duplex> {
-    const stream = await this.tunnels.open()
+  async #open(protocol: string, head: string): Promise<Duplex> {
+    const stream = await this.tunnels.open(protocol)
     stream.write(head)
     await takeHead(stream, ACCEPTED.length)
     return stream

@@ -29,6 +29,8 @@ export interface StreamsParts {
 interface Budget {
   readonly streamsMax: number
   readonly windowBytes: number
+  /** The budget of the streams that are opened while this one is used up. */
+  readonly overflow?: Budget
 }
 
 /** The flow-control window: how many bytes one end may write before the other has read them. */
@@ -55,10 +57,15 @@ export const VISITORS_MAX = 256
 export const PROXY_PROTOCOL = 'raft-p2p/proxy'
 /** The connections to the programs of `raft-p2p run` (server/proxy/volume-routes.ts). */
 export const VOLUME_PROTOCOL = 'raft-p2p/volume'
+/**
+ * A program may keep many idle connections, such as WebSockets. Their small windows let a link have
+ * 1,024 streams of volumes for less than twice the memory of the first 128.
+ */
+const MORE_OF_VOLUMES: Budget = { streamsMax: 896, windowBytes: 16 * 1024 }
 const BUDGETS: ReadonlyMap<string, Budget> = new Map([
   [TUNNEL_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],
   [VISITOR_PROTOCOL, { streamsMax: VISITORS_MAX, windowBytes: 64 * 1024 }],
-  [VOLUME_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024 }],
+  [VOLUME_PROTOCOL, { streamsMax: 128, windowBytes: 128 * 1024, overflow: MORE_OF_VOLUMES }],
   [PROXY_PROTOCOL, { streamsMax: 128, windowBytes: 256 * 1024 }],
 ])
 const OTHERS: Budget = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES }
@@ -106,7 +113,7 @@ export class MemberStreams {
       )
     }
     this.#lastId = (this.#lastId + 1) >>> 0
-    const stream = this.#add(peer, this.#lastId, true, budgetOf(protocol))
+    const stream = this.#add(peer, this.#lastId, true, this.#budgetFor(peer, true, protocol))
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => stream.lose('the member does not answer'), CONNECT_MS_MAX)
       stream.once('error', reject)
@@ -155,12 +162,8 @@ export class MemberStreams {
     if (handler === undefined) {
       return this.#refuse(from, frame, `the member has no handler for "${protocol}"`)
     }
-    const peer = peerIdOf(from)
-    const budget = budgetOf(protocol)
-    const open = [...this.#streams.values()].filter(
-      (one) => one.peer === peer && !one.isOpener && one.budget === budget,
-    )
-    if (open.length >= budget.streamsMax) {
+    const budget = this.#budgetFor(from, false, protocol)
+    if (this.#isUsedUp(from, false, budget)) {
       return this.#refuse(from, frame, `${budget.streamsMax} streams are open already`)
     }
     const stream = this.#add(from, frame.streamId, false, budget)
@@ -169,6 +172,19 @@ export class MemberStreams {
     // The handler runs in its own event-loop turn, so that its exceptions do not unwind through the
     // node.
     setImmediate(() => handler(stream, memberId))
+  }
+
+  #budgetFor(peer: PeerIdentity, isOpener: boolean, protocol: string): Budget {
+    const budget = BUDGETS.get(protocol) ?? OTHERS
+    return budget.overflow && this.#isUsedUp(peer, isOpener, budget) ? budget.overflow : budget
+  }
+
+  #isUsedUp(peer: PeerIdentity, isOpener: boolean, budget: Budget): boolean {
+    const id = peerIdOf(peer)
+    const open = [...this.#streams.values()].filter(
+      (one) => one.budget === budget && one.isOpener === isOpener && one.peer === id,
+    )
+    return open.length >= budget.streamsMax
   }
 
   #add(peer: PeerIdentity, streamId: number, isOpener: boolean, budget: Budget): MemberStream {
@@ -190,10 +206,6 @@ export class MemberStreams {
       ...{ type: 'stream', streamId, isOpener: !isOpener, event: 'reset', at: 0, body },
     })
   }
-}
-
-function budgetOf(protocol: string): Budget {
-  return BUDGETS.get(protocol) ?? OTHERS
 }
 
 /** The key includes `isOpener`, because a member that connects to itself holds both ends. */
@@ -239,7 +251,8 @@ class MemberStream extends Duplex {
   #isReleased = false
 
   constructor({ peer, isOpener, budget, send, release }: StreamParts) {
-    super()
+    // The window grows to the high-water mark, and Node's default exceeds a small window.
+    super(budget === MORE_OF_VOLUMES ? { readableHighWaterMark: budget.windowBytes / 2 } : {})
     this.peer = peer
     this.isOpener = isOpener
     this.budget = budget

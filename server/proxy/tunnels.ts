@@ -7,7 +7,11 @@
 import type { Duplex } from 'node:stream'
 import { decodeJsonObject, encodeJson } from '../../base/json.ts'
 import { decodeBatch, encodeBatch, MalformedFrame } from '../../node/transport/links/codec.ts'
-import { MemberStreams, PROXY_PROTOCOL } from '../../node/transport/member-streams.ts'
+import {
+  MemberStreams,
+  PROXY_PROTOCOL,
+  VOLUME_PROTOCOL,
+} from '../../node/transport/member-streams.ts'
 
 export interface TunnelsParts {
   readonly socket: {
@@ -45,11 +49,13 @@ export class Tunnels {
       send: (_, frame) => this.#send(KINDS.frames, encodeBatch(null, [frame])),
       memberIdOf: () => 0,
     })
-    this.#streams.handle(PROXY_PROTOCOL, parts.opened ?? null)
+    for (const protocol of [PROXY_PROTOCOL, VOLUME_PROTOCOL])
+      this.#streams.handle(protocol, parts.opened ?? null)
   }
 
-  open(): Promise<Duplex> {
-    return this.#streams.connect(OTHER_END, PROXY_PROTOCOL)
+  /** `protocol` decides only how many such streams may be open, and their windows. */
+  open(protocol = PROXY_PROTOCOL): Promise<Duplex> {
+    return this.#streams.connect(OTHER_END, protocol)
   }
 
   note(fields: object): void {

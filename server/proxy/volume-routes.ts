@@ -59,7 +59,7 @@ export class VolumeRoutes {
   #toPrimary({ name, term }: Route): Promise<Duplex> | undefined {
     const isPrimary = (link: VolumeLink): boolean =>
       link.primaryOf?.name === name && link.primaryOf.term === term && mayRun(link, name)
-    return [...this.#parts.links].findLast(isPrimary)?.tunnels.open()
+    return [...this.#parts.links].findLast(isPrimary)?.tunnels.open(VOLUME_PROTOCOL)
   }
 }
 

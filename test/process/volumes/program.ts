@@ -5,7 +5,8 @@ import { callAt, treeOf } from './random-calls.ts'
 
 const [root = '', port] = process.argv.slice(2)
 
-const server = createServer((request, response) => {
+// A test may keep connections open for as long as it needs.
+const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
   const { pathname, searchParams } = new URL(`${request.url}`, 'http://localhost')
   const number = (name: string) => Number(searchParams.get(name))
   const answers: Record<string, () => unknown> = {

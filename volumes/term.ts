@@ -120,7 +120,7 @@ export class Term {
     const { client, bucket } = this.store
     return this.persist(async (signal) => {
       const unused = new Map<string, number>()
-      const query = { bucket, prefix: '' }
+      const query = { bucket, prefix: '', listsVersions: true }
       for await (const page of listPages(
         (one) => askToRead(client, 'list', one, { signal }),
         query,

@@ -3,7 +3,7 @@ import { isIP } from 'node:net'
 import ignore from 'ignore'
 import { checkVolumeName } from '../../volumes/name.ts'
 import type { PortMapping } from '../../volumes/ports.ts'
-import { type Invocation, textFlag, UsageError } from '../command.ts'
+import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 
 export interface RunArguments {
   readonly name: string
@@ -12,6 +12,7 @@ export interface RunArguments {
   readonly mappings: readonly PortMapping[]
   /** Takes a path whose bytes the string holds as Latin-1. */
   readonly isLocal: (path: string) => boolean
+  readonly isService: boolean
 }
 
 const EXAMPLE = 'For example: run notes --volume ./data --port 8080:3000 -- ./notes-server'
@@ -32,7 +33,10 @@ export function argumentsOf(invocation: Invocation): RunArguments {
     if (mappings.some((one) => one.listen === listen && one.target !== target))
       throw new UsageError(`--port must give ${listen} one target, but gives it several`)
   }
-  return { name, command, folder, mappings, isLocal: matcherOf(invocation) }
+  const isService = switchFlag(invocation, 'service')
+  if (!isService && textFlag(invocation, 'run-as') !== null)
+    throw new UsageError('--run-as needs --service')
+  return { name, command, folder, mappings, isService, isLocal: matcherOf(invocation) }
 }
 
 function mappingOf(text: string): PortMapping {

@@ -18,6 +18,8 @@ export const RUN: CommandSpec = {
     'port [HOST:]LISTEN:TARGET,...':
       "pass TCP from LISTEN on each machine to the program's port TARGET (default HOST: 127.0.0.1)",
     'local PATTERN': 'do not replicate these files, as in .gitignore; may be repeated',
+    service: 'install this line as a systemd service, which runs from boot on',
+    'run-as USER': "the user of the system's service (default: as for `service install`)",
     ...CLIENT,
   },
   examples: ['run notes --volume ./data --port 8080:3000 -- ./notes-server --dir ./data'],

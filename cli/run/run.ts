@@ -15,19 +15,23 @@ import { Volume } from '../../volumes/volume.ts'
 import { CommandError, EXIT, type Invocation, type Run } from '../command.ts'
 import { timeoutOf, withClient } from '../connect/with-client.ts'
 import { tuneV8 } from '../node/v8-flags.ts'
+import { REPORT_VARIABLE, reportStart } from '../service/start-report.ts'
 import { onEndingSignal } from '../signals.ts'
 import { argumentsOf, type RunArguments } from './arguments.ts'
 import { VolumeLinks } from './links.ts'
 import { givenEnv, requireFuse, startAgain } from './namespace.ts'
 
 /** The program does not get the credentials of the cluster. */
-const NOT_INHERITED = ['RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC']
+const NOT_INHERITED = ['RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC', REPORT_VARIABLE]
 
 const NODE_POLL_MS = 100
 
 export const run: Run = async (invocation) => {
+  reportStart(invocation.io)
   const given = argumentsOf(invocation)
   requireFuse()
+  if (given.isService)
+    return (await import('../service/volume-install.ts')).installVolume(invocation, given)
   const second = startAgain(invocation)
   if (second !== null) return second
   tuneV8()

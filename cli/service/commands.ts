@@ -37,14 +37,20 @@ export const SERVICE: CommandGroup = {
       usage: 'service restart',
       help: 'wait until the cluster can spare the node, restart it, and wait until it has caught up',
       flags: { 'timeout D': 'give up after this time (default: 10m)', ...COMMON },
-      notes: [SCOPE],
+      notes: [
+        SCOPE,
+        'The services of `run --service` hand over first, and come back with the node.',
+      ],
       load: async () => (await import('./restart.ts')).restart,
     },
     {
-      usage: 'service uninstall',
+      usage: 'service uninstall [volume]',
       help: 'stop the service and remove its unit; the node keeps its data, and stays a member',
       flags: { ...DRY_RUN, ...COMMON },
-      notes: [SCOPE],
+      notes: [
+        SCOPE,
+        'With the name of a volume, it removes the service of `run --service` instead.',
+      ],
       load: async () => (await import('./install.ts')).uninstall,
     },
   ],

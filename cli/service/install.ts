@@ -34,6 +34,7 @@ import { lowestPortOf, type Plan, planOf } from './plan.ts'
 import { refuseRemoved, Service } from './restart.ts'
 import { missingFile } from './startable.ts'
 import {
+  commandFor,
   editedTextAt,
   lingerCommand,
   runProgram,
@@ -42,7 +43,10 @@ import {
   textAt,
   UNIT,
 } from './systemd.ts'
-import { installedIn, type Unit, unitIn, unitText } from './unit.ts'
+import { installedIn, programOf, type Unit, unitIn, unitText } from './unit.ts'
+import { uninstallVolume } from './volume-services.ts'
+
+type Placed = Pick<Plan, 'unit' | 'account'>
 
 export const install: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
@@ -125,7 +129,14 @@ export const install: Run = async (invocation) => {
 }
 
 export const uninstall: Run = async (invocation) => {
+  const [volume] = invocation.args
+  if (volume !== undefined) return uninstallVolume(invocation, volume)
   const systemd = new Systemd(invocation.io.env)
+  for (const one of systemd.volumes())
+    warn(
+      invocation.io,
+      advice`the service of the volume ${`${one.volume}`} stays. To remove it: ${commandFor(one)} uninstall ${`${one.volume}`}`,
+    )
   const { data, user } = systemd.require()
   const words = [...settingsOf(unitIn(textAt(systemd.unitPath) ?? '') as Unit).values()]
   const [env, flags] = [false, true].map((is) => words.filter((one) => one.startsWith('--') === is))
@@ -170,7 +181,7 @@ export const uninstall: Run = async (invocation) => {
   ])
 }
 
-function writeFile(path: string, text: string, mode: number): void {
+export function writeFile(path: string, text: string, mode: number): void {
   if (mkdirSync(dirname(path), { recursive: true }) !== undefined) chmodSync(dirname(path), 0o755)
   writeWhole(path, text)
   chmodSync(path, mode)
@@ -179,7 +190,7 @@ function writeFile(path: string, text: string, mode: number): void {
 /**
  * Creates the data directory if its parent belongs to another user. Otherwise the node creates it.
  */
-function makeDataDirectory({ unit: { data }, account: { uid, gid } }: Plan): void {
+export function makeDataDirectory({ unit: { data }, account: { uid, gid } }: Placed): void {
   let parent = data
   while (!existsSync(parent)) parent = dirname(parent)
   if (parent === data || statSync(parent).uid === uid) return
@@ -188,14 +199,15 @@ function makeDataDirectory({ unit: { data }, account: { uid, gid } }: Plan): voi
   chownSync(data, uid, gid)
 }
 
-function checkAccount({ unit: { command, data }, account: { name, uid, gid } }: Plan): void {
+export function checkAccount({ unit, account: { name, uid, gid } }: Placed): void {
+  const { data } = unit
   if (existsSync(data) && statSync(data).uid !== uid)
     throw new CommandError(
       'not-permitted',
       `${data} must belong to ${name}, but belongs to the user ${statSync(data).uid}`,
       'Name its owner with --run-as, or change it with chown',
     )
-  const [runtime = '', ...args] = command.slice(0, command.indexOf('join'))
+  const [runtime = '', ...args] = programOf(unit)
   if (spawnSync(runtime, [...args, '--version'], { uid, gid, cwd: '/' }).status === 0) return
   throw new CommandError(
     'not-permitted',
@@ -254,12 +266,15 @@ function remember({ io }: Invocation, { unit, given }: Plan): void {
   }
 }
 
-function enableLinger({ io }: Invocation, { account }: Plan): void {
+export function enableLinger({ io }: Invocation, { account, unit }: Placed): void {
   const command = lingerCommand(account.name)
   try {
     if (command !== null) runProgram('loginctl', '--no-ask-password', 'enable-linger', account.name)
   } catch {
-    warn(io, `the node runs only while you are logged in, until you run: ${command}`)
+    warn(
+      io,
+      `the ${unit.volume === undefined ? 'node' : 'service'} runs only while you are logged in, until you run: ${command}`,
+    )
   }
 }
 

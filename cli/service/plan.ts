@@ -281,7 +281,7 @@ function isJustRestored(path: string): boolean {
  * Returns the runtime, its flags and the script for the unit, as paths that survive an upgrade.
  * With npm, that is the path by which this command was called.
  */
-function program(before: Unit | null): string[] {
+export function program(before: Unit | null): string[] {
   const [runtime, args] = ownCommand()
   const script = resolve(process.argv[1] ?? '')
   if (liesInCache(script))

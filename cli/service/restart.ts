@@ -13,7 +13,7 @@ import { revivalText } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { VERSION } from '../../options/version.ts'
 import { NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
-import { CommandError, type Invocation, type Run, report, warn } from '../command.ts'
+import { CommandError, type Invocation, markDone, type Run, report, warn } from '../command.ts'
 import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
 import { markIn } from '../node/stay-left.ts'
@@ -22,8 +22,9 @@ import { accountOf } from './plan.ts'
 import { failedTrial, missingFile } from './startable.ts'
 import { commandFor, Systemd, UNIT, unitAt } from './systemd.ts'
 import type { Unit } from './unit.ts'
+import { VolumeServices } from './volume-services.ts'
 
-const WAIT_MS = 600_000
+export const WAIT_MS = 600_000
 const LISTEN_MS_MAX = 60_000
 const ASK_MS = 5000
 const REPORT_MS = 2000
@@ -36,6 +37,13 @@ const CLAIM_MS_MAX = 30_000
 
 export const restart: Run = async (invocation) => {
   const systemd = new Systemd(invocation.io.env)
+  const hasNode = systemd.find() !== null
+  const volumes = new VolumeServices(invocation, systemd)
+  const endMs = performance.now() + (durationOf(invocation, 'timeout') ?? WAIT_MS)
+  if (!hasNode && !volumes.isEmpty) {
+    await volumes.stopDuring(async () => {})
+    return report(invocation, ...(await volumes.cameBack(endMs)))
+  }
   const { data } = systemd.require()
   refuseRemoved(data)
   if (existsSync(markIn(data)))
@@ -54,16 +62,18 @@ export const restart: Run = async (invocation) => {
     )
   const service = new Service(invocation, systemd, data)
   await service.takeTurn()
-  await service.restart()
+  await volumes.stopDuring(() => service.restart())
   const { name, version } = await service.caughtUp()
   if (version !== VERSION)
     warn(
       invocation.io,
       advice`the unit starts raft-p2p ${version}, but this is ${VERSION}: run \`${commandFor(unit)} install\`, which keeps its settings`,
     )
-  return report(invocation, { name, version }, [
-    `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`,
-  ])
+  const line = `${escapeControls(name)} runs raft-p2p ${version}, and has caught up`
+  if (volumes.isEmpty) return report(invocation, { name, version }, [line])
+  markDone(invocation, line)
+  const [ofVolumes, lines] = await volumes.cameBack(endMs)
+  return report(invocation, { name, version, ...ofVolumes }, [line, ...lines])
 }
 
 export function refuseRemoved(data: string): void {

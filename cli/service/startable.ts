@@ -15,7 +15,7 @@ const TRIAL_MS_MAX = 60_000
 /** Names a file that the unit needs and that is gone, or returns null. It runs nothing. */
 export function missingFile(unit: Unit, except = ''): string | null {
   const [runtime, ...args] = programOf(unit)
-  const flags = joinFlagsOf(unit)
+  const flags = unit.volume === undefined ? joinFlagsOf(unit) : {}
   const needed = [
     ['runtime', runtime],
     ['script', args.at(-1)],

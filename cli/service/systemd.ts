@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { homeFolder } from '../../base/files/home.ts'
 import type { Owner } from '../../base/files/owner.ts'
 import { advice, afterSudo, locally, type Text } from '../../base/pure/advice.ts'
@@ -12,6 +12,7 @@ import { type Installed, installedIn, type Unit, unitIn } from './unit.ts'
 
 export const UNIT = 'raft-p2p.service'
 export const SYSTEM_UNIT = `/etc/systemd/system/${UNIT}`
+const VOLUME_UNIT = /^raft-p2p-run-.+\.service$/
 
 export function userUnitOf(env: Io['env']): string {
   return join(configFolderOf(env), 'systemd/user', UNIT)
@@ -46,6 +47,21 @@ export function installedServices(env: Io['env']): Unit[] {
       return []
     }
   })
+}
+
+/** Returns the names of the volumes that have a service in the same folder as this unit. */
+export function volumesBeside(unitPath: string): string[] {
+  const folder = dirname(unitPath)
+  return (existsSync(folder) ? readdirSync(folder).sort() : [])
+    .filter((file) => VOLUME_UNIT.test(file))
+    .flatMap((file) => {
+      try {
+        return installedIn(readFileSync(join(folder, file), 'utf8'))?.volume ?? []
+      } catch {
+        // A unit that this user may not read is not one of ours, which all users may read.
+        return []
+      }
+    })
 }
 
 export function commandFor({ isSystem }: Pick<Unit, 'isSystem'>): Text {
@@ -83,8 +99,12 @@ export function runProgram(program: string, ...args: readonly string[]): string 
   return runAs(null, program, args)
 }
 
+function runtimeFolderOf(user: Owner | null): string {
+  return `/run/user/${user?.uid ?? process.getuid?.()}`
+}
+
 function runAs(user: Owner | null, program: string, args: readonly string[]): string {
-  const XDG_RUNTIME_DIR = `/run/user/${user?.uid ?? process.getuid?.()}`
+  const XDG_RUNTIME_DIR = runtimeFolderOf(user)
   const env = { XDG_RUNTIME_DIR, ...(user ? { PATH: process.env.PATH } : process.env) }
   const options = { encoding: 'utf8', env, uid: user?.uid, gid: user?.gid } as const
   const { status, stdout, stderr, error } = spawnSync(program, args, options)
@@ -95,20 +115,42 @@ function runAs(user: Owner | null, program: string, args: readonly string[]): st
   )
 }
 
+/** Controls one service: that of the node, or that of a volume's `run`. */
 export class Systemd {
   readonly isSystem: boolean
+  /** The unit's name, without `.service`. */
+  readonly name: string
+  readonly volume: string | null
   readonly unitPath: string
   readonly topicPath: string
   readonly #logs: readonly string[]
+  readonly #env: Io['env']
   readonly #user: Owner | null
 
   /** With `user` and that user's `env`, root controls the manager of that user. */
-  constructor(env: Io['env'], user: Owner | null = null) {
+  constructor(env: Io['env'], user: Owner | null = null, volume: string | null = null) {
+    this.#env = env
     this.#user = user
     this.isSystem = user === null && process.getuid?.() === 0
-    this.#logs = [this.isSystem ? '--unit' : '--user-unit', 'raft-p2p']
-    this.unitPath = this.isSystem ? SYSTEM_UNIT : userUnitOf(env)
-    this.topicPath = topicPathOf(this, env)
+    this.volume = volume
+    this.name = volume === null ? 'raft-p2p' : `raft-p2p-run-${volume}`
+    this.#logs = [this.isSystem ? '--unit' : '--user-unit', this.name]
+    this.unitPath = join(dirname(this.isSystem ? SYSTEM_UNIT : userUnitOf(env)), this.#unit)
+    this.topicPath = topicPathOf(this, env) + (volume === null ? '' : `-${volume}`)
+  }
+
+  get #unit(): string {
+    return `${this.name}.service`
+  }
+
+  /** The folder that `RuntimeDirectory=` makes, if it names the unit. */
+  get runtimeFolder(): string {
+    return join(this.isSystem ? '/run' : runtimeFolderOf(this.#user), this.name)
+  }
+
+  /** Returns the services of volumes that the same manager has. */
+  volumes(): Systemd[] {
+    return volumesBeside(this.unitPath).map((one) => new Systemd(this.#env, this.#user, one))
   }
 
   get logCommand(): string {
@@ -116,7 +158,7 @@ export class Systemd {
   }
 
   get restartCommand(): string {
-    return `${this.isSystem ? 'sudo systemctl' : 'systemctl --user'} restart raft-p2p`
+    return `${this.isSystem ? 'sudo systemctl' : 'systemctl --user'} restart ${this.name}`
   }
 
   /** Returns null without a unit. Throws if the commands cannot work here. */
@@ -125,15 +167,16 @@ export class Systemd {
       throw new CommandError(
         'platform',
         'a service needs systemd, but it does not run on this machine',
-        'Let your own supervisor run `start` or `join`, with the usual flags',
+        `Let your own supervisor run ${this.volume === null ? '`start` or `join`' : '`run`'}, with the usual flags`,
       )
     const text = textAt(this.unitPath)
     const installed = text === null ? null : installedIn(text)
     if (text === null || installed !== null) return installed
+    const writer = this.volume === null ? '`service install`' : '`run --service`'
     throw new CommandError(
       'service',
-      `${this.unitPath} was not written by \`service install\`, and is left alone`,
-      'To replace it, delete it, and run `service install` with its flags and --run-as its user',
+      `${this.unitPath} was not written by ${writer}, and is left alone`,
+      `To replace it, delete it, and run ${writer} with its flags and --run-as its user`,
     )
   }
 
@@ -155,14 +198,18 @@ export class Systemd {
     // Start the user's manager first. It runs only while the user is logged in or has lingering
     // enabled.
     if (this.#user) runProgram('systemctl', 'start', `user@${this.#user.uid}`)
-    this.control('disable', '--now', UNIT)
+    this.control('disable', '--now', this.#unit)
     rmSync(this.unitPath)
     this.control('daemon-reload')
   }
 
   /** The pid of the service's process, or 0. */
   pid(): number {
-    return Number(this.control('show', '--property=MainPID', '--value', UNIT))
+    return Number(this.property('MainPID'))
+  }
+
+  property(name: string): string {
+    return this.control('show', `--property=${name}`, '--value', this.#unit)
   }
 
   lastLines(): string {

@@ -1,11 +1,12 @@
 /** The text of the systemd unit. It holds no secret, because every user can read it. */
 
 import { decodeJson } from '../../base/json.ts'
-import { type Checked, objectOf, text } from '../../base/pure/shapes.ts'
+import { type Checked, objectOf, optional, text } from '../../base/pure/shapes.ts'
 import { JOIN_FLAGS } from '../../options/config.ts'
 import { UsageError } from '../command.ts'
 
-const isInstalled = objectOf({ data: text(4096), user: text(256) })
+/** The unit of a `run` has the name of its `volume`, and its `data` is the volume's folder. */
+const isInstalled = objectOf({ data: text(4096), user: text(256), volume: optional(text(256)) })
 export type Installed = Checked<typeof isInstalled>
 
 export interface Unit extends Installed {
@@ -27,41 +28,59 @@ const OWN_KEY = 'X-RaftP2P='
  */
 const ONE_HEAP = 'MALLOC_ARENA_MAX=1'
 
-export function unitText({
-  isSystem,
-  data,
-  user,
-  command,
-  env,
-  workingDirectory,
-  hasLowPort,
-}: Unit): string {
+/** The lines in which the units of a node and of a volume differ. */
+export interface OwnLines {
+  /** The command that writes the unit. */
+  readonly writer: string
+  readonly description: string
+  readonly unit: readonly string[]
+  readonly service: readonly string[]
+}
+
+/** Returns the unit of a node. */
+export function unitText(unit: Unit): string {
+  return textOf(unit, {
+    writer: 'service install',
+    description: 'node',
+    unit: [],
+    service: [
+      'SyslogIdentifier=raft-p2p',
+      'Restart=on-failure',
+      'RestartSec=3',
+      '# The node itself ends and restarts the processes of functions and state machines.',
+      'KillMode=mixed',
+      'OOMPolicy=continue',
+      'NoNewPrivileges=yes',
+    ],
+  })
+}
+
+export function textOf(
+  { isSystem, data, user, volume, command, env, workingDirectory, hasLowPort }: Unit,
+  own: OwnLines,
+): string {
   const ofSystem = (...lines: string[]): string[] => (isSystem ? lines : [])
   return [
-    '# `raft-p2p service install` replaces this file. Add your own settings with `systemctl edit`.',
+    `# \`raft-p2p ${own.writer}\` replaces this file. Add your own settings with \`systemctl edit\`.`,
     '[Unit]',
-    'Description=raft-p2p node',
-    OWN_KEY + JSON.stringify({ data, user }),
+    `Description=raft-p2p ${own.description}`,
+    OWN_KEY + JSON.stringify({ data, user, volume }),
     ...ofSystem(
       'Wants=network-online.target',
       'After=network-online.target',
       `RequiresMountsFor=${word(data)}`,
     ),
+    ...own.unit,
     '# An address or a disk may appear late, so the starts never end.',
     'StartLimitIntervalSec=0',
     '',
     '[Service]',
     `ExecStart=${command.map((one) => word(one).replaceAll('$', '$$$$')).join(' ')}`,
-    `Environment=${ONE_HEAP}`,
+    // The program of a volume would inherit the limit, and `run` sets it for itself.
+    ...(volume === undefined ? [`Environment=${ONE_HEAP}`] : []),
     ...Object.entries(env).map(([name, value]) => `Environment=${word(`${name}=${value}`)}`),
     ...(workingDirectory === null ? [] : [`WorkingDirectory=${literal(workingDirectory)}`]),
-    'SyslogIdentifier=raft-p2p',
-    'Restart=on-failure',
-    'RestartSec=3',
-    '# The node itself ends and restarts the processes of functions and state machines.',
-    'KillMode=mixed',
-    'OOMPolicy=continue',
-    'NoNewPrivileges=yes',
+    ...own.service,
     ...ofSystem(
       `User=${literal(user)}`,
       ...(hasLowPort ? ['AmbientCapabilities=CAP_NET_BIND_SERVICE'] : []),
@@ -73,7 +92,7 @@ export function unitText({
   ].join('\n')
 }
 
-/** Returns null for a unit that `unitText` has not made. */
+/** Returns null for a unit that `textOf` has not made. */
 export function installedIn(unit: string): Installed | null {
   const line = unit.split('\n').find((one) => one.startsWith(OWN_KEY)) ?? ''
   const value = decodeJson(Buffer.from(line.slice(OWN_KEY.length)))
@@ -81,7 +100,7 @@ export function installedIn(unit: string): Installed | null {
 }
 
 /**
- * Reads back what `unitText` has written, in this or an earlier version. Of repeated settings the
+ * Reads back what `textOf` has written, in this or an earlier version. Of repeated settings the
  * last one counts, so the text may continue with that of drop-in files.
  */
 export function unitIn(unit: string): Unit | null {
@@ -110,8 +129,8 @@ export function unitIn(unit: string): Unit | null {
 }
 
 /** Returns the runtime, its flags and the script. */
-export function programOf({ command }: Unit): readonly string[] {
-  return command.slice(0, Math.max(1, command.indexOf('join')))
+export function programOf({ command, volume }: Unit): readonly string[] {
+  return command.slice(0, Math.max(1, command.indexOf(volume === undefined ? 'join' : 'run')))
 }
 
 /** Returns the flags of the unit's `join` by name. A switch has the text `true`. */
@@ -143,7 +162,7 @@ function word(given: string): string {
   return /^[\w/.,:=@+-]+$/.test(given) ? given : `"${literal(given).replace(/["\\]/g, '\\$&')}"`
 }
 
-function literal(given: string): string {
+export function literal(given: string): string {
   if (/\p{Cc}/u.test(given))
     throw new UsageError(
       `a value in a unit must have no control characters, but is ${JSON.stringify(given)}`,

@@ -166,7 +166,9 @@ tell() {
     echo 'To add this machine to a cluster, paste the line that `raft-p2p invite` prints on a member.'
     return
   fi
-  [ ! -e /etc/systemd/system/raft-p2p.service ] || typed="sudo $(quoted "$link")"
+  for unit in /etc/systemd/system/raft-p2p.service /etc/systemd/system/raft-p2p-run-*.service; do
+    [ ! -e "$unit" ] || typed="sudo $(quoted "$link")"
+  done
   printf 'A running node keeps its version until it restarts. For a service: %s service restart\n' "$typed"
 }
 

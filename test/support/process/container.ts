@@ -60,6 +60,13 @@ export class Container {
     )
   }
 
+  /** Lets systemd stop its services in their order. */
+  async shutDown(): Promise<void> {
+    await this.enter(['systemctl', 'start', '--no-block', 'poweroff.target']).ended()
+    await this.#running?.ended(120_000)
+    await this.powerOff()
+  }
+
   /** The kernel kills all processes of the container with its first one. */
   async powerOff(): Promise<void> {
     if (this.#running?.exit === null) process.kill(this.#pid || this.#running.pid, 'SIGKILL')

@@ -75,7 +75,8 @@ withSystemd('the service runs the line as the terminal did, and hides its secret
         'etc/tmpfiles.d/fuse.conf': 'c /dev/fuse 0666 - - - 10:229\n',
       })
       await one.boot()
-      await one.run('sudo', 'loginctl enable-linger ops && systemctl start user@1000')
+      // In a container, a user's manager can delay the shutdown by two minutes.
+      if (at > 0) await one.run('sudo', 'loginctl enable-linger ops && systemctl start user@1000')
       await one.run(
         NODE_AS[at] ?? 'user',
         `raft-p2p service install --topic-file topic --no-lan --listen 127.0.0.1:${PORTS[at]} --peer ${PORTS.map((port) => `ws://127.0.0.1:${port}`)}`,

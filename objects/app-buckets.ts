@@ -31,9 +31,7 @@ export async function guardAppStorage(host: Host, caller: Caller, change: Change
     ...(change.type === 'delete' ? change.objects : []),
     ...('key' in change ? [change] : []),
     ...(('absorbs' in change && change.absorbs) || []),
-  ].filter(
-    ({ key }) => (appPartAt(bucket, key) ?? 'volume') !== 'volume' && !covers(named, bucket, key),
-  )
+  ].filter(({ key }) => appPartAt(bucket, key) !== null && !covers(named, bucket, key))
   if (paths.length === 0) return
   await host.catchUp()
   if (await host.read((catalog) => paths.some(({ key }) => appPartOf(catalog, { bucket, key }))))

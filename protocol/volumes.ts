@@ -5,11 +5,15 @@ import { toBytes } from './kv/transaction.ts'
 export const isVolumeName = (name: unknown): name is string =>
   typeof name === 'string' && /^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name)
 
+export const VOLUMES_PREFIX = 'volumes/'
 /** Returns the prefix of a volume's keys. */
-export const volumePrefixOf = (name: string): string => `volumes/${name}/`
+export const volumePrefixOf = (name: string): string => `${VOLUMES_PREFIX}${name}/`
 export const volumeRangeOf = (name: string): KeyRange => rangeOf(toBytes(volumePrefixOf(name)))
 export const VOLUME_BUCKET_PREFIX = 'vol-'
 export const volumeBucketOf = (name: string): string => VOLUME_BUCKET_PREFIX + name
+/** Returns the flags of `user add` that are enough for `run`. */
+export const volumeGrantsOf = (name: string): string =>
+  `--write ${volumePrefixOf(name)} --write-bucket ${volumeBucketOf(name)}`
 
 /** Whether a file in such a bucket is named as a primary names its files. */
 export const isVolumeFile = (key: string): boolean =>

@@ -336,6 +336,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     const store = machine === null ? this.#addStoreFeatures(toVolume) : null
     this.#functions = store?.functions ?? null
     this.#addCommonFeatures()
+    const volumes = this.#features.add(new NodeVolumes(this.#runtime))
     const proxies: NodeProxies = this.#features.add(
       new NodeProxies({
         nodeKey: record.publicKey,
@@ -344,7 +345,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         tokens: () => this.#tokens(),
         node: this,
         memberIdOf: (key) => this.#configured.find(({ nodeKey }) => nodeKey === key)?.memberId,
-        volumes: this.#features.add(new NodeVolumes(this.#runtime)),
+        volumes,
         listenForApi: () => this.#gateway.listenForProxies(),
         store,
       }),
@@ -358,6 +359,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options, this.#memory().bytes),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
+      volumeNames: () => volumes.names,
       openFiles: withStateDownloads(
         {
           runtime: this.#runtime,

@@ -11,6 +11,7 @@ import type { LocalCopy } from './copy/local-copy.ts'
 import type { VolumeStore } from './store.ts'
 
 const REPORT_MS = 2000
+const REFUSALS_MAX = 3
 const TTL_MS_MIN = 10_000
 /** A replica's lag is rounded down to a multiple of this. */
 const BEHIND_STEP_MS = 5000
@@ -44,11 +45,27 @@ export class Runner {
     this.#failure = text === null ? null : { text, ageMs: SYSTEM_CLOCK.measure() }
   }
 
-  /** Reports until the signal aborts. It never rejects, because the program needs no report. */
+  /** Begins a round, in which the copy is restored first. */
+  reset(): void {
+    this.copy = null
+    this.revision = () => 0
+    this.#written = ''
+  }
+
+  /**
+   * Reports until the signal aborts. It rejects only if the cluster keeps refusing the credentials,
+   * because this machine could then not take over either.
+   */
   async run(signal: AbortSignal): Promise<void> {
-    for (; !signal.aborted; await SYSTEM_CLOCK.wait(REPORT_MS, signal))
-      await this.#report(signal).catch(() => {})
-    await this.#lease?.release()
+    try {
+      for (let refusals = 0; !signal.aborted; await SYSTEM_CLOCK.wait(REPORT_MS, signal)) {
+        const error = await this.#report(signal).catch((why) => why)
+        refusals = error?.code === 'unauthorised' ? refusals + 1 : 0
+        if (refusals === REFUSALS_MAX) throw error
+      }
+    } finally {
+      await this.#lease?.release()
+    }
   }
 
   async #report(signal: AbortSignal): Promise<void> {

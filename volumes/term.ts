@@ -152,7 +152,12 @@ export class Term {
         return result
       } catch (error) {
         if (this.#candidate.isCommand && !isTransient(error)) throw error
-        const { message } = error as Error
+        const { code, message } = error as Error & { code?: string }
+        // A refusal that outlasts a rotation of the secret will not pass, so another should lead.
+        if (code === 'unauthorised' && pauseMs === RETRY_MS.max) {
+          void this.lease.release()
+          throw error
+        }
         if (!signal.aborted && pauseMs === RETRY_MS.max && message !== this.#lastFailure) {
           this.#lastFailure = message
           this.#say(`a request to the cluster keeps failing, so answers may wait: ${message}`)

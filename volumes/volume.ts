@@ -47,13 +47,15 @@ export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'
 export class Volume {
   readonly #parts: VolumeParts
   readonly #runner: Runner
+  readonly #ending: AbortController
   #abstainsUntilMs = 0
   #generation = 0
   #lastLine = ''
   #pauseMs = RETRY_MS.first
 
   constructor(parts: VolumeParts) {
-    this.#parts = parts
+    this.#ending = linkedSignal(parts.stop)
+    this.#parts = { ...parts, stop: this.#ending.signal }
     this.#runner = new Runner(parts.store, parts.ttlMs)
   }
 
@@ -65,6 +67,7 @@ export class Volume {
     await this.#tryMount()
     const ended = new AbortController()
     const reporting = this.#runner.run(ended.signal)
+    reporting.catch(() => this.#ending.abort())
     await this.#rounds().finally(() => {
       ended.abort()
       return reporting
@@ -117,7 +120,7 @@ export class Volume {
   /** Restores the copy, keeps it current, and takes over. */
   async #round(): Promise<TermEnd | null> {
     const { folder, stop } = this.#parts
-    Object.assign(this.#runner, { copy: null, revision: () => 0 })
+    this.#runner.reset()
     const base = await this.#ask(() => this.#parts.store.base(stop))
     if (base === null) return this.#create()
     const store = this.#parts.store.at(base.generation)

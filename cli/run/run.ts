@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts'
 import { localNodes, type Target } from '../../client/locate/find-cluster.ts'
 import { leaseMsFor } from '../../functions/workerd/cluster/lease.ts'
 import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
-import { VOLUMES_LEVEL, volumeBucketOf, volumePrefixOf } from '../../protocol/volumes.ts'
+import { VOLUMES_LEVEL, volumeGrantsOf } from '../../protocol/volumes.ts'
 import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
@@ -38,6 +38,7 @@ export const run: Run = async (invocation) => {
   onEndingSignal(() => process.exit(EXIT.ok))
   await waitForNode(invocation)
   // The nearest node serves a replica's reads, so that the changes cross a thin line only once.
+  // Access may become strict at any time, and the write role is then not enough.
   await withClient(
     invocation,
     'write',
@@ -46,7 +47,7 @@ export const run: Run = async (invocation) => {
         const isUser = target.token?.startsWith(USER_TOKEN_PREFIX)
         throw isUser && error?.code === 'unauthorised' ? withoutGrants(given.name, error) : error
       }),
-    { followLeader: false },
+    { followLeader: false, prefersAdmin: true },
   )
   return EXIT.ok
 }
@@ -99,10 +100,9 @@ async function runVolume(
 }
 
 function withoutGrants(name: string, { message }: Error): CommandError {
-  const grants = `--write ${volumePrefixOf(name)} --write-bucket ${volumeBucketOf(name)}`
   return new CommandError(
     'unauthorised',
     message,
-    `A user for this volume needs the grants ${grants}`,
+    `A user for this volume needs the grants ${volumeGrantsOf(name)}`,
   )
 }

@@ -24,41 +24,46 @@ export const list: Run = async (invocation) => {
 export const move: Run = (invocation) => {
   const [given, wanted] = invocation.args
   const name = checkVolumeName(given)
-  return withClient(invocation, 'write', async (client) => {
-    const store = new VolumeStore(client, name)
-    await existing(store)
-    const primary = await store.primary(client.closed)
-    const replicas = [...(await store.runners())].filter(([id]) => id !== primary?.runner)
-    const [[id, replica] = []] = replicas
-      .filter(([, { machine }]) => machine === (wanted ?? machine))
-      .sort(
-        ([, a], [, b]) =>
-          Number('problem' in a) - Number('problem' in b) || a.behindMs - b.behindMs,
-      )
-    const machine = replica?.machine ?? wanted
-    if (id === undefined || replica === undefined) {
-      const names = listed(replicas.map(([, one]) => one.machine)) || 'none'
-      if (machine === undefined || machine !== primary?.machine)
-        throw new CommandError(
-          'not-found',
-          `a move needs a replica${wanted ? ` on ${wanted}` : ''}, but ${name} has ${names}`,
-          'Start the same `run` line on that machine',
+  return withClient(
+    invocation,
+    'write',
+    async (client) => {
+      const store = new VolumeStore(client, name)
+      await existing(store)
+      const primary = await store.primary(client.closed)
+      const replicas = [...(await store.runners())].filter(([id]) => id !== primary?.runner)
+      const [[id, replica] = []] = replicas
+        .filter(([, { machine }]) => machine === (wanted ?? machine))
+        .sort(
+          ([, a], [, b]) =>
+            Number('problem' in a) - Number('problem' in b) || a.behindMs - b.behindMs,
         )
-    } else if (
-      replica.behindMs > 0 ||
-      replica.problem !== undefined ||
-      replica.sizeBytes === undefined
-    )
-      throw new CommandError(
-        'unsafe',
-        `a move needs a current replica, but ${machine} is behind`,
-        advice`Wait until it has caught up. See: ${onCluster('volumes')}`,
+      const machine = replica?.machine ?? wanted
+      if (id === undefined || replica === undefined) {
+        const names = listed(replicas.map(([, one]) => one.machine)) || 'none'
+        if (machine === undefined || machine !== primary?.machine)
+          throw new CommandError(
+            'not-found',
+            `a move needs a replica${wanted ? ` on ${wanted}` : ''}, but ${name} has ${names}`,
+            'Start the same `run` line on that machine',
+          )
+      } else if (
+        replica.behindMs > 0 ||
+        replica.problem !== undefined ||
+        replica.sizeBytes === undefined
       )
-    else await moveTo(store, id)
-    return report(invocation, { name, primary: machine }, [
-      escapeControls(`The primary of ${name} is ${machine}.`),
-    ])
-  })
+        throw new CommandError(
+          'unsafe',
+          `a move needs a current replica, but ${machine} is behind`,
+          advice`Wait until it has caught up. See: ${onCluster('volumes')}`,
+        )
+      else await moveTo(store, id)
+      return report(invocation, { name, primary: machine }, [
+        escapeControls(`The primary of ${name} is ${machine}.`),
+      ])
+    },
+    { prefersAdmin: true },
+  )
 }
 
 export const remove: Run = (invocation) => {

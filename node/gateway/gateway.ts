@@ -105,6 +105,7 @@ export interface GatewayOptions extends TokenEpochs {
    * operations and queries mean. Default true.
    */
   readonly keyValue?: boolean
+  readonly volumeNames?: () => readonly string[]
   readonly etcdVersion?: string
   readonly etcdOpenMembers?: boolean
   readonly locator?: Locator
@@ -207,6 +208,7 @@ export class Gateway {
       isProxied: (socket) => this.#isProxied(socket),
     })
     this.#store.isStrict = keyValue && options.access === 'strict'
+    if (options.volumeNames) this.#store.volumeNames = options.volumeNames
     this.#store.users.locator = options.locator
     this.#store.users.onChange = (call, change, isCertain) =>
       options.log('info', 'access.changed', { ...describeChange(call, change), isCertain })
@@ -405,6 +407,7 @@ export class Gateway {
       ...admitted,
       openFiles: this.#options.openFiles,
       guardsApps: () => store.isStrict,
+      strictRefusal: (operation) => store.strictRefusal(operation, admitted.user),
       manageUsers: (operation, args) =>
         store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
     })

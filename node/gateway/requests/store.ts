@@ -9,6 +9,7 @@
  */
 
 import { encodeBriefly } from '../../../protocol/bytes.ts'
+import type { ErrorBody } from '../../../protocol/protocol.ts'
 import {
   type Consistency,
   decodeKvGot,
@@ -58,7 +59,7 @@ import { ReadScheduler } from './read-scheduler.ts'
 import { conditionFailed, errorBody, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
-import { PERMISSION_DENIED } from './users/user-service.ts'
+import { ALL_KEYS, PERMISSION_DENIED } from './users/user-service.ts'
 import { UserStore } from './users/user-store.ts'
 import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
 
@@ -105,6 +106,7 @@ export class Store {
   readonly users: UserStore
   /** Whether the setting `access` is `strict`. */
   isStrict = false
+  volumeNames: () => readonly string[] = () => []
   readonly #service: Service
   readonly #writer: SessionWriter
   readonly #bulk = new BulkWindow()
@@ -312,6 +314,14 @@ export class Store {
     return beginWatch(parts, call, request, print)
   }
 
+  /** Returns why strict access refuses this write of a caller who is no administrator, or null. */
+  strictRefusal(operation: Uint8Array, user: Call['user']): ErrorBody | null {
+    if (!this.isStrict) return null
+    return refusalOfAppKeys(operation, () =>
+      user?.mayWriteKeys(ALL_KEYS) === false ? [] : this.volumeNames(),
+    )
+  }
+
   #serviceOf(call: Call): Service {
     return call.user?.service ?? this.#service
   }
@@ -321,7 +331,7 @@ export class Store {
   }
 
   #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
-    const refusal = this.isStrict && !call.isAdmin ? refusalOfAppKeys(operation) : null
+    const refusal = call.isAdmin ? null : this.strictRefusal(operation, call.user)
     return refusal === null ? this.#submit(call, operation) : Promise.reject(new Refusal(refusal))
   }
 

@@ -38,7 +38,6 @@ import type { TokenEpochs } from '../access/client-tokens.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
 import { NO_FILES, type RunningOperation, startOperation } from '../requests/admin-operations.ts'
-import { refusalOfAppKeys } from '../requests/app-keys.ts'
 import { answerClaimPoll } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
 import { requireBoundedJson } from '../requests/json-bounds.ts'
@@ -101,6 +100,7 @@ export interface AdmittedClient {
   readonly isSameUser?: true | undefined
   /** Whether only administrators may change apps at present. */
   readonly guardsApps?: () => boolean
+  readonly strictRefusal?: (operation: Uint8Array) => ErrorBody | null
   /** The epoch of the token or secret with which the client was admitted. */
   readonly epoch: number | undefined
   /**
@@ -326,7 +326,7 @@ export class ClientConnection {
     const checked = refusalWithout(this.#role, 'write') ?? checks.command(command, limits)
     if ('code' in checked) return this.send(errorAnswer(requestId, checked))
     const guarded = this.#role !== 'admin' && this.#admitted.guardsApps?.() && operationOf(checked)
-    const refusal = guarded ? refusalOfAppKeys(guarded) : null
+    const refusal = (guarded && this.#admitted.strictRefusal?.(guarded)) || null
     if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
     const timeoutMs = this.#timeout(request.timeoutMs)
     if (isOpening(command)) {

@@ -11,7 +11,7 @@ import { holding } from '../../../volumes/handover.ts'
 import { writeBase } from '../../../volumes/log/base-writer.ts'
 import { LogReader } from '../../../volumes/log/log-reader.ts'
 import { restore } from '../../../volumes/log/restore.ts'
-import { Outdated, VolumeStore } from '../../../volumes/store.ts'
+import { type BaseRecord, Outdated, VolumeStore } from '../../../volumes/store.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
@@ -159,7 +159,7 @@ mounted('a copy that has missed a whole log does not count as current', async ()
     const { signal } = new AbortController()
     const store = new VolumeStore(admin, 'notes')
     const parts = { store, contents: new Contents(temporaryDirectory()), signal }
-    const base = await store.base(signal)
+    const base = (await store.base(signal)) as BaseRecord
     const old = await restore(parts, base)
     const copy = await restore({ ...parts, contents: new Contents(temporaryDirectory()) }, base)
     await new LogReader(store, copy, signal).catchUp((request) => request())

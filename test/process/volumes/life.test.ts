@@ -205,6 +205,25 @@ mounted('an export, an undo from a backup and a restored cluster have the same f
   assert.equal(await again.ask('/tree'), tree)
 })
 
+mounted('once access is strict, a write token can neither change nor run the volume', async () => {
+  const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
+  const token = (await ok(first, 'token --role write')).trim()
+  const away = ['--connect', (await first.node.url()).replace('http', 'ws'), `--token=${token}`]
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  first.start(away, ['env', `RAFT_P2P_DATA_ROOT=${env.RAFT_P2P_DATA_ROOT}`])
+  await first.says('is the primary')
+  second.start()
+  await second.says('a replica')
+  await first.sh('echo kept > value')
+  await ok(first, 'config set access=strict --yes')
+  for (const line of ['del volumes/notes/base', 'files rm vol-notes --recursive --without-point'])
+    assert.match((await raft([...line.split(' '), ...away], { env })).stderr, 'with strict access')
+  assert.is((await raft(['put', 'volumes/other/base', 'mine', ...away], { env })).code, 0)
+  assert.is(await first.sh('touch refused').catch(() => 'no answer'), 'no answer')
+  assert.is((await first.run.ended()).code, 5)
+  assert.is(await second.sh('head -c 100000 /dev/urandom > large; cat value'), 'kept\n')
+})
+
 mounted('a member that is cut off still copies the files', async () => {
   const machines = await machinesOf(3)
   const [first, ...others] = machines as [Machine, ...Machine[]]

@@ -38,7 +38,9 @@ export function splice(near: Duplex, far: Duplex, filter?: Duplex): void {
  * orderly close the answer might look complete.
  */
 export function cutOff(stream: Duplex & Partial<Pick<Socket, 'resetAndDestroy'>>): void {
-  if (!stream.destroyed && !stream.writableEnded) stream.resetAndDestroy?.()
+  // A TLS socket throws at a reset. Its peer notices the cut by the missing last message of TLS.
+  if (!stream.destroyed && !stream.writableEnded && !('encrypted' in stream))
+    stream.resetAndDestroy?.()
   stream.destroy()
 }
 

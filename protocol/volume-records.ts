@@ -65,7 +65,7 @@ export interface StoredKey {
 }
 
 export type VolumeKeys = Readonly<
-  Record<'base' | 'primary' | 'step' | 'next' | 'runners' | 'log', string>
+  Record<'base' | 'primary' | 'step' | 'next' | 'importing' | 'runners' | 'log', string>
 >
 
 export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
@@ -75,6 +75,7 @@ export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
     primary: `${prefix}primary`,
     step: `${prefix}step`,
     next: `${prefix}next`,
+    importing: `${prefix}importing`,
     runners: `${prefix}runners/`,
     log: `${prefix}log${generation === 0 ? '' : `-${generation}`}/`,
   }

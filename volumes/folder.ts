@@ -107,9 +107,8 @@ export class VolumeFolder {
     isLocal: (path: string) => boolean,
     signal: AbortSignal,
   ): Promise<LocalCopy> {
-    const fingerprints = []
-    for (const name of this.#entries()) fingerprints.push(await this.#fingerprintOf(name, signal))
-    this.#write('importing', fingerprints.join('\n'))
+    const fingerprints = await this.#fingerprints(signal)
+    this.#write('importing', fingerprints)
     this.#write('id', volumeId)
     this.contents.removeAllBut(() => false)
     const copy = LocalCopy.empty(this.contents, fs.statSync(this.path).mode & PERMISSIONS)
@@ -138,7 +137,12 @@ export class VolumeFolder {
     }
     for (const name of this.#entries())
       await add(below(Buffer.from(this.path), name), { parent: ROOT_ID, name })
-    return copy
+    if ((await this.#fingerprints(signal)) === fingerprints) return copy
+    throw new CommandError(
+      'io',
+      `the files of ${this.path} must not change while they are read, but have. No volume was created`,
+      'Stop the program that writes them, and run this line again',
+    )
   }
 
   async close(): Promise<void> {
@@ -155,6 +159,12 @@ export class VolumeFolder {
 
   #entries(): string[] {
     return fs.readdirSync(this.path, 'latin1').filter((name) => !NOT_THE_USERS.includes(name))
+  }
+
+  async #fingerprints(signal: AbortSignal): Promise<string> {
+    const all = []
+    for (const name of this.#entries().sort()) all.push(await this.#fingerprintOf(name, signal))
+    return all.join('\n')
   }
 
   /** Hashes the names, sizes and dates of an entry and of all that is below it. */

@@ -6,7 +6,7 @@
 import { CommandError } from '../base/command-error.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
-import type { KvItem } from '../protocol/protocol.ts'
+import { isSharedLease, type KvItem } from '../protocol/protocol.ts'
 import {
   type BaseRecord,
   decodeBase,
@@ -17,6 +17,7 @@ import {
   SEQUENCE_DIGITS,
   type VolumeKeys,
   volumeKeysOf,
+  volumeOfItem,
 } from '../protocol/volume-records.ts'
 import { isVolumeFile, volumeBucketOf, volumePrefixOf } from '../protocol/volumes.ts'
 
@@ -127,6 +128,23 @@ export class VolumeStore {
     if (content === null) throw new Outdated(`the file ${this.bucket}/${file} is missing`)
     const { buffer, byteOffset, length } = await content.bytes()
     return Buffer.from(buffer, byteOffset, length)
+  }
+
+  /**
+   * Throws if a volume that does not exist yet would overwrite or delete another program's keys.
+   */
+  async requireFreeKeys(signal: AbortSignal): Promise<void> {
+    const { client, prefix, keys } = this
+    for await (const item of client.listBytes(prefix, { signal })) {
+      const key = `${Buffer.from(item.key)}`
+      const isOwn = key === keys.importing || volumeOfItem(item) !== null
+      if (isOwn || !(item.lease === 0 || isSharedLease(item.lease))) continue
+      throw new CommandError(
+        'not-empty',
+        `a new volume needs the keys under ${prefix} for itself, but there is ${key}`,
+        'Give the volume another name',
+      )
+    }
   }
 
   /** Throws if the bucket has other files than a volume's. Returns whether it exists. */

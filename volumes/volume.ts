@@ -1,6 +1,7 @@
 /** One machine's part in a volume: it is a replica, and becomes the primary when there is none. */
 
 import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CommandError } from '../base/command-error.ts'
 import { isTransient } from '../client/retry.ts'
@@ -178,7 +179,11 @@ export class Volume {
   async #create(): Promise<TermEnd | null> {
     const { store, folder, isLocal, stop } = this.#parts
     folder.requireUnused()
-    if (!folder.hasFiles) await sleep(EMPTY_START_MS, null, { signal: stop })
+    await this.#ask(() => store.requireFreeKeys(stop))
+    if (!folder.hasFiles) {
+      await sleep(EMPTY_START_MS, null, { signal: stop })
+      if (await this.#waitsForImport()) return null
+    }
     await this.#ask(() => store.createBucket(stop))
     const term = await this.#begin(store)
     if (term === null) {
@@ -190,7 +195,10 @@ export class Volume {
       if ((await store.base(term.ended)) !== null) return null
       const problem = await whyTargetsAreTaken(this.#parts.targets)
       if (problem !== null) throw new CommandError('io', problem, 'Stop that process first')
-      if (folder.hasFiles) this.#say(`storing the files of ${folder.path} in the cluster`)
+      if (folder.hasFiles) {
+        this.#say(`storing the files of ${folder.path} in the cluster`)
+        await term.commit([['put', store.keys.importing, hostname()]])
+      } else if (await this.#waitsForImport()) return null
       const volumeId = randomUUID()
       const copy = await folder.import(volumeId, isLocal, term.ended).catch((error) => {
         if (error instanceof CommandError || term.ended.aborted) throw error
@@ -198,6 +206,7 @@ export class Volume {
       })
       const log = { cut: () => 0, stored: async () => {} }
       const { base } = await writeBase({ term, copy, log }, { volumeId })
+      await term.commit([['delete', store.keys.importing]])
       forget()
       await this.#join(base)
       return await this.#lead(term, copy, base)
@@ -205,6 +214,17 @@ export class Volume {
       forget()
       await term.lease.release()
     }
+  }
+
+  /** If the machine that has the files was interrupted, an empty volume must not replace them. */
+  async #waitsForImport(): Promise<boolean> {
+    const { store, stop } = this.#parts
+    const machine = await this.#ask(() => store.client.get(store.keys.importing, { signal: stop }))
+    if (machine !== null)
+      this.#say(
+        `waiting for ${machine}, which has begun to store its files. To begin with an empty volume instead, delete the key ${store.keys.importing}`,
+      )
+    return machine !== null
   }
 
   async #join({ volumeId }: BaseRecord): Promise<void> {

@@ -4,6 +4,7 @@
  * the source's log under new keys. One transaction then replaces the base and removes the present
  * log, so an undo that is interrupted has changed nothing that counts.
  */
+
 import { randomUUID } from 'node:crypto'
 import { CommandError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
@@ -11,6 +12,7 @@ import type { Client } from '../../client/client.ts'
 import { KEYS } from '../../node/state/catalog/records.ts'
 import { rangeOf } from '../../protocol/kv/keys.ts'
 import { type Step, toBytes } from '../../protocol/kv/transaction.ts'
+import type { CheckedPage } from '../../protocol/objects.ts'
 import { type BaseRecord, decodeBase, volumeKeysOf } from '../../protocol/volume-records.ts'
 import { volumeBucketOf } from '../../protocol/volumes.ts'
 import { holding } from '../../volumes/handover.ts'
@@ -24,6 +26,7 @@ import {
 import type { Term } from '../../volumes/term.ts'
 import type { Pass } from './differences.ts'
 import { renewVersions, restoreFiles } from './files.ts'
+import { insist } from './requests.ts'
 import type { Source } from './sources.ts'
 
 const BATCH = { keys: 50, bytes: 256 * 1024 }
@@ -35,6 +38,8 @@ export class VolumeUndo {
   mayHaveChanged = false
   readonly #store: VolumeStore
   readonly #from: string
+  /** The names of the source's files. */
+  readonly #files = new Set<string>()
   readonly #old: { readonly base: BaseRecord; readonly log: readonly LogEntry[] }
 
   private constructor(store: VolumeStore, from: string, base: BaseRecord, log: LogEntry[]) {
@@ -59,7 +64,8 @@ export class VolumeUndo {
     for await (const item of source.state.items('keys', volumeKeysOf(from, base.generation).log))
       log.push(decodeEntry(item))
     const undo = new VolumeUndo(new VolumeStore(client, to), from, base, log)
-    await undo.#present(client.closed)
+    if ((await undo.#present(client.closed)) === null)
+      await undo.#store.requireFreeKeys(client.closed)
     return undo
   }
 
@@ -69,7 +75,7 @@ export class VolumeUndo {
     const to = { bucket: this.#store.bucket, key: '' }
     pass.tally.isOpaque = true
     const prefix = KEYS.object(from.bucket, '')
-    const only = new Set<string>()
+    const only = this.#files
     for await (const { key } of pass.source.state.items('catalog', prefix))
       only.add(Buffer.from(key).toString('utf8', prefix.length))
     // A former primary's removal of files may still be under way.
@@ -79,6 +85,25 @@ export class VolumeUndo {
       isInternal: () => true,
       note: (kind, key) => pass.tally.note(kind, key, false),
     })
+    // Checking already in the plan spares a running program the stop.
+    const hasBucket = pass.tally.counts.same > 0
+    if (!pass.planned && pass.source.noun === 'point' && hasBucket) await this.#requireReadable()
+  }
+
+  /** A restore point shares its chunks with the present, so it may lack those that are lost. */
+  async #requireReadable(): Promise<void> {
+    const { client, bucket } = this.#store
+    for (let after: string | null = ''; after !== null; ) {
+      const page: CheckedPage = await insist(client, 'check', { bucket, after })
+      const lost = page.damaged.find(({ key }) => this.#files.has(key))
+      after = page.next
+      if (lost === undefined) continue
+      throw new CommandError(
+        'bad-file',
+        `this undo needs the file ${bucket}/${lost.key}, but no member in reach has it. Nothing was changed`,
+        'Start the members that are down, choose another point with --at, or restore from a backup with --from',
+      )
+    }
   }
 
   /** `secure` takes the restore point from which this undo can be undone. */
@@ -93,6 +118,7 @@ export class VolumeUndo {
       await secure()
       if (present === null) await this.#store.requireFreeBucket(term.ended)
       await write(term.ended)
+      await this.#requireReadable()
       await this.#replaceKeys(term, present)
     })
   }

@@ -1,4 +1,6 @@
 /** `raft-p2p run`: runs a program on a replicated folder, or stands by to take it over. */
+import { existsSync, realpathSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -12,7 +14,7 @@ import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
 import { VolumeStore } from '../../volumes/store.ts'
 import { Volume } from '../../volumes/volume.ts'
-import { CommandError, EXIT, type Invocation, type Run } from '../command.ts'
+import { CommandError, EXIT, type Invocation, type Run, UsageError } from '../command.ts'
 import { timeoutOf, withClient } from '../connect/with-client.ts'
 import { tuneV8 } from '../node/v8-flags.ts'
 import { REPORT_VARIABLE, reportStart } from '../service/start-report.ts'
@@ -30,6 +32,7 @@ export const run: Run = async (invocation) => {
   reportStart(invocation.io)
   const given = argumentsOf(invocation)
   requireFuse()
+  await requireNoNodeWithin(invocation, given.folder)
   if (given.isService)
     return (await import('../service/volume-install.ts')).installVolume(invocation, given)
   const second = startAgain(invocation)
@@ -50,6 +53,19 @@ export const run: Run = async (invocation) => {
     { followLeader: false, prefersAdmin: true },
   )
   return EXIT.ok
+}
+
+/** The first run would store the node's secrets in the volume, and move its directory away. */
+async function requireNoNodeWithin(invocation: Invocation, folder: string): Promise<void> {
+  if (!existsSync(folder)) return
+  const nodes = await localNodes(invocation).catch(() => [])
+  const inner = nodes.find(({ path }) =>
+    `${realpathSync(path)}/`.startsWith(join(realpathSync(folder), '/')),
+  )
+  if (inner === undefined) return
+  throw new UsageError(
+    `--volume must be a folder of the program alone, but holds the node's data directory ${inner.path}`,
+  )
 }
 
 /** `run` is often started together with this machine's node, which may not listen yet. */

@@ -8,6 +8,7 @@ import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/expo
 import { isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
+import { volumeOfItem } from '../../protocol/volume-records.ts'
 import {
   CommandError,
   type Invocation,
@@ -15,6 +16,7 @@ import {
   switchFlag,
   textFlag,
   UsageError,
+  warn,
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
@@ -52,7 +54,12 @@ const exportKeys: Run = async (invocation) => {
   const result = await withOutput(invocation, file, (write) =>
     withClient(invocation, 'read', (client) => exportWith(invocation, client, file, write)),
   )
-  const { keys, leased, revision } = result
+  const { keys, leased, revision, volumes = [] } = result
+  if (volumes.length > 0)
+    warn(
+      invocation.io,
+      `the keys of volumes are left out, because only \`export --all\` can export a volume: ${volumes.join(', ')}`,
+    )
   const facts = [keysText(keys), ...(revision === null ? [] : [`revision ${revision}`])]
   const left = leased > 0 ? `; left out: ${keysText(leased)} of leases or locks` : ''
   return reportOutput(invocation, file, { file, ...result }, [
@@ -90,18 +97,25 @@ async function writeLines(parts: {
   readonly logTimeMs: number
   readonly write: Write
   readonly advance: Advance
-}): Promise<{ keys: number; leased: number }> {
+}): Promise<{ keys: number; leased: number; volumes?: string[] }> {
   const { pages, logTimeMs, advance } = parts
   const write = (lines: readonly KeyLine[]) =>
     parts.write(Buffer.from(lines.map((line) => `${encodeKeyLine(line)}\n`).join('')))
   const tally = new Tally()
   let leased = 0
+  const volumes = new Set<string>()
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never
     // expire.
     const lasting = items.filter(isLasting)
-    const lines = lasting.map((item) => keyLineOf(item, logTimeMs))
+    // An import of a volume's keys would replace its base by one whose files are gone.
+    const own = lasting.filter((item) => {
+      const volume = volumeOfItem(item)
+      if (volume !== null) volumes.add(volume)
+      return volume === null
+    })
+    const lines = own.map((item) => keyLineOf(item, logTimeMs))
     for (const line of lines) tally.add(line)
     leased += items.length - lasting.length
     await write(lines)
@@ -109,7 +123,7 @@ async function writeLines(parts: {
   }
   const trailer = tally.finish()
   await write([{ kind: 'trailer', ...trailer }])
-  return { keys: trailer.count, leased }
+  return { keys: trailer.count, leased, ...(volumes.size > 0 && { volumes: [...volumes] }) }
 }
 
 function explain(error: unknown): never {

@@ -10,6 +10,12 @@ const { S_IFDIR, S_IFMT, S_IFREG } = constants
 export const ROOT_ID = 1
 export const PERMISSIONS = 0o7777
 
+/**
+ * Numbers and names become paths on the disk of whoever copies the volume. So they are checked,
+ * although no primary writes others.
+ */
+const NAME = /^(?!\.\.?$)[^\0/\u0100-\uffff]+$/
+
 export interface Inode {
   readonly id: number
   mode: number
@@ -45,6 +51,8 @@ export class Tree {
   /** Makes an inode that is in no folder yet. */
   add(given: Pick<Inode, 'id' | 'mode' | 'target'>, atUs: number): Inode {
     const { id, mode, target } = given
+    if (!Number.isSafeInteger(id) || this.inodes.has(id))
+      throw new Error(`a new inode must have an unused number, but has ${JSON.stringify(id)}`)
     const isFolder = (mode & S_IFMT) === S_IFDIR
     const inode: Inode = {
       id,
@@ -83,6 +91,8 @@ export class Tree {
   /** Puts the inode into a folder, and changes no time. */
   attach(place: Place, inode: Inode): void {
     const folder = this.get(place.parent)
+    if (typeof place.name !== 'string' || !NAME.test(place.name))
+      throw new Error(`a folder cannot have the name ${JSON.stringify(place.name)}`)
     if (folder.entries?.has(place.name) !== false)
       throw new Error(`${this.pathOf(place)} must be a free name in a folder`)
     folder.entries.set(place.name, inode)

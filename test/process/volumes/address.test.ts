@@ -86,7 +86,11 @@ mounted('a domain leads to the primary from any node, also after a takeover', as
   assert.is((await answerOf(get('/headers', { host: 'localhost' })))[0], 421)
   await echoes(get)
   await answerOf(get(`/sh?line=${encodeURIComponent('echo kept > value')}`))
+  // The node must outlive the cut of a connection that is open at the takeover.
+  const [, open] = await once(get('/', { connection: 'upgrade', upgrade: 'websocket' }), 'upgrade')
+  const closed = new Promise((resolve) => open.resume().on('error', resolve).on('close', resolve))
   await first.run.kill()
+  await closed
   assert.equal(await answerOf(get('/sh?line=cat%20value')), [200, '"kept\\n"'])
 })
 

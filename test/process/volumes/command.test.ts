@@ -1,6 +1,7 @@
 // timeout: 300 s
 // long
 /** What `run` does with the user's folder, token and program. */
+
 import fs from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
@@ -9,6 +10,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { askFiles } from '../../../client/file-requests.ts'
+import { Contents } from '../../../volumes/copy/contents.ts'
+import { LocalCopy } from '../../../volumes/copy/local-copy.ts'
 import { VolumeFolder } from '../../../volumes/folder.ts'
 import {
   cleanUp,
@@ -167,6 +170,48 @@ mounted('files that have changed after an interrupted first run are not moved aw
   )
   await folder.close()
   assert.is(fs.readFileSync(join(path, 'notes'), 'utf8'), 'newer')
+})
+
+mounted(
+  'files that change during the first run make no volume, and an empty machine waits',
+  async () => {
+    const [first, second] = await two()
+    fs.mkdirSync(first.folder)
+    for (let at = 0; at < 2000; at++) fs.writeFileSync(join(first.folder, `${at}`), 'x')
+    const change = 'while :; do echo >> "$0"; done'
+    const writer = new Running({ command: ['sh', '-c', change, join(first.folder, '0')] })
+    assert.is((await first.start().ended()).code, 1)
+    assert.match(first.run.stderr, 'No volume was created')
+    await writer.kill()
+    second.start()
+    await second.says('has begun to store its files')
+    first.start()
+    assert.is(await second.sh('ls | wc -l'), '2000\n')
+  },
+)
+
+mounted("a node's directory and another program's keys are not taken over", async () => {
+  const [first] = await two()
+  const data = `${first.node.options.data}`
+  const run = async (folder: string) =>
+    (await raft(`run notes --volume ${folder} --data ${data} -- true`.split(' '))).stderr
+  assert.match(await run(data), "holds the node's data directory")
+  await raft(`put volumes/notes/step mine --data ${data}`.split(' '))
+  assert.match(await run(first.folder), 'but there is volumes/notes/step')
+})
+
+test('a name or a number in the log cannot lead out of a copy', () => {
+  const copy = LocalCopy.empty(new Contents(temporaryDirectory()), 0o700)
+  const create = (id: number, name: string) => () =>
+    copy.replay({
+      edit: { type: 'create', parent: 1, name, id, mode: 0o100600 },
+      atUs: 0,
+      bytes: Buffer.alloc(0),
+    })
+  for (const [at, name] of ['..', '../a', '', '\u012e\u012e'].entries())
+    assert.throws(create(at + 2, name), /cannot have the name/)
+  assert.throws(create('../a' as never, 'a'), /unused number/)
+  create(9, '...')()
 })
 
 mounted('with five voters, a large change has three copies when it is answered', async () => {

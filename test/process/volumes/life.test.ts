@@ -184,6 +184,7 @@ mounted('an export, an undo from a backup and a restored cluster have the same f
   )
   assert.not.match(fs.readFileSync(`${root}/export/keys.jsonl`, 'utf8'), 'volumes/')
   assert.not.ok(fs.existsSync(`${root}/export/buckets`))
+  assert.not.match(await ok(first, 'export'), 'volumes/')
 
   await fill(first, 2)
   await ok(first, `undo volume notes --from ${target}`)
@@ -203,6 +204,20 @@ mounted('an export, an undo from a backup and a restored cluster have the same f
   again.start()
   await again.says('is the primary')
   assert.equal(await again.ask('/tree'), tree)
+})
+
+mounted('an undo is refused if its point has lost a chunk, and a backup repairs that', async () => {
+  const [first] = await pair()
+  const hash = await first.sh('head -c 3000000 /dev/urandom | tee large | md5sum')
+  const target = `${temporaryDirectory()}/backups --no-encryption`
+  await ok(first, `backup init ${target}`)
+  await ok(first, `backup run ${target}`)
+  await ok(first, 'points take')
+  execSync('find objects.d -type f -size +900k -delete', { cwd: `${first.node.options.data}` })
+  await refused(first, 'undo volume notes', 'no member in reach has it')
+  assert.not.match(first.run.stderr, 'a command takes')
+  await ok(first, `undo volume notes --from ${target}`)
+  assert.is(await first.sh('md5sum < large'), hash)
 })
 
 mounted('once access is strict, a write token can neither change nor run the volume', async () => {

@@ -90,7 +90,9 @@ function optionOf(flag: string, help: string): Option {
   const [name, takes] = flag.split(' ')
   const names = name === 'follow' ? '-f, --follow' : `--${name}`
   if (takes === undefined) return new Option(names, help)
-  return collectValues(new Option(`${names} ${takes.startsWith('[') ? takes : `<${takes}>`}`, help))
+  return collectValues(
+    new Option(`${names} ${/^\[.*\]$/.test(takes) ? takes : `<${takes}>`}`, help),
+  )
 }
 
 /** Prints the version or the list of commands, or refuses the first word. */

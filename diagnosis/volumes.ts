@@ -6,9 +6,9 @@ import { durationText, type Finding, finding, listed, sizeText, step } from './f
 const BEHIND_MS_MAX = 30_000
 
 export function volumeText(volume: VolumeStatus): string {
-  const { name, primary, replicas, sizeBytes, storedBytes } = volume
+  const { name, primary, replicas, sizeBytes } = volume
   if (primary === null && replicas.length === 0)
-    return `${name}: runs nowhere; its bucket holds ${sizeText(storedBytes)}`
+    return `${name}: runs nowhere, and the cluster keeps its files`
   const others = replicas.map(
     ({ machine, behindMs }) =>
       `${machine}${behindMs > 0 ? ` (${durationText(behindMs)} behind)` : ''}`,
@@ -41,7 +41,7 @@ function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: b
   if (count > 1) return []
   if (count === 0) {
     const steps = [
-      step('Start its `run` line on its machines'),
+      step('Start the program again on its machines, with the same line as before'),
       step('Or, if you no longer need its files, remove it', onCluster(`volumes remove ${name}`)),
     ]
     const problem = `No machine runs the program of the volume ${name}.`
@@ -52,7 +52,7 @@ function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: b
       subject: name,
       severity: hasOthers ? 'warning' : 'notice',
       problem: `Only ${primary ?? replicas[0]?.machine} runs the volume ${name}, so no machine can take over.`,
-      steps: [step('Start the same `run` line on another machine')],
+      steps: [step('Start the program on another machine too, with the same line')],
     }),
   ]
 }
@@ -61,7 +61,7 @@ function failureFindings({ name, failures }: VolumeStatus): Finding[] {
   if (failures.length === 0) return []
   const causes = failures.map(({ machine, failure }) => `On ${machine}, ${failure}.`)
   const steps = [
-    step('Read what `run` and the program print there'),
+    step('Read its output on that machine'),
     step(
       'If its files are at fault, see what an undo would do',
       onCluster(`undo volume ${name} --dry-run`),

@@ -321,7 +321,7 @@ export interface VolumeStatus {
   readonly name: string
   /** The size of its files, to three digits. It is null while no machine has a current copy. */
   readonly sizeBytes: number | null
-  /** The size of its bucket, which holds them compressed. */
+  /** The size of its bucket, which holds them compressed, but lacks the latest small changes. */
   readonly storedBytes: number
   /** The machine that runs the program, or null. */
   readonly primary: string | null

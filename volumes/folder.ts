@@ -7,8 +7,10 @@
  *   raft-p2p-volume/contents/   the contents of the files, by inode number
  *   raft-p2p-volume/originals/  what the folder had before the first run
  */
+
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
+import { dirname } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
 import { acquireLock, type DirectoryLock } from '../directory/lock.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
@@ -26,6 +28,13 @@ const NOT_THE_USERS = [OWN, 'lost+found']
 /** Names are bytes, which the strings in this file hold as Latin-1. */
 const below = (folder: Buffer, name: string): Buffer =>
   Buffer.concat([folder, Buffer.from(`/${name}`, 'latin1')])
+
+/** Returns the folder of a `--volume` within which this absolute path lies, or null. */
+export function volumeFolderAbove(path: string): string | null {
+  const parent = dirname(path)
+  if (parent === path) return null
+  return fs.existsSync(`${parent}/${OWN}`) ? parent : volumeFolderAbove(parent)
+}
 
 export class VolumeFolder {
   readonly path: string

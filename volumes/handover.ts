@@ -12,14 +12,20 @@ import { Term } from './term.ts'
 
 const TTL_MS = 10_000
 const POLL_MS = 100
+/** A program that cannot start at all has used up its attempts after this time. */
+const SETTLE_MS = 2500
 /** It covers the program's time to stop, and the primary's time to store the rest. */
 const WAIT_MS_MAX = 60_000
 
-/** Resolves when that `run` is the primary. */
-export function moveTo(store: VolumeStore, runner: string): Promise<unknown> {
-  return asNext(store, runner, (signal) =>
-    polled(store, signal, async () => (await store.primary(signal))?.runner === runner || null),
+/** Returns whether that `run` has become the primary, and its program has not failed at once. */
+export async function moveTo(store: VolumeStore, runner: string): Promise<boolean> {
+  const leads = async (): Promise<boolean> =>
+    (await store.primary(store.client.closed))?.runner === runner
+  await asNext(store, runner, (signal) =>
+    polled(store, signal, async () => (await leads()) || null),
   )
+  await SYSTEM_CLOCK.wait(SETTLE_MS)
+  return leads()
 }
 
 /** Runs `work` as the volume's primary, while the program runs nowhere. */

@@ -58,7 +58,20 @@ export class Primary {
     this.#parts = parts
     this.#log = log
     this.#upkeep = new Upkeep({ term, copy, log }, base, parts.limits)
-    this.#files = new FileSystem({ copy, isLocal: parts.isLocal, log: (change) => log.add(change) })
+    let hasWarned = false
+    const refusedName = (path: string): void => {
+      if (!hasWarned)
+        parts.say(
+          `warning: the program gets EXDEV, because it gives a file of --local the name ${Buffer.from(path, 'latin1')}, which --local does not cover`,
+        )
+      hasWarned = true
+    }
+    this.#files = new FileSystem({
+      copy,
+      isLocal: parts.isLocal,
+      refusedName,
+      log: (change) => log.add(change),
+    })
     this.gate = {
       get isOpen(): boolean {
         return log.isStored && term.lease.isOpen

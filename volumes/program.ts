@@ -34,6 +34,8 @@ exit $code`
 const O_PATH = 0o10000000
 const NAMESPACES = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
 const WITHOUT_CAPABILITIES = ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--']
+/** Only root could enter the mount, so a program that switched its user would save nothing. */
+const WITHOUT_OTHER_USERS = ['setpriv', '--bounding-set=-setuid', '--inh-caps=-setuid', '--']
 /** The time from SIGTERM to SIGKILL. */
 const GRACE_MS = 10_000
 
@@ -61,7 +63,7 @@ export class Program {
     const owner = `user_id=${uid},group_id=${process.getgid?.()}`
     const options = `fd=3,rootmode=40000,${owner},default_permissions,noatime,nosuid,nodev`
     const shell = ['sh', '-c', FIRST_PROCESS, 'sh', options, folder]
-    const program = [...(uid === 0 ? [] : WITHOUT_CAPABILITIES), ...command]
+    const program = [...(uid === 0 ? WITHOUT_OTHER_USERS : WITHOUT_CAPABILITIES), ...command]
     // In a session of its own, the program gets no Ctrl-C beside the SIGTERM of `stop`.
     this.#child = spawn('setpriv', ['--pdeathsig', 'KILL', ...NAMESPACES, ...shell, ...program], {
       env,

@@ -215,7 +215,7 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
   if (
     wanted.when === null &&
     !choices?.isRefused &&
-    (volume || counts.changed + counts.removed > 0)
+    ((volume && wanted.to === wanted.from) || counts.changed + counts.removed > 0)
   )
     plan.push(...(await earlierLines(wanted, source)))
   await requireStateSpace(job.access.client, restoration.plan.growthBytes)

@@ -49,7 +49,7 @@ export class VolumeUndo {
     this.#old = { base, log }
     this.notes = [
       from === name
-        ? `The program of ${name} stops, all of its files go back to that time, and it starts again.`
+        ? `All files of ${name} go back to that time. If its program runs, it is stopped, and started again.`
         : advice`${name} becomes a new volume with the files that ${from} had. See them with: ${onCluster(`volumes copy ${name} ./${name}`)}`,
     ]
   }

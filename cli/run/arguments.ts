@@ -21,6 +21,12 @@ export function argumentsOf(invocation: Invocation): RunArguments {
   const [given, ...command] = invocation.args
   const name = checkVolumeName(given)
   if (command.length === 0) throw new UsageError('run needs a command after --', EXAMPLE)
+  const { argv = [] } = invocation
+  if (argv.includes('--') && command.length > argv.length - argv.indexOf('--') - 1)
+    throw new UsageError(
+      `the command must follow --, but ${command[0]} stands before it`,
+      'Put a pattern of --local in quotes',
+    )
   const folder = textFlag(invocation, 'volume')
   if (folder === null) throw new UsageError("run needs --volume with the program's folder", EXAMPLE)
   const mappings = textFlag(invocation, 'port')?.split(',').map(mappingOf) ?? []

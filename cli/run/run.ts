@@ -1,4 +1,5 @@
 /** `raft-p2p run`: runs a program on a replicated folder, or stands by to take it over. */
+
 import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -20,6 +21,7 @@ import { tuneV8 } from '../node/v8-flags.ts'
 import { REPORT_VARIABLE, reportStart } from '../service/start-report.ts'
 import { onEndingSignal } from '../signals.ts'
 import { argumentsOf, type RunArguments } from './arguments.ts'
+import { isMissing } from './installed.ts'
 import { VolumeLinks } from './links.ts'
 import { givenEnv, requireFuse, startAgain } from './namespace.ts'
 
@@ -37,6 +39,12 @@ export const run: Run = async (invocation) => {
     return (await import('../service/volume-install.ts')).installVolume(invocation, given)
   const second = startAgain(invocation)
   if (second !== null) return second
+  if (isMissing(given, { env: invocation.io.env }))
+    throw new CommandError(
+      'not-found',
+      `the command ${given.command[0]} must exist on this machine, but is not found`,
+      'Install the program on each machine',
+    )
   tuneV8()
   onEndingSignal(() => process.exit(EXIT.ok))
   await waitForNode(invocation)
@@ -47,6 +55,12 @@ export const run: Run = async (invocation) => {
     'write',
     (client, _, target) =>
       runVolume(invocation, given, { client, target }).catch((error) => {
+        if (error?.code === 'wrong-cluster')
+          throw new CommandError(
+            error.code,
+            error.message,
+            'If the cluster was restored or recovered, run this line again',
+          )
         const isUser = target.token?.startsWith(USER_TOKEN_PREFIX)
         throw isUser && error?.code === 'unauthorised' ? withoutGrants(given.name, error) : error
       }),

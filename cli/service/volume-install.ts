@@ -1,5 +1,5 @@
 /** `run --service`: installs a line of `run` as a systemd service. */
-import { spawnSync } from 'node:child_process'
+
 import { chownSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { advice } from '../../base/pure/advice.ts'
@@ -10,6 +10,7 @@ import type { Env } from '../../client/locate/wanted.ts'
 import { dataRoot } from '../../directory/directory.ts'
 import { CommandError, type ExitCode, type Invocation, report, textFlag, warn } from '../command.ts'
 import type { RunArguments } from '../run/arguments.ts'
+import { isMissing } from '../run/installed.ts'
 import { checkAccount, enableLinger, makeDataDirectory, writeFile } from './install.ts'
 import { type Account, accountOf, program } from './plan.ts'
 import { WAIT_MS } from './restart.ts'
@@ -80,17 +81,10 @@ function asAccount(typed: Invocation, account: Account, node: Unit | null): Invo
   return textFlag(typed, 'context') === null ? withContext(wanted) : wanted
 }
 
-/**
- * A replica would notice a missing command only when it has to take over. A command that lies in
- * the volume cannot be seen from here.
- */
-function requireCommand({ command, folder }: RunArguments, account: Account, env: Env): void {
-  const [file = ''] = command
-  if (file.includes('/') && resolve(file).startsWith(`${resolve(folder)}/`)) return
+function requireCommand(given: RunArguments, account: Account, env: Env): void {
+  const [file = ''] = given.command
   const { uid, gid } = account
-  const options = { env, ...(uid !== process.getuid?.() && { uid, gid }) }
-  const { status, error } = spawnSync('/bin/sh', ['-c', 'command -v -- "$0"', file], options)
-  if (status === 0 || error !== undefined) return
+  if (!isMissing(given, { env, ...(uid !== process.getuid?.() && { uid, gid }) })) return
   throw new CommandError(
     'service',
     `the command ${file} must exist for ${account.name}, but is not found${file.includes('/') ? '' : ` in ${env.PATH}`}`,

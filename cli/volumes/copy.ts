@@ -1,4 +1,5 @@
 /** `volumes copy`: writes a volume's files into a new folder. */
+
 import fs from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { unwritable } from '../../base/files/file-errors.ts'
@@ -7,6 +8,7 @@ import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
 import type { LocalCopy } from '../../volumes/copy/local-copy.ts'
+import { volumeFolderAbove } from '../../volumes/folder.ts'
 import { checkVolumeName } from '../../volumes/name.ts'
 import { rebuild, unfold } from '../../volumes/plain-folder.ts'
 import { Outdated, VolumeStore } from '../../volumes/store.ts'
@@ -25,6 +27,12 @@ export const copy: Run = suggestingStale(async (invocation) => {
   const isStale = switchFlag(invocation, 'stale')
   if (fs.existsSync(folder))
     throw new CommandError('not-empty', `the copy needs a new folder, but ${folder} exists`)
+  const outer = volumeFolderAbove(folder)
+  if (outer !== null)
+    throw new CommandError(
+      'unsafe',
+      `the copy must lie outside the folder of a volume, but ${outer} is one`,
+    )
   return withFiles(invocation, 'read', async (client) => {
     const store = new VolumeStore(client, name, { isStale })
     await existing(store)

@@ -15,7 +15,14 @@ import { mayProceed } from '../output/confirm.ts'
 import { existing } from './named.ts'
 
 export const list: Run = async (invocation) => {
-  const { volumes = [] } = await withClient(invocation, 'read', (one) => one.status(), OPERATOR)
+  const { volumes = [], leaderId } = await withClient(
+    invocation,
+    'read',
+    (one) => one.status(),
+    OPERATOR,
+  )
+  if (leaderId === null)
+    warn(invocation.io, 'this member has no leader, so it shows only what it last knew')
   const lines = volumes.map((one) => escapeControls(volumeText(one)))
   const none = 'There are no volumes that you may read. The first `run` of a name makes one.'
   return report(invocation, { volumes }, lines.length === 0 ? [none] : lines)
@@ -45,7 +52,7 @@ export const move: Run = (invocation) => {
           throw new CommandError(
             'not-found',
             `a move needs a replica${wanted ? ` on ${wanted}` : ''}, but ${name} has ${names}`,
-            'Start the same `run` line on that machine',
+            'Machines go by their host names. A machine becomes a replica with the same `run` line',
           )
       } else if (
         replica.behindMs > 0 ||
@@ -57,7 +64,12 @@ export const move: Run = (invocation) => {
           `a move needs a current replica, but ${machine} is behind`,
           advice`Wait until it has caught up. See: ${onCluster('volumes')}`,
         )
-      else await moveTo(store, id)
+      else if (!(await moveTo(store, id)))
+        throw new CommandError(
+          'io',
+          `the program of ${name} does not keep running on ${machine}`,
+          'Read what `run` prints there',
+        )
       return report(invocation, { name, primary: machine }, [
         escapeControls(`The primary of ${name} is ${machine}.`),
       ])

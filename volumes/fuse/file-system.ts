@@ -27,6 +27,8 @@ export interface FileSystemParts {
   /** Whether `--local` matches the path, which holds bytes as Latin-1. */
   readonly isLocal: (path: string) => boolean
   readonly log: (change: Change) => void
+  /** Takes the name that a local file was refused. */
+  readonly refusedName?: (path: string) => void
 }
 
 export class FileSystem {
@@ -114,7 +116,10 @@ export class FileSystem {
    */
   #requireStillLocal(inode: Inode, path: string): void {
     const isSocket = (inode.mode & S_IFMT) === S_IFSOCK
-    if (inode.isLocal && !isSocket && !this.#parts.isLocal(path)) throw new Errno('EXDEV')
+    if (inode.isLocal && !isSocket && !this.#parts.isLocal(path)) {
+      this.#parts.refusedName?.(path)
+      throw new Errno('EXDEV')
+    }
     for (const [name, inner] of inode.entries ?? [])
       this.#requireStillLocal(inner, `${path}/${name}`)
   }

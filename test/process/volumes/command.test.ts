@@ -200,6 +200,15 @@ mounted("a node's directory and another program's keys are not taken over", asyn
   assert.match(await run(first.folder), 'but there is volumes/notes/step')
 })
 
+mounted('a missing command is refused, and the program cannot switch to another user', async () => {
+  const [first] = await two()
+  const line = `run notes --volume ${first.folder} --data ${first.node.options.data} -- no-such-program`
+  assert.match((await raft(line.split(' '))).stderr, 'no-such-program must exist')
+  first.start()
+  await first.says('is the primary')
+  assert.match(await first.sh('setpriv --reuid 4321 id -u'), /setresuid failed/)
+})
+
 test('a name or a number in the log cannot lead out of a copy', () => {
   const copy = LocalCopy.empty(new Contents(temporaryDirectory()), 0o700)
   const create = (id: number, name: string) => () =>
@@ -257,6 +266,8 @@ test('a wrong command line says what is required', async () => {
     ['Notes --volume d -- x', 'lowercase letters'],
     ['notes --volume d', 'needs a command'],
     ['notes -- x', 'needs --volume'],
+    ['notes --volume d --local a.log b.log -- x', 'b.log stands before it'],
+    ['notes --volume d --port 80:81 --port 80:82 -- x', 'gives it several'],
     ['notes --volume d --port 80 -- x', '[HOST:]LISTEN:TARGET'],
     ['notes --volume d --port 80:80 -- x', 'the program needs that port'],
   ] as const) {

@@ -93,6 +93,7 @@ mounted('local files stay out of the log, and cannot get a replicated name', asy
   assert.is(await first.sh('echo more >> app.log; touch cache/c; cat kept'), '4\n')
   assert.is(await revision(), before)
   assert.match(await first.sh('ln cache/a linked'), 'cross-device')
+  await first.says('the name linked, which --local does not cover')
   await first.sh('mv cache/b moved')
   await first.run.kill()
   assert.is(await second.sh('find . | sort; cat moved'), '.\n./cache\n./kept\n./moved\n2\n')

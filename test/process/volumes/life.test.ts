@@ -140,6 +140,7 @@ mounted('an undo goes back on every machine, and can be undone', async () => {
   assert.equal(await survivor.ask('/tree'), after)
 
   await ok(first, 'undo volume notes --at 1 --to earlier')
+  await refused(first, `volumes copy earlier ${first.folder}/inner`, 'must lie outside')
   const folder = join(temporaryDirectory(), 'copy')
   await ok(first, `volumes copy earlier ${folder}`)
   assert.equal(treeOf(folder), before)
@@ -213,7 +214,12 @@ mounted('an undo is refused if its point has lost a chunk, and a backup repairs 
   await ok(first, `backup init ${target}`)
   await ok(first, `backup run ${target}`)
   await ok(first, 'points take')
+  await first.node.stop()
   execSync('find objects.d -type f -size +900k -delete', { cwd: `${first.node.options.data}` })
+  first.node.restart()
+  await eventually('the loss', async () =>
+    /vol-notes\/log/.test((await at(first, 'files check')).stdout),
+  )
   await refused(first, 'undo volume notes', 'no member in reach has it')
   assert.not.match(first.run.stderr, 'a command takes')
   await ok(first, `undo volume notes --from ${target}`)

@@ -83,7 +83,8 @@ export class NodeLink {
     this.#receivedBytes = receivedBytes
     this.unreadyTicks = this.node?.isReady === false ? this.unreadyTicks + 1 : 0
     if (this.#silentTicks >= SILENT_TICKS.gone) this.close()
-    else this.#ping()
+    // A dial to a busy or paused node may outlast a tick, and `send` throws until the socket opens.
+    else if (this.node !== null) this.#ping()
   }
 
   /** Returns null if the node does not take the connection, or falls silent. */

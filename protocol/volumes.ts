@@ -1,6 +1,5 @@
 /** What `raft-p2p run` (volumes/) and the nodes (server/proxy/volume-routes.ts) agree on. */
 import { type KeyRange, rangeOf } from './kv/keys.ts'
-import { toBytes } from './kv/transaction.ts'
 
 export const isVolumeName = (name: unknown): name is string =>
   typeof name === 'string' && /^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$/.test(name)
@@ -8,7 +7,9 @@ export const isVolumeName = (name: unknown): name is string =>
 export const VOLUMES_PREFIX = 'volumes/'
 /** Returns the prefix of a volume's keys. */
 export const volumePrefixOf = (name: string): string => `${VOLUMES_PREFIX}${name}/`
-export const volumeRangeOf = (name: string): KeyRange => rangeOf(toBytes(volumePrefixOf(name)))
+/** A name has only ASCII characters. */
+export const volumeRangeOf = (name: string): KeyRange =>
+  rangeOf(Uint8Array.from(volumePrefixOf(name), (char) => char.charCodeAt(0)))
 export const VOLUME_BUCKET_PREFIX = 'vol-'
 export const volumeBucketOf = (name: string): string => VOLUME_BUCKET_PREFIX + name
 /** Returns the flags of `user add` that are enough for `run`. */

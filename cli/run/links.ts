@@ -1,7 +1,9 @@
 /**
  * The links over which `run` passes connections between machines (server/proxy/volume-routes.ts).
  */
+
 import type { Duplex } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { takeHead } from '../../base/streams.ts'
 import { tokenWebSocket } from '../../client/connect-to.ts'
@@ -20,6 +22,8 @@ import { ACCEPTED } from '../../server/proxy/tunnels.ts'
 import type { Links } from '../../volumes/ports.ts'
 import type { NodeLink } from '../proxy/node-link.ts'
 import { NodePool, type PoolAccess } from '../proxy/node-pool.ts'
+
+const RETRY_MS = 1000
 
 export class VolumeLinks implements Links {
   readonly #name: string
@@ -43,7 +47,9 @@ export class VolumeLinks implements Links {
   private constructor(name: string, target: Target, access: PoolAccess) {
     this.#name = name
     this.#pool = new NodePool(target, access, (stream) => void this.#accept(stream))
-    void this.#pool.run().catch(() => {})
+    // The search for nodes may fail, as without a network, and the ports need it again later.
+    const keep = (): Promise<void> => this.#pool.run().catch(() => sleep(RETRY_MS).then(keep))
+    void keep()
   }
 
   async open(route: Route): Promise<Duplex | null> {

@@ -2,6 +2,7 @@
  * Marks the buckets of apps in listings, and protects them from writes under strict access (the
  * setting `access=strict`).
  */
+
 import { advice, onMachine } from '../base/pure/advice.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'
 import type { Change } from '../node/state/catalog/changes.ts'
@@ -9,6 +10,7 @@ import { covers } from '../node/state/catalog/grants.ts'
 import { appPartOf } from '../node/state/catalog/public.ts'
 import { appPartAt } from '../protocol/app-storage.ts'
 import type { BucketInfo } from '../protocol/objects.ts'
+import { VOLUME_BUCKET_PREFIX } from '../protocol/volumes.ts'
 import { ObjectError } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 
@@ -26,6 +28,8 @@ export function bucketsOf(catalog: Catalog, prefix = ''): BucketInfo[] {
 export async function guardAppStorage(host: Host, caller: Caller, change: Change): Promise<void> {
   if (!host.settings().isStrict || !('bucket' in change) || caller.isAdmin?.()) return
   const { bucket } = change
+  // A `run` must go on writing through the grace period of a rotation.
+  if (caller.wasAdmin && bucket.startsWith(VOLUME_BUCKET_PREFIX)) return
   const named = caller.rights().write.filter((prefix) => prefix.startsWith(`${bucket}/`))
   const paths = [
     ...(change.type === 'delete' ? change.objects : []),

@@ -246,6 +246,8 @@ export interface Caller {
   rights(): ObjectRights
   /** Whether it is an administrator in this node's applied state. */
   readonly isAdmin?: () => boolean
+  /** Whether it has connected with the admin token, which a rotation may since have demoted. */
+  readonly wasAdmin?: boolean
   /**
    * Wraps an operation with the name of the user, so that the state machine checks the user's
    * grants. A caller without it has its rights checked only before the write.

@@ -19,6 +19,7 @@ import { isVolumeFile } from '../protocol/volumes.ts'
 import type { FileKind, VolumeStore } from './store.ts'
 
 const RETRY_MS = { first: 50, max: 1000 }
+const REFUSALS_MAX = 6
 const REMOVED_AT_ONCE = 200
 
 export interface TermParts {
@@ -39,6 +40,8 @@ export class Term {
   readonly store: VolumeStore
   /** The files that this primary has begun to upload, and that no key names yet. */
   readonly unnamed = new Set<string>()
+  /** Set if the term has ended because the cluster keeps refusing the credentials. */
+  refusal: Error | null = null
   readonly #say: TermParts['say']
   readonly #candidate: TermParts['candidate']
   #steps = 0
@@ -144,6 +147,7 @@ export class Term {
   /** Repeats the attempt until it succeeds, or the term ends. */
   async persist<T>(attempt: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const signal = this.ended
+    let refusals = 0
     for (let pauseMs = RETRY_MS.first; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS.max)) {
       signal.throwIfAborted()
       try {
@@ -154,7 +158,9 @@ export class Term {
         if (this.#candidate.isCommand && !isTransient(error)) throw error
         const { code, message } = error as Error & { code?: string }
         // A refusal that outlasts a rotation of the secret will not pass, so another should lead.
-        if (code === 'unauthorised' && pauseMs === RETRY_MS.max) {
+        refusals = code === 'unauthorised' ? refusals + 1 : 0
+        if (refusals === REFUSALS_MAX) {
+          this.refusal = error as Error
           void this.lease.release()
           throw error
         }

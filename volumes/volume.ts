@@ -101,7 +101,12 @@ export class Volume {
     const copy = LocalCopy.empty(folder.contents, 0o700)
     const files = new FileSystem({ copy, isLocal, log() {} })
     const parts = { folder: folder.path, env, files, room: () => null, onFailure() {} }
-    await new Program({ ...parts, command: ['true'], cwd: '/' }).ended
+    const code = await new Program({ ...parts, command: ['true'], cwd: '/' }).ended
+    if (code !== 0 && code !== null)
+      throw new CommandError(
+        'unsupported',
+        `a program must be able to start on the volume, but \`true\` has ended with exit code ${code}`,
+      )
   }
 
   async #recover(error: Error & { readonly code?: string }): Promise<null> {
@@ -206,7 +211,6 @@ export class Volume {
       })
       const log = { cut: () => 0, stored: async () => {} }
       const { base } = await writeBase({ term, copy, log }, { volumeId })
-      await term.commit([['delete', store.keys.importing]])
       forget()
       await this.#join(base)
       return await this.#lead(term, copy, base)
@@ -254,6 +258,7 @@ export class Volume {
     const check = setInterval(() => this.#warnOfStrayFiles(), STRAY_CHECK_MS)
     try {
       const end = await primary.run()
+      if (term.refusal !== null) throw term.refusal
       return hasYielded && end === 'finished' ? null : end
     } finally {
       clearInterval(check)

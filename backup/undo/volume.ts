@@ -101,7 +101,7 @@ export class VolumeUndo {
       throw new CommandError(
         'bad-file',
         `this undo needs the file ${bucket}/${lost.key}, but no member in reach has it. Nothing was changed`,
-        'Start the members that are down, choose another point with --at, or restore from a backup with --from',
+        'Start the members that are down, or choose another point or backup, with --at and --from',
       )
     }
   }

@@ -8,7 +8,7 @@ import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/expo
 import { isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
-import { volumeOfItem } from '../../protocol/volume-records.ts'
+import { volumeOfItem, volumeOfLogKey } from '../../protocol/volume-records.ts'
 import {
   CommandError,
   type Invocation,
@@ -112,8 +112,9 @@ async function writeLines(parts: {
     // An import of a volume's keys would replace its base by one whose files are gone.
     const own = lasting.filter((item) => {
       const volume = volumeOfItem(item)
-      if (volume !== null) volumes.add(volume)
-      return volume === null
+      // A base sorts before its log.
+      if (volume !== null && volumeOfLogKey(item.key) === null) volumes.add(volume)
+      return !volumes.has(volume ?? '')
     })
     const lines = own.map((item) => keyLineOf(item, logTimeMs))
     for (const line of lines) tally.add(line)

@@ -103,7 +103,6 @@ export const remove: Run = (invocation) => {
         : null
       await term.commit([
         ['delete', store.keys.base],
-        ['delete', store.keys.importing],
         ['deleteRange', store.allLogs],
       ])
       markDone(invocation, `the volume ${name} is removed, but its bucket is not`)

@@ -407,7 +407,8 @@ export class Gateway {
       ...admitted,
       openFiles: this.#options.openFiles,
       guardsApps: () => store.isStrict,
-      strictRefusal: (operation) => store.strictRefusal(operation, admitted.user),
+      strictRefusal: (operation) =>
+        store.strictRefusal(operation, admitted.user, admitted.role === 'admin'),
       manageUsers: (operation, args) =>
         store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
     })

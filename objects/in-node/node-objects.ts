@@ -219,7 +219,7 @@ export class NodeObjects implements Feature {
     }
   }
 
-  readonly openFiles: OpenFiles = (role, user) => {
+  readonly openFiles: OpenFiles = (role, user, wasAdmin = false) => {
     const session = new FileSession({
       store: this.#store,
       caller:
@@ -227,6 +227,7 @@ export class NodeObjects implements Feature {
           ? {
               rights: () => ({ read: [''], write: role() === 'read' ? [] : [''] }),
               isAdmin: () => role() === 'admin',
+              wasAdmin,
             }
           : callerOf(user),
       mayWrite: () => user?.mayWrite ?? role() !== 'read',

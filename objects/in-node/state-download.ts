@@ -38,8 +38,8 @@ export function withStateDownloads(
   parts: DownloadParts,
   openFiles: OpenFiles | undefined,
 ): OpenFiles {
-  return (role, user) => {
-    const files = openFiles?.(role, user)
+  return (role, user, wasAdmin) => {
+    const files = openFiles?.(role, user, wasAdmin)
     const download = new StateDownload(parts)
     const requireAdmin = (): void => {
       if (user === undefined ? role() === 'admin' : user.rank === 'root') return

@@ -102,6 +102,7 @@ export async function writeBase(
   await log.stored()
   await term.commit([
     ['put', store.keys.base, JSON.stringify(base)],
+    ['delete', store.keys.importing],
     ['deleteRange', { from: store.keys.log, to: store.logKey(sequence + 1) }],
   ])
   const needed = [file, ...packs.list.map(([name]) => name)]

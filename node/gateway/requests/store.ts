@@ -314,11 +314,14 @@ export class Store {
     return beginWatch(parts, call, request, print)
   }
 
-  /** Returns why strict access refuses this write of a caller who is no administrator, or null. */
-  strictRefusal(operation: Uint8Array, user: Call['user']): ErrorBody | null {
+  /**
+   * Returns why strict access refuses this write of a caller who is no administrator, or null. One
+   * whom a rotation has demoted keeps its volumes, so that `run` goes on through the grace period.
+   */
+  strictRefusal(operation: Uint8Array, user: Call['user'], wasAdmin = false): ErrorBody | null {
     if (!this.isStrict) return null
     return refusalOfAppKeys(operation, () =>
-      user?.mayWriteKeys(ALL_KEYS) === false ? [] : this.volumeNames(),
+      wasAdmin || user?.mayWriteKeys(ALL_KEYS) === false ? [] : this.volumeNames(),
     )
   }
 

@@ -78,6 +78,7 @@ export type Report = 'status' | 'metrics'
 export type OpenFiles = (
   role: () => ClientRole,
   user: User | undefined,
+  wasAdmin?: boolean,
 ) => {
   request(message: Uint8Array): Promise<Uint8Array>
   /**
@@ -545,7 +546,8 @@ export class ClientConnection {
   }
 
   #openFiles(): ReturnType<OpenFiles> | undefined {
-    this.#files ??= this.#admitted.openFiles?.(() => this.#role, this.#admitted.user)
+    const { openFiles, user, role } = this.#admitted
+    this.#files ??= openFiles?.(() => this.#role, user, role === 'admin')
     return this.#files
   }
 

@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { isMissing } from '../../../cli/run/installed.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { Contents } from '../../../volumes/copy/contents.ts'
 import { LocalCopy } from '../../../volumes/copy/local-copy.ts'
@@ -204,6 +205,8 @@ mounted('a missing command is refused, and the program cannot switch to another 
   const [first] = await two()
   const line = `run notes --volume ${first.folder} --data ${first.node.options.data} -- no-such-program`
   assert.match((await raft(line.split(' '))).stderr, 'no-such-program must exist')
+  const given = { command: ['no-such-program'], folder: first.folder } as never
+  assert.not.ok(isMissing(given, { env: { PATH: `/bin:${first.folder}/venv/bin` } }))
   first.start()
   await first.says('is the primary')
   assert.match(await first.sh('setpriv --reuid 4321 id -u'), /setresuid failed/)

@@ -35,22 +35,31 @@ async function startAway(machine: Machine, flags: string[]): Promise<void> {
   machine.start(['--connect', url, ...flags], ['env', `RAFT_P2P_DATA_ROOT=${temporaryDirectory()}`])
 }
 
-for (const flags of ['--grace 10m', '--grace 1s', '--revoke']) {
-  mounted(`beside its node, the program goes on after a rotation with ${flags}`, async () => {
-    const machines = await machinesOf(3)
-    for (const one of machines) one.start()
-    const primary = await primaryOf(machines)
-    await primary.sh('touch first')
-    const said = primary.run.stderr
-    await command(primary, `token rotate --yes ${flags}`)
-    await sleep(AFTERMATH_MS)
-    for (const one of machines) assert.is(one.run.exit, null, one.run.tail())
-    const hash = await primary.sh('head -c 2000000 /dev/urandom | tee large | md5sum')
-    for (const one of machines) assert.is(await one.sh('md5sum < large'), hash)
-    assert.is(primary.run.stderr, said)
-    for (const { run } of machines) assert.not.match(run.stderr, 'fetched again')
-    await failOver(machines)
-  })
+for (const [flags, access] of [
+  ['--grace 10m', 'open'],
+  ['--grace 10m', 'strict'],
+  ['--grace 1s', 'strict'],
+  ['--revoke', 'open'],
+] as const) {
+  mounted(
+    `beside its node, the program goes on after a rotation with ${flags}, and ${access} access`,
+    async () => {
+      const machines = await machinesOf(3)
+      for (const one of machines) one.start()
+      const primary = await primaryOf(machines)
+      await command(primary, `config set access=${access} --yes`)
+      await primary.sh('head -c 100000 /dev/urandom > first')
+      const said = primary.run.stderr
+      await command(primary, `token rotate --yes ${flags}`)
+      await sleep(AFTERMATH_MS)
+      for (const one of machines) assert.is(one.run.exit, null, one.run.tail())
+      const hash = await primary.sh('head -c 2000000 /dev/urandom | tee large | md5sum')
+      for (const one of machines) assert.is(await one.sh('md5sum < large'), hash)
+      assert.is(primary.run.stderr, said)
+      for (const { run } of machines) assert.not.match(run.stderr, 'fetched again')
+      await failOver(machines)
+    },
+  )
 }
 
 mounted("a user's token outlasts a rotation, and the topic one without --revoke", async () => {

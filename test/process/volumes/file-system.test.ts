@@ -4,6 +4,7 @@
 
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Contents } from '../../../volumes/copy/contents.ts'
@@ -170,6 +171,17 @@ mounted('a copy that has missed a whole log does not count as current', async ()
       .catchUp((one) => one())
       .catch((why) => why)
     assert.instance(failure, Outdated)
+  })
+})
+
+mounted('an idle program adds no entry to the log', async () => {
+  const [first] = await pair()
+  await first.sh('echo once > value')
+  const index = async () => (await first.node.status()).commitIndex
+  await eventually('ten quiet seconds', async () => {
+    const before = await index()
+    await sleep(10_000)
+    return (await index()) === before
   })
 })
 

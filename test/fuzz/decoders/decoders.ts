@@ -202,6 +202,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'volumes/log/batches.ts#BatchDecoder': 'is asynchronous: fuzz/volume-files.test.ts',
   'volumes/log/log-reader.ts#LogReader': 'reads what a primary stored; any error ends the replay',
   'backup/undo/wanted.ts#isWhole': 'compares a word',
+  'cli/run/installed.ts#isMissing': 'asks the shell for a command',
   'protocol/volumes.ts#isVolumeFile': 'compares a text with a pattern',
   'volumes/log/replay.ts': 'reads what a primary stored; any error ends the replay',
   'volumes/log/manifest.ts#decodeManifest': 'is asynchronous: fuzz/volume-files.test.ts',

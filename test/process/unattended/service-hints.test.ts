@@ -66,8 +66,11 @@ for (const [name, other, stop, wanted] of STOPS) {
   step(`status starts ${name} with ${wanted}`, async () => {
     await until(other, ({ reports }) => reports?.length === 3)
     await paste(stop)
-    const { findings } = await until(other, (seen) =>
-      seen.findings.some(({ kind }) => kind === 'member-down'),
+    // The launch of a member is shown once its last report has been dropped.
+    const { findings } = await until(
+      other,
+      (seen) =>
+        seen.reports?.length === 2 && seen.findings.some(({ kind }) => kind === 'member-down'),
     )
     const command = findings.find(({ kind }) => kind === 'member-down')?.steps[0]?.command
     await paste(`${command}`)

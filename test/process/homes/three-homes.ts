@@ -151,20 +151,24 @@ export async function moveIn(
   return homes as [Home, Home, Home]
 }
 
-/**
- * Makes a target for backups in another cluster's bucket on the server. The result runs
- * `backup VERB` with it.
- */
-export async function backupTarget(
-  { server }: Town,
-  home: Home,
-): Promise<(verb: string) => Promise<string>> {
+/** Makes a bucket in another cluster on the server. Returns its URL and the credentials. */
+export async function rentBucket({ server }: Town) {
   const args = `--expect 1 --no-lan --dht off --s3 0.0.0.0:${S3_PORT}`.split(' ')
   const node = server.start({ data: temporaryDirectory(), args })
   await node.ready()
   const { accessKeyId, secretAccessKey } = await makeBucket(server, node)
-  const env = { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey }
-  const url = `http://${server.address}:${S3_PORT}/photos/backups`
+  return {
+    url: `http://${server.address}:${S3_PORT}/photos/backups`,
+    env: { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey },
+  }
+}
+
+/** Makes a target for backups on the server. The result runs `backup VERB` with it. */
+export async function backupTarget(
+  town: Town,
+  home: Home,
+): Promise<(verb: string) => Promise<string>> {
+  const { url, env } = await rentBucket(town)
   const keyFile = join(temporaryDirectory(), 'key')
   const backup = (verb: string) => home.run(['backup', verb, url, '--key-file', keyFile], env)
   await backup('init')

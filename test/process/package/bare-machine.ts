@@ -5,10 +5,11 @@
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import { pastable } from '../../../options/data-flag.ts'
 import { VERSION } from '../../../options/version.ts'
-import { Container } from '../../support/process/container.ts'
+import { Container, FOR_VOLUMES } from '../../support/process/container.ts'
 import {
   DEADLINE_MS,
   eventually,
@@ -74,6 +75,7 @@ export async function bareMachine(
     'etc/resolv.conf': '',
     'etc/environment': environment,
     'etc/sudoers.d/ops': 'ops ALL=(ALL) NOPASSWD: ALL\n',
+    ...FOR_VOLUMES,
   })
   const made = new BareMachine(name, root, [
     `--network-namespace-path=/run/netns/${host.prefix.at(-1)}`,
@@ -115,6 +117,17 @@ export class BareMachine extends Container {
   /** With a `code` of null, the line may end in any way. */
   async run(line: string, code: number | null = 0): Promise<string> {
     return this.#outputOf(line, this.start(line), code)
+  }
+
+  /** Repeats a line until its output matches, and returns that. */
+  async until(line: string, pattern: RegExp): Promise<string> {
+    let text = ''
+    const matches = async () => {
+      text = await this.run(`${line} 2>&1`, null)
+      return pattern.test(text) || sleep(1000, false)
+    }
+    await eventually(() => `${pattern} in\n${text}`, matches, 2 * SLOW_MS)
+    return text
   }
 
   async type(line: string, code: number | null = 0): Promise<string> {

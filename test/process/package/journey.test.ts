@@ -8,7 +8,6 @@
 import { randomBytes } from 'node:crypto'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { printed } from '../../stage/operator.ts'
@@ -72,19 +71,8 @@ test.after(async () => {
   await cleanUp()
 })
 
-/** Repeats a line until its output matches, and returns that. */
-async function until(name: string, line: string, pattern: RegExp): Promise<string> {
-  let text = ''
-  const matches = async () => {
-    text = await on(name).run(`${line} 2>&1`, null)
-    return pattern.test(text) || sleep(1000, false)
-  }
-  await eventually(() => `${pattern} in\n${text}`, matches, 2 * SLOW_MS)
-  return text
-}
-
 const untilWhole = (name: string) =>
-  until(name, `${RAFT} status --check && echo whole`, /3 of 3 votes.*whole\n$/s)
+  on(name).until(`${RAFT} status --check && echo whole`, /3 of 3 votes.*whole\n$/s)
 
 /** Checks that an installed service has the flags of the pasted line, and further ones. */
 function hasFlags(output: string, ...more: string[]): void {
@@ -118,7 +106,7 @@ async function perform(name: string, line: string): Promise<void> {
     assert.not.match(output, /warning|term=/i, output)
     addingLine = printed(output, 'sh install.sh --join')
   } else if (line === `${RAFT} status`) {
-    assert.not.match(await until(name, line, /3 of 3 votes.* left/s), 'DEGRADED')
+    assert.not.match(await on(name).until(line, /3 of 3 votes.* left/s), 'DEGRADED')
   } else {
     const output = await machine.type(line.includes('<invitation>') ? addingLine : line)
     assert.match(output, line === VISIT ? /^visit number \d+\n$/ : /\S/)
@@ -185,7 +173,7 @@ step('the hint for --https makes a service of the system, which keeps S3 and app
   assert.not.match(output, 'warning')
   hasFlags(output, 'https')
   assert.is(await on('n2').run('find .config -name "raft-p2p.service" -o -name topic'), '')
-  await until('n2', VISIT, /^visit number/)
+  await on('n2').until(VISIT, /^visit number/)
   assert.match(await on('n2').run('curl -sS http://localhost/'), 'no such domain')
   const change = printed(await on('n2').type(`${RAFT} service install --zone b`, null), 'sudo ')
   hasFlags(await on('n2').type(change), 'https', 'zone=b')
@@ -220,19 +208,22 @@ step('a dead machine is replaced, and the question names its backups', async () 
   await untilWhole('n3')
   const { members } = JSON.parse(await on('n3').run(`${RAFT} status --json`))
   const dead = members.find((one: { name: string }) => one.name.startsWith('n1-')).name
-  await until('n1', `${RAFT} leave --dry-run`, /Scheduled backups end.*idles until: .* uninstall/s)
+  await on('n1').until(
+    `${RAFT} leave --dry-run`,
+    /Scheduled backups end.*idles until: .* uninstall/s,
+  )
   lab.hosts[0]?.cut()
   await on('n1').powerOff()
-  assert.not.match(await until('n3', `${RAFT} status`, /out of reach/), /forward/i)
+  assert.not.match(await on('n3').until(`${RAFT} status`, /out of reach/), /forward/i)
   await on('n4').type(printed(await on('n3').type(`${RAFT} invite`), 'sh install.sh --join'))
-  await until('n4', `${RAFT} members`, /n4-.*stand-by/)
+  await on('n4').until(`${RAFT} members`, /n4-.*stand-by/)
   const replace = `${RAFT} members replace ${dead}`
-  await until('n4', `${replace} --dry-run`, /Scheduled backups end/)
+  await on('n4').until(`${replace} --dry-run`, /Scheduled backups end/)
   await on('n4').type(`${replace} --yes`)
-  await until('n4', `${RAFT} status`, /3 of 3 votes.*on a machine that was removed.*begin anew/s)
+  await on('n4').until(`${RAFT} status`, /3 of 3 votes.*on a machine that was removed.*begin anew/s)
   for (const action of ['schedule', 'list'])
-    await until('n4', `${RAFT} backup ${action}`, /is on a machine that was removed/)
-  await until('n4', VISIT, /^visit number/)
+    await on('n4').until(`${RAFT} backup ${action}`, /is on a machine that was removed/)
+  await on('n4').until(VISIT, /^visit number/)
 })
 
 step(
@@ -240,7 +231,7 @@ step(
   async () => {
     assert.match(await on('n4').type(`${RAFT} service uninstall`), "The cluster's secret stays in")
     hasFlags(await on('n4').type(`${RAFT} service install`))
-    await until('n4', `${RAFT} get greeting`, /^hello/)
+    await on('n4').until(`${RAFT} get greeting`, /^hello/)
   },
 )
 

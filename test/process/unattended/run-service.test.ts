@@ -8,6 +8,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomTopic } from '../../../options/topic.ts'
 import { VERSION } from '../../../options/version.ts'
+import { FOR_VOLUMES } from '../../support/process/container.ts'
 import { cleanUp, eventually } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { areInstalled } from '../etcd/programs.ts'
@@ -69,10 +70,7 @@ withSystemd('the service runs the line as the terminal did, and hides its secret
       writeFiles(one.root, {
         'home/ops/topic': `${TOPIC}\n`,
         'home/ops/program.mjs': PROGRAM,
-        // A user namespace may mount /proc only if one mount of it has nothing hidden, as on a real
-        // machine.
-        'etc/fstab': 'proc /run/whole-proc proc defaults 0 0\n',
-        'etc/tmpfiles.d/fuse.conf': 'c /dev/fuse 0666 - - - 10:229\n',
+        ...FOR_VOLUMES,
       })
       await one.boot()
       // In a container, a user's manager can delay the shutdown by two minutes.

@@ -13,6 +13,15 @@ const HIERARCHIES = ['', 'unified', 'systemd']
 const FLAGS =
   '--boot --quiet --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off --console=pipe'
 
+/**
+ * With these files, a container can mount a volume. A user namespace may mount /proc only if one
+ * mount of it has nothing hidden, as on a real machine.
+ */
+export const FOR_VOLUMES = {
+  'etc/fstab': 'proc /run/whole-proc proc defaults 0 0\n',
+  'etc/tmpfiles.d/fuse.conf': 'c /dev/fuse 0666 - - - 10:229\n',
+}
+
 export class Container {
   readonly name: string
   readonly root: string

@@ -22,8 +22,9 @@ export function domainWord(name: string): string {
 }
 
 export function domainText(domain: DomainStatus, reports?: NodeStatus['reports']): string {
-  const { kind, to, isAutomatic, validForMs } = domain
-  const target = kind === 's3' ? 'the S3 API' : `the ${kind} ${to}`
+  const { kind, to, isAutomatic, isOrphaned, validForMs } = domain
+  const target =
+    kind === 's3' ? 'the S3 API' : `the ${kind} ${to}${isOrphaned ? ', which does not exist' : ''}`
   return `${domainUrl(domain, reports)} leads to ${target}; ${validityText(validForMs)}${isAutomatic ? '' : ', and you renew it'}`
 }
 

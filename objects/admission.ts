@@ -1,7 +1,7 @@
 /**
  * Refuses a file before it reaches the log if the replicated state has no space for its metadata.
  * So files can never block writes of keys, locks or apps. Deletes and the state of apps are never
- * refused.
+ * refused, and a full state does not stop a volume's files.
  */
 
 import { encodeJson } from '../base/json.ts'
@@ -9,7 +9,7 @@ import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'
 import { type Change, FALLBACKS_LEVEL } from '../node/state/catalog/changes.ts'
 import { type Destination, exceedsQuota } from '../node/state/catalog/limits.ts'
-import { isAppState } from '../node/state/catalog/public.ts'
+import { isAppState, mayUseReserve } from '../node/state/catalog/public.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, KEYS } from '../node/state/catalog/records.ts'
 import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
 import { type Layout, layoutOf, takesChunks } from './chunks/placement.ts'
@@ -109,7 +109,7 @@ export function admitData(
 ): { readonly layout: Layout; readonly zones: number; readonly isAppState: boolean } {
   const { zonesMin: zones = 1 } = found(catalog.bucket(to.bucket), 'NoSuchBucket')
   const admitted = { layout: layoutOf(catalog, host), zones, isAppState: isAppState(catalog, to) }
-  if (!admitted.isAppState) requireRoom(host, catalog, admitted.layout)
+  if (!admitted.isAppState) requireRoom(host, catalog, admitted.layout, mayUseReserve(catalog, to))
   if (exceedsQuota(catalog, to, size)) throw errorOfOutcome('QuotaExceeded')
   if (zones > 1) requireZones(admitted.layout, to.bucket)
   return admitted
@@ -127,9 +127,10 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
   if (change.type === 'putInline' && wastesReserve(host, catalog, change)) return null
   if (relievesFullCatalog(host, catalog, change)) bounds.catalogBytesMax = catalog.table.bytes + 1
   else if (growsCatalog(catalog, change)) {
-    const cramped = requireRoom(host, catalog, layoutOf(catalog, host))
+    const hasReserve = 'key' in change && mayUseReserve(catalog, change)
+    const cramped = requireRoom(host, catalog, layoutOf(catalog, host), hasReserve)
     if (cramped.length > 0 && change.type === 'putInline' && change.content.size > 0) return null
-    if ('key' in change) bounds.catalogBytesMax = catalogBytesMax(host, catalog)
+    if ('key' in change && !hasReserve) bounds.catalogBytesMax = catalogBytesMax(host, catalog)
   }
   if ('content' in change && catalog.bucket(change.bucket)?.zonesMin === 2) {
     requireZones(layoutOf(catalog, host), change.bucket)
@@ -160,13 +161,15 @@ function fallbackFor(
 }
 
 /**
- * Whether an app's small object should go into a chunk because the state is full. Apps then write
- * into a small part of the state that is reserved for them, and a chunk takes less of that than
- * inline data does.
+ * Whether a small object of an app or volume should go into a chunk because the state is full. Both
+ * then write into a small part of the state that is reserved for them, and a chunk takes less of
+ * that than inline data does.
  */
 function wastesReserve(host: Host, catalog: Catalog, change: Change<'putInline'>): boolean {
   const { size } = change.content
-  return size > CHUNK_ROW_BYTES && host.stateRoom().freeBytes < size && isAppState(catalog, change)
+  return (
+    size > CHUNK_ROW_BYTES && host.stateRoom().freeBytes < size && mayUseReserve(catalog, change)
+  )
 }
 
 /**
@@ -212,8 +215,9 @@ function growsCatalog(catalog: Catalog, change: Change): boolean {
  * Throws if `max-state` or the voters' log disks forbid a larger catalog. Otherwise returns the
  * members that are cramped (see `crampedOf`).
  */
-function requireRoom(host: Host, catalog: Catalog, layout: Layout): number[] {
-  if (catalog.table.bytes >= catalogBytesMax(host, catalog)) throw errorOfOutcome('catalog-full')
+function requireRoom(host: Host, catalog: Catalog, layout: Layout, hasReserve: boolean): number[] {
+  if (!hasReserve && catalog.table.bytes >= catalogBytesMax(host, catalog))
+    throw errorOfOutcome('catalog-full')
   const cramped = crampedOf(host, layout)
   if (!isQuorumCramped(layout, cramped)) return cramped
   throw new ObjectError(

@@ -13,11 +13,10 @@ import {
   text,
 } from '../base/pure/shapes.ts'
 import type { VolumeStatus } from './status.ts'
-import { isVolumeName, volumePrefixOf } from './volumes.ts'
+import { volumeKeyOf } from './volumes.ts'
 
 export const MACHINE_CHARS_MAX = 255
 export const PROBLEM_CHARS_MAX = 300
-export const SEQUENCE_DIGITS = 15
 
 const isBase = objectOf({
   format: integer(1),
@@ -64,23 +63,6 @@ export interface StoredKey {
   readonly createRevision: number
 }
 
-export type VolumeKeys = Readonly<
-  Record<'base' | 'primary' | 'step' | 'next' | 'importing' | 'runners' | 'log', string>
->
-
-export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
-  const prefix = volumePrefixOf(name)
-  return {
-    base: `${prefix}base`,
-    primary: `${prefix}primary`,
-    step: `${prefix}step`,
-    next: `${prefix}next`,
-    importing: `${prefix}importing`,
-    runners: `${prefix}runners/`,
-    log: `${prefix}log${generation === 0 ? '' : `-${generation}`}/`,
-  }
-}
-
 const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes)
 
 export function decodeBase(value: Uint8Array): BaseRecord | null {
@@ -93,16 +75,22 @@ export function primaryOf({ value, createRevision }: StoredKey): PrimaryRecord |
   return isPrimary(primary) ? { ...primary, term: createRevision } : null
 }
 
-/** Returns the name of the volume whose log has this key, or null. */
-export function volumeOfLogKey(key: Uint8Array): string | null {
-  const [, name] = /^volumes\/([^/]+)\/log(?:-\d+)?\/\d{15}$/.exec(textOf(key)) ?? []
-  return isVolumeName(name) ? name : null
-}
-
 /** Returns the name of the volume whose base or log this is, or null. */
 export function volumeOfItem({ key, value }: Pick<StoredKey, 'key' | 'value'>): string | null {
-  const [, name] = /^volumes\/([^/]+)\/base$/.exec(textOf(key)) ?? []
-  return isVolumeName(name) && decodeBase(value) !== null ? name : volumeOfLogKey(key)
+  const { name = null, role } = volumeKeyOf(key) ?? {}
+  return role === 'log' || (role === 'base' && decodeBase(value) !== null) ? name : null
+}
+
+/** Finds the volumes among keys that come in their order, in which a base precedes its log. */
+export class VolumeFinder {
+  readonly names = new Set<string>()
+
+  /** Like `volumeOfItem`, but a log counts only if its base has come. */
+  take(item: Pick<StoredKey, 'key' | 'value'>): string | null {
+    const name = volumeOfItem(item)
+    if (name !== null && volumeKeyOf(item.key)?.role === 'base') this.names.add(name)
+    return name !== null && this.names.has(name) ? name : null
+  }
 }
 
 /** Returns what the `run`s say, by their ids. `items` are the keys under `runners`. */

@@ -16,6 +16,40 @@ export const volumeBucketOf = (name: string): string => VOLUME_BUCKET_PREFIX + n
 export const volumeGrantsOf = (name: string): string =>
   `--write ${volumePrefixOf(name)} --write-bucket ${volumeBucketOf(name)}`
 
+export type VolumeKeys = Readonly<
+  Record<'base' | 'primary' | 'step' | 'next' | 'importing' | 'runners' | 'log', string>
+>
+
+export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
+  const prefix = volumePrefixOf(name)
+  return {
+    base: `${prefix}base`,
+    primary: `${prefix}primary`,
+    step: `${prefix}step`,
+    next: `${prefix}next`,
+    importing: `${prefix}importing`,
+    runners: `${prefix}runners/`,
+    log: `${prefix}log${generation === 0 ? '' : `-${generation}`}/`,
+  }
+}
+
+export const SEQUENCE_DIGITS = 15
+/** No key of a volume is longer. */
+const KEY_BYTES_MAX = 128
+type VolumeKeyRole = 'base' | 'log' | 'leased'
+const VOLUME_KEY =
+  /^volumes\/([^/]+)\/(?:(base)|(log(?:-\d+)?\/\d{15})|primary|step|next|runners\/\w+)$/
+
+/**
+ * Returns the volume after which a key is named, and what the key is for. The name alone does not
+ * show that the volume exists.
+ */
+export function volumeKeyOf(key: Uint8Array): { name: string; role: VolumeKeyRole } | null {
+  if (key.length > KEY_BYTES_MAX) return null
+  const [, name, base, log] = VOLUME_KEY.exec(String.fromCharCode(...key)) ?? []
+  return isVolumeName(name) ? { name, role: base ? 'base' : log ? 'log' : 'leased' } : null
+}
+
 /** Whether a file in such a bucket is named as a primary names its files. */
 export const isVolumeFile = (key: string): boolean =>
   /^(?:log|packs|manifests)\/\d+-[0-9a-f]{12}$/.test(key)

@@ -9,10 +9,9 @@ import {
   primaryOf,
   runnersOf,
   type StoredKey,
-  volumeKeysOf,
   volumeStatusOf,
 } from '../protocol/volume-records.ts'
-import { VOLUME_BUCKET_PREFIX } from '../protocol/volumes.ts'
+import { VOLUME_BUCKET_PREFIX, volumeKeysOf } from '../protocol/volumes.ts'
 
 export class NodeVolumes implements Feature {
   readonly #runtime: Pick<Runtime, 'replica'>

@@ -14,12 +14,16 @@ import {
   primaryOf,
   type RunnerRecord,
   runnersOf,
-  SEQUENCE_DIGITS,
-  type VolumeKeys,
-  volumeKeysOf,
   volumeOfItem,
 } from '../protocol/volume-records.ts'
-import { isVolumeFile, volumeBucketOf, volumePrefixOf } from '../protocol/volumes.ts'
+import {
+  isVolumeFile,
+  SEQUENCE_DIGITS,
+  type VolumeKeys,
+  volumeBucketOf,
+  volumeKeysOf,
+  volumePrefixOf,
+} from '../protocol/volumes.ts'
 
 export type { BaseRecord }
 

@@ -6,7 +6,7 @@ import { itemBytes } from '../../node/state/kv/key-operations.ts'
 import { equalBytes } from '../../protocol/bytes.ts'
 import { deadlineOf, KEY_TTL_MS_MAX } from '../../protocol/kv/expiry.ts'
 import type { KvItem } from '../../protocol/protocol.ts'
-import { volumeOfItem, volumeOfLogKey } from '../../protocol/volume-records.ts'
+import { VolumeFinder } from '../../protocol/volume-records.ts'
 import { isLasting, isSpared } from '../user-keys.ts'
 import { below, merged, type Pass } from './differences.ts'
 import { ABSENT } from './planned.ts'
@@ -26,7 +26,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
     Math.min(KEY_TTL_MS_MAX, Math.floor(deadlineOf(lease) - logTimeMs))
   let writes: (() => Promise<unknown>)[] = []
   let bytes = 0
-  const volumes = new Set<string>()
+  const volumes = new VolumeFinder()
   const flush = async (): Promise<void> => {
     signal?.throwIfAborted()
     const running = writes.map((one) => one())
@@ -43,12 +43,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
     if (pass.isExact && rest.length > 0) break
     const key = Buffer.concat([Buffer.from(to), rest])
     if (isSpared(key, to) || (now && !isLasting(now))) continue
-    // Only a base proves a volume, and it sorts before its log.
-    const [volume] = [was, now].flatMap(
-      (one) => (one && volumeOfItem({ key, value: one.value })) ?? [],
-    )
-    if (volume !== undefined && volumeOfLogKey(key) === null) volumes.add(volume)
-    if (volumes.has(volume ?? '')) continue
+    if ([was, now].some((one) => one && volumes.take({ key, value: one.value }))) continue
     const old = was && isLasting(was) && (was.lease === 0 || ttlOf(was) > 0) ? was : null
     if (old === null && (now === null || isMissingOnly)) continue
     if (old && now && (isMissingOnly || isEqual(old, now))) {

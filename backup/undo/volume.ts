@@ -13,8 +13,8 @@ import { KEYS } from '../../node/state/catalog/records.ts'
 import { rangeOf } from '../../protocol/kv/keys.ts'
 import { type Step, toBytes } from '../../protocol/kv/transaction.ts'
 import type { CheckedPage } from '../../protocol/objects.ts'
-import { type BaseRecord, decodeBase, volumeKeysOf } from '../../protocol/volume-records.ts'
-import { volumeBucketOf } from '../../protocol/volumes.ts'
+import { type BaseRecord, decodeBase } from '../../protocol/volume-records.ts'
+import { volumeBucketOf, volumeKeysOf } from '../../protocol/volumes.ts'
 import { holding } from '../../volumes/handover.ts'
 import {
   decodeEntry,

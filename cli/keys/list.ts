@@ -4,8 +4,8 @@ import pc from 'picocolors'
 import { EXIT } from '../../base/command-error.ts'
 import type { Consistency, KvItem, ListOptions } from '../../client/client.ts'
 import { bytesJson, itemJson } from '../../protocol/kv/kv-json.ts'
-import { volumeOfLogKey } from '../../protocol/volume-records.ts'
-import { volumePrefixOf } from '../../protocol/volumes.ts'
+import { VolumeFinder } from '../../protocol/volume-records.ts'
+import { volumeKeyOf, volumePrefixOf } from '../../protocol/volumes.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import { jsonLine, linesOf } from './keys.ts'
@@ -68,10 +68,11 @@ async function eachPage(
   { signal }: View,
   take: (items: readonly KvItem[]) => Promise<void>,
 ): Promise<{ more: boolean; hidden: string[] }> {
-  const hiddenUnder = ({ key }: KvItem): string | undefined => {
+  const volumes = new VolumeFinder()
+  const hiddenUnder = ({ key, value }: KvItem): string | undefined => {
     if (all || prefix.length > 0) return undefined
-    const volume = volumeOfLogKey(key)
-    if (volume !== null) return volumePrefixOf(volume)
+    const volume = volumes.take({ key, value })
+    if (volume !== null && volumeKeyOf(key)?.role === 'log') return volumePrefixOf(volume)
     return INTERNAL_PREFIXES.find(
       (one) => String.fromCharCode(...key.subarray(0, one.length)) === one,
     )

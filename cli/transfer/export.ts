@@ -8,7 +8,7 @@ import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/expo
 import { isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
-import { volumeOfItem, volumeOfLogKey } from '../../protocol/volume-records.ts'
+import { VolumeFinder } from '../../protocol/volume-records.ts'
 import {
   CommandError,
   type Invocation,
@@ -103,19 +103,14 @@ async function writeLines(parts: {
     parts.write(Buffer.from(lines.map((line) => `${encodeKeyLine(line)}\n`).join('')))
   const tally = new Tally()
   let leased = 0
-  const volumes = new Set<string>()
+  const finder = new VolumeFinder()
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never
     // expire.
     const lasting = items.filter(isLasting)
     // An import of a volume's keys would replace its base by one whose files are gone.
-    const own = lasting.filter((item) => {
-      const volume = volumeOfItem(item)
-      // A base sorts before its log.
-      if (volume !== null && volumeOfLogKey(item.key) === null) volumes.add(volume)
-      return !volumes.has(volume ?? '')
-    })
+    const own = lasting.filter((item) => finder.take(item) === null)
     const lines = own.map((item) => keyLineOf(item, logTimeMs))
     for (const line of lines) tally.add(line)
     leased += items.length - lasting.length
@@ -124,7 +119,8 @@ async function writeLines(parts: {
   }
   const trailer = tally.finish()
   await write([{ kind: 'trailer', ...trailer }])
-  return { keys: trailer.count, leased, ...(volumes.size > 0 && { volumes: [...volumes] }) }
+  const volumes = [...finder.names]
+  return { keys: trailer.count, leased, ...(volumes.length > 0 && { volumes }) }
 }
 
 function explain(error: unknown): never {

@@ -16,7 +16,7 @@ export interface LogLimits {
 
 export const LOG_LIMITS: LogLimits = {
   inlineCount: 500,
-  inlineBytes: 512 * 1024,
+  inlineBytes: 256 * 1024,
   logBytes: 2 * 1024 * 1024,
 }
 /** A log that compresses well still takes time to apply, so its changes count with this weight. */

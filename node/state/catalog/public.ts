@@ -60,6 +60,11 @@ export function isAppState(catalog: Catalog, path: ObjectPath): boolean {
   return WORKERD_PREFIXES.some((one) => path.key.startsWith(one)) || isAppInternal(catalog, path)
 }
 
+/** Whether the object may be written into the reserve of a full state (../state-quota.ts). */
+export function mayUseReserve(catalog: Catalog, path: ObjectPath): boolean {
+  return isAppState(catalog, path) || appPartAt(path.bucket, path.key) === 'volume'
+}
+
 /**
  * Returns which part of an app the object belongs to, or null. The key '' stands for the bucket as
  * a whole.

@@ -4,9 +4,10 @@ import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
 import { startsWith } from '../../../protocol/bytes.ts'
 import type { EtcdRequest } from '../../../protocol/etcd/requests.ts'
 import type { Operation, TransactionStep } from '../../../protocol/protocol.ts'
+import { volumeKeyOf, volumeKeysOf } from '../../../protocol/volumes.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { decodeChange } from '../catalog/changes.ts'
-import { isAppState, isInstanceRecord } from '../catalog/public.ts'
+import { isInstanceRecord, mayUseReserve } from '../catalog/public.ts'
 import { unpackBytes } from '../sessions/kept-reply.ts'
 import { RESERVE_SHARES } from '../state-limits.ts'
 import { growthOf } from './costs.ts'
@@ -35,6 +36,11 @@ export function reserveShareOf(keyspace: Keyspace, step: Operation | Transaction
     case 'put': {
       const { key, lease } = step
       if (lease && startsWith(key, HOST_KEYS)) return growth <= SMALL_BYTES_MAX ? locks : upkeep
+      const ofVolume = volumeKeyOf(key)
+      if (ofVolume && keyspace.items.find(unpackBytes(volumeKeysOf(ofVolume.name).base)).item) {
+        if (ofVolume.role !== 'leased') return apps
+        return lease && growth <= SMALL_BYTES_MAX ? locks : data
+      }
       const isAppChange = startsWith(key, APP_KEYS) && keyspace.items.find(key).item !== null
       return isAppChange && growth <= SMALL_BYTES_MAX ? upkeep : data
     }
@@ -71,7 +77,7 @@ export function reserveShareOfChange(catalog: Catalog, operation: Uint8Array): n
     case 'shareSegments':
       return upkeep
     default:
-      if (change === undefined || !('key' in change) || !isAppState(catalog, change)) return data
+      if (change === undefined || !('key' in change) || !mayUseReserve(catalog, change)) return data
       return isInstanceRecord(change) ? upkeep : apps
   }
 }

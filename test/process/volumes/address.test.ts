@@ -92,6 +92,14 @@ mounted('a domain leads to the primary from any node, also after a takeover', as
   await first.run.kill()
   await closed
   assert.equal(await answerOf(get('/sh?line=cat%20value')), [200, '"kept\\n"'])
+
+  await second.run.stop()
+  await eventually('the removal', async () =>
+    /Removed/.test(await command(second, 'volumes remove notes --without-point')),
+  )
+  await eventually('the mark', async () =>
+    /the volume notes, which does not exist/.test(await command(second, 'domain list')),
+  )
 })
 
 mounted("`proxy` serves it at NAME.localhost, with an app's checks", async () => {

@@ -1,12 +1,17 @@
 // timeout: 500 s
 // long
 /** A volume is listed, moved, copied, undone, exported, backed up and removed. */
+
 import { execSync } from 'node:child_process'
 import fs from 'node:fs'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { listenOnLoopback } from '../../../base/streams.ts'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import type { Alert } from '../../../server/alerts/send-alert.ts'
 import {
   cleanUp,
   eventually,
@@ -104,6 +109,28 @@ asRoot('status shows the machines, and a move keeps the last write', async () =>
   await hasFindings(first, 'volume-down')
 })
 
+mounted('a volume without a replica causes an alert, and a replica ends it', async () => {
+  const got: string[] = []
+  const server = createServer(async (request, answer) => {
+    const { state, kind } = (await json(request)) as Alert
+    got.push(`${state} ${kind}`)
+    answer.writeHead(200, { connection: 'close' }).end()
+  }).unref()
+  const [first, second] = (await machinesOf(2)) as [Machine, Machine]
+  await ok(first, `alerts set http://127.0.0.1:${await listenOnLoopback(server)}/ --after 1s`)
+  for (const [machine, state] of [
+    [first, 'firing'],
+    [second, 'resolved'],
+  ] as const) {
+    machine.start()
+    await eventually(
+      () => `${state} in ${got}`,
+      () => got.includes(`${state} volume-no-replica`),
+      60_000,
+    )
+  }
+})
+
 asRoot('a replica with a full disk is a finding, and gets no move', async () => {
   const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
   first.start()
@@ -170,6 +197,38 @@ mounted('a volume is removed only when it is stopped, and an undo brings it back
   assert.equal(await first.ask('/tree'), tree)
 })
 
+mounted("a key that is only named like a volume's log is listed, exported and undone", async () => {
+  const [first] = await pair()
+  await first.sh('echo one > value')
+  const key = 'volumes/mine/log/000000000000001'
+  await ok(first, `put ${key} old`)
+  await ok(first, 'points take')
+  assert.equal((await ok(first, 'list')).match(/\S*log\/\d+/g), [key])
+  assert.match(await ok(first, 'export'), key)
+  await ok(first, `put ${key} new`)
+  await ok(first, 'undo keys v --at 1')
+  assert.is((await ok(first, `get ${key}`)).trim(), 'old')
+})
+
+mounted('`leave` and `recover` say what happens to a volume', async () => {
+  const [first, second] = (await machinesOf(2, 2)) as [Machine, Machine]
+  first.start()
+  await first.says('is the primary')
+  await first.sh('echo kept > value')
+  await hasFindings(second, 'volume-no-replica')
+  assert.match(await ok(second, 'leave --dry-run'), 'The volume notes stays in the cluster')
+  const { clusterId } = await first.node.status()
+  await Promise.all([first.run.kill(), first.node.stop(), second.node.stop()])
+  assert.match(
+    await ok(first, `recover --confirm ${clusterId?.slice(0, 8)}`),
+    /go on from this state too: notes\./,
+  )
+  first.node.restart()
+  await first.node.ready()
+  first.start()
+  assert.is(await (await primaryOf([first])).sh('cat value'), 'kept\n')
+})
+
 mounted('an export, an undo from a backup and a restored cluster have the same files', async () => {
   const [first, second] = await pair()
   const tree = await fill(first, 1)
@@ -209,17 +268,21 @@ mounted('an export, an undo from a backup and a restored cluster have the same f
 
 mounted('an undo is refused if its point has lost a chunk, and a backup repairs that', async () => {
   const [first] = await pair()
-  const hash = await first.sh('head -c 3000000 /dev/urandom | tee large | md5sum')
+  // One write makes large chunks, which do not share a file with the chunk of the point.
+  const hash = await first.sh(
+    'dd if=/dev/urandom of=large bs=3M count=1 iflag=fullblock status=none && md5sum < large',
+  )
   const target = `${temporaryDirectory()}/backups --no-encryption`
   await ok(first, `backup init ${target}`)
   await ok(first, `backup run ${target}`)
   await ok(first, 'points take')
   await first.node.stop()
-  execSync('find objects.d -type f -size +900k -delete', { cwd: `${first.node.options.data}` })
+  execSync("find objects.d -name '*-0000' -delete", { cwd: `${first.node.options.data}` })
   first.node.restart()
   await eventually('the loss', async () =>
     /vol-notes\/log/.test((await at(first, 'files check')).stdout),
   )
+  assert.match((await at(first, 'files salvage')).stdout, /notes has lost.*undo volume notes/s)
   await refused(first, 'undo volume notes', 'no member in reach has it')
   assert.not.match(first.run.stderr, 'a command takes')
   await ok(first, `undo volume notes --from ${target}`)

@@ -6,7 +6,8 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, ROOT, Running, raft, temporaryDirectory } from '../../support/process/harness.ts'
-import { type Machine, machinesOf, mayMount } from './lab.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { failOver, type Machine, machinesOf, mayMount } from './lab.ts'
 
 const mounted = mayMount() ? test : test.skip
 const asRoot = process.getuid?.() === 0 ? mounted : test.skip
@@ -57,6 +58,28 @@ mounted('while the bucket is full, the answer waits, and no change is dropped', 
   second.start()
   await second.says('is the primary')
   assert.is(await second.sh('md5sum < large'), hash)
+})
+
+mounted('in a full state, a replica takes over, and the program goes on writing', async () => {
+  const machines = await machinesOf(2, 1, ['--max-state', '2MiB'])
+  const [first, second] = machines as [Machine, Machine]
+  first.start()
+  await first.says('is the primary')
+  await asAdmin(first.node, async (client) => {
+    for (let bytes = 2 ** 18, count = 0; bytes >= 1; )
+      await client.put(`filler/${count++}`, Buffer.alloc(bytes)).catch((error) => {
+        assert.is(error.code, 'quota')
+        bytes /= 4
+      })
+  })
+  second.start()
+  await failOver(machines)
+  // These writes are larger than the reserve, so the log must move into files, and into a base.
+  for (let count = 0; count < 50; count++) await second.sh('head -c 25000 /dev/urandom >> small')
+  const hash = await second.sh('head -c 5000000 /dev/urandom > large; cat small large | md5sum')
+  first.start()
+  await failOver(machines)
+  assert.is(await first.sh('cat small large | md5sum'), hash)
 })
 
 asRoot('an ordinary account mounts, and its program has its own id and no capability', async () => {

@@ -1,7 +1,7 @@
-// timeout: 2400 s
+// timeout: 2700 s
 // long
 /**
- * Two programs run on three machines for `SOAK_MINUTES`, 10 by default, and at least until each
+ * Two programs run on three machines for `SOAK_MINUTES`, 30 by default, and at least until each
  * fault has happened once. Restore points and backups are taken beside the faults. No answered
  * write may be lost, and at most one primary may answer. The seed draws the faults and the calls.
  */
@@ -29,7 +29,7 @@ import { SEED } from '../../support/seed.ts'
 import { mayMount } from './lab.ts'
 import { BURST_MS, Callers, KINDS, type Kind, LARGE_BYTES, Site } from './soak-site.ts'
 
-const SOAK_MS = Number(process.env.SOAK_MINUTES ?? 10) * 60_000
+const SOAK_MS = Number(process.env.SOAK_MINUTES ?? 30) * 60_000
 const LEASE_MS = 3000
 const RECOVERY_MS = 120_000
 

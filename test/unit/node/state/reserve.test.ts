@@ -54,6 +54,15 @@ const SHARES: [string, Uint8Array, number][] = [
   ['a leased key of etcd', encodeEtcdRequest(etcdPut('key1f', '', { lease: 31n })), 0],
   ['a file', file('photos', 'v1/do/a'), 0],
   ['an R2 object', file('fn-app', 'v1/services/r2/a'), 0],
+  ['a key named like a primary', put('volumes/a/primary', 10), 0],
+  ["another key of a volume's prefix", put('volumes/a/mine', 10, { lease: 1 }), 0],
+  ['a log without a volume', put('volumes/b/log/000000000000001', 10), 0],
+  ["another file in a volume's bucket", file('vol-a', 'mine'), 0],
+  ["a volume's log", put('volumes/a/log-7/000000000000001', 10), 1 / 2],
+  ["a volume's base", put('volumes/a/base', 100), 1 / 2],
+  ["a volume's file", file('vol-a', 'log/1-0123456789ab'), 1 / 2],
+  ["a volume's primary", put('volumes/a/primary', 100, { lease: 1 }), 1],
+  ["a volume's replica", put('volumes/a/runners/1f', 100, { lease: 1 }), 1],
   ['a database', file('fn-app', 'v1/do/a'), 1 / 2],
   ['the record of an instance', file('fn-app', 'v1/nodes/a'), 3 / 4],
   ['lines of a log', put('functions/.readers/a/n1', 3000, { lease: 1 }), 3 / 4],
@@ -70,7 +79,7 @@ function fullState() {
   const applied = new AppliedState({ machine, hashEveryEntries: 8, hashesKept: 4 })
   machine.useLevel(FEATURE_LEVEL)
   machine.apply(encodeMultiKeyOperation({ type: 'grantLease', ttlMs: 5000 }))
-  machine.apply(put('functions/app', 0))
+  for (const key of ['functions/app', 'volumes/a/base']) machine.apply(put(key, 0))
   const log = { termAt: () => 1, appliedIndex: 1, lastIndex: 1, unappliedBytes: 0 }
   const quota = new StateQuota({
     raft: { log, term: 1 } as never,

@@ -3,6 +3,7 @@
  * level. From 0.6.0 on a client says so. Earlier ones are told apart by their requests, which no
  * longer change (docs/internals/backups.md).
  */
+
 import { integer } from '../../base/pure/shapes.ts'
 import { featureLevelOf } from '../../node/members/feature-level.ts'
 import type { Runtime } from '../../node/runtime/runtime.ts'
@@ -12,6 +13,7 @@ import { LevelError } from '../../node/state/earlier-levels.ts'
 import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
+import { VOLUMES_LEVEL } from '../../protocol/volumes.ts'
 import { clusterError, invalid } from '../errors.ts'
 import { type DownloadParts, snapshotAtLevel } from './earlier-snapshot.ts'
 import { catchUp } from './node-host.ts'
@@ -69,17 +71,17 @@ export class ClientLevel {
 
 /**
  * Returns the lowest level for a backup whose client reads `readsLevel`. Call it between two
- * entries. 0.5.0 calls a backup of a higher level damaged, so a state that needs nothing of level 6
- * gets level 5.
+ * entries. 0.5.0 and 0.6.0 call a backup of a higher level than their own damaged. Level 7 stores
+ * nothing new, so a state gets level 6, or level 5 if it needs nothing of level 6.
  */
 export function lowestLevel({ replica, accessSetting }: Runtime, readsLevel: number): number {
+  if (featureLevelOf(replica?.committed ?? null) > VOLUMES_LEVEL) return readsLevel
   const catalog = replica?.keyHistory?.catalog
   const needsMore =
     (accessSetting ?? 'open') !== 'open' ||
     catalog?.buckets().some(({ staleReads }) => staleReads) ||
-    (catalog && !fallbacksAfter(catalog).next().done) ||
-    featureLevelOf(replica?.committed ?? null) > ACCESS_LEVEL
-  return needsMore ? readsLevel : Math.min(readsLevel, SEGMENTS_LEVEL)
+    (catalog && !fallbacksAfter(catalog).next().done)
+  return Math.min(readsLevel, needsMore ? ACCESS_LEVEL : SEGMENTS_LEVEL)
 }
 
 /**

@@ -107,33 +107,38 @@ withReleases('a shared database refuses only the backup of 0.4.0', async () => {
   await run(OLD, `backup run ${await newTarget(OLD)}`)
 })
 
-withReleases('0.5.0 verifies a new backup, unless that would cost it a setting', async () => {
-  const old = releaseCli('0.5.0')
-  const target = await newTarget(CLI)
-  await run(CLI, `backup run ${target}`)
-  assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
-  await run(old, `backup restore ${target} --data ${temporaryDirectory()}`)
-  const settings = [
-    ['config set access=strict', 'config set access=open', 'config', /access = strict/],
-    [
-      'bucket set stale --stale-reads on',
-      'bucket remove stale',
-      'bucket list --json',
-      /"staleReads": ?true/,
-    ],
-  ] as const
-  await run(CLI, 'bucket create stale')
-  for (const [change, undo, show, shown] of settings) {
-    await run(CLI, change)
+withReleases(
+  '0.6.0 restores a new backup, and so does 0.5.0 unless it would lose a setting',
+  async () => {
+    const old = releaseCli('0.5.0')
+    const target = await newTarget(CLI)
     await run(CLI, `backup run ${target}`)
-    await run(CLI, undo)
-    const data = temporaryDirectory()
-    await run(CLI, `backup restore ${target} --data ${data}`)
-    const at = (await startApps([{ data }]))[0] as AppNode
-    assert.match(await run(CLI, show, { at }), shown)
-    await at.killAll()
-  }
-})
+    assert.match(await run(old, `backup verify ${target}`), 'OK 1 backup')
+    await run(old, `backup restore ${target} --data ${temporaryDirectory()}`)
+    const settings = [
+      ['config set access=strict', 'config set access=open', 'config', /access = strict/],
+      [
+        'bucket set stale --stale-reads on',
+        'bucket remove stale',
+        'bucket list --json',
+        /"staleReads": ?true/,
+      ],
+    ] as const
+    await run(CLI, 'bucket create stale')
+    for (const [change, undo, show, shown] of settings) {
+      await run(CLI, change)
+      await run(CLI, `backup run ${target}`)
+      await run(CLI, undo)
+      for (const cli of [CLI, releaseCli('0.6.0')]) {
+        const data = temporaryDirectory()
+        await run(cli, `backup restore ${target} --data ${data}`)
+        const at = (await startApps([{ cli, data }]))[0] as AppNode
+        assert.match(await run(cli, show, { at }), shown)
+        await at.killAll()
+      }
+    }
+  },
+)
 
 withReleases(
   'each release keeps the second copies, and removes them with their backups',

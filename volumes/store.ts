@@ -3,7 +3,9 @@
  * only the primary changes them. The files in the bucket never change, and count only once a key
  * names them.
  */
+
 import { CommandError } from '../base/command-error.ts'
+import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { isSharedLease, type KvItem } from '../protocol/protocol.ts'
@@ -14,13 +16,14 @@ import {
   primaryOf,
   type RunnerRecord,
   runnersOf,
-  volumeOfItem,
+  VolumeFinder,
 } from '../protocol/volume-records.ts'
 import {
   isVolumeFile,
   SEQUENCE_DIGITS,
   type VolumeKeys,
   volumeBucketOf,
+  volumeKeyOf,
   volumeKeysOf,
   volumePrefixOf,
 } from '../protocol/volumes.ts'
@@ -135,18 +138,27 @@ export class VolumeStore {
   }
 
   /**
-   * Throws if a volume that does not exist yet would overwrite or delete another program's keys.
+   * Throws if a volume that does not exist yet would overwrite or delete another program's keys, or
+   * would take the log of an earlier volume for its own. `replacesLog` is for an undo of this same
+   * volume, whose base may be all that is gone.
    */
-  async requireFreeKeys(signal: AbortSignal): Promise<void> {
-    const { client, prefix, keys } = this
+  async requireFreeKeys(signal: AbortSignal, replacesLog = false): Promise<void> {
+    const { client, name, prefix, keys } = this
+    // Another machine may have created the volume meanwhile.
+    const volumes = new VolumeFinder()
     for await (const item of client.listBytes(prefix, { signal })) {
       const key = `${Buffer.from(item.key)}`
-      const isOwn = key === keys.importing || volumeOfItem(item) !== null
-      if (isOwn || !(item.lease === 0 || isSharedLease(item.lease))) continue
+      if (key === keys.importing || volumes.take(item) !== null) continue
+      if (item.lease !== 0 && !isSharedLease(item.lease)) continue
+      const isLog = volumeKeyOf(item.key)?.role === 'log'
+      // An interrupted undo leaves a log of a later generation, which no new volume reads.
+      if (isLog && (replacesLog || !key.startsWith(volumeKeysOf(name).log))) continue
       throw new CommandError(
         'not-empty',
         `a new volume needs the keys under ${prefix} for itself, but there is ${key}`,
-        'Give the volume another name',
+        isLog
+          ? advice`Give the volume another name. Or, if an earlier one has lost its other keys, see how to get it back: ${onCluster(`undo volume ${name} --dry-run`)}`
+          : 'Give the volume another name',
       )
     }
   }

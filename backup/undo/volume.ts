@@ -65,7 +65,7 @@ export class VolumeUndo {
       log.push(decodeEntry(item))
     const undo = new VolumeUndo(new VolumeStore(client, to), from, base, log)
     if ((await undo.#present(client.closed)) === null)
-      await undo.#store.requireFreeKeys(client.closed)
+      await undo.#store.requireFreeKeys(client.closed, from === to)
     return undo
   }
 

@@ -9,6 +9,7 @@ import { isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { VolumeFinder } from '../../protocol/volume-records.ts'
+import { volumePrefixOf } from '../../protocol/volumes.ts'
 import {
   CommandError,
   type Invocation,
@@ -74,8 +75,13 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
     : await client.consistentList(prefix)
   // The log time is needed to turn expiry times into remaining TTLs. A node that does not report it
   // has no keys with a TTL.
-  const { keys = null, logTimeMs = 0 } = await client.status()
-  const copy = (advance: Advance) => writeLines({ pages, logTimeMs, write, advance }).catch(explain)
+  const { keys = null, logTimeMs = 0, volumes = [] } = await client.status()
+  // A prefix inside a volume may leave out the base, by which the volume is otherwise found.
+  const finder = new VolumeFinder()
+  for (const { name } of volumes)
+    if (`${prefix}`.startsWith(volumePrefixOf(name))) finder.names.add(name)
+  const copy = (advance: Advance) =>
+    writeLines({ pages, finder, logTimeMs, write, advance }).catch(explain)
   // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with
   // the bar on the screen.
   const hasBar = !isStdout(file) || fstatSync(1).isFile()
@@ -94,16 +100,16 @@ async function* livePages(client: Client, prefix: Uint8Array): Pages {
 
 async function writeLines(parts: {
   readonly pages: Pages
+  readonly finder: VolumeFinder
   readonly logTimeMs: number
   readonly write: Write
   readonly advance: Advance
 }): Promise<{ keys: number; leased: number; volumes?: string[] }> {
-  const { pages, logTimeMs, advance } = parts
+  const { pages, finder, logTimeMs, advance } = parts
   const write = (lines: readonly KeyLine[]) =>
     parts.write(Buffer.from(lines.map((line) => `${encodeKeyLine(line)}\n`).join('')))
   const tally = new Tally()
   let leased = 0
-  const finder = new VolumeFinder()
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never

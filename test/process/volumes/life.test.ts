@@ -207,8 +207,30 @@ mounted("a key that is only named like a volume's log is listed, exported and un
   assert.match(await ok(first, 'export'), key)
   await ok(first, `put ${key} new`)
   await ok(first, 'undo keys v --at 1')
+  await refused(first, 'undo volume notes --at 1 --to mine', `but there is ${key}`)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
+  assert.not.match(await ok(first, 'export --prefix volumes/notes/log'), 'volumes/notes')
 })
+
+mounted(
+  'a log whose base is gone is not taken for a new volume, and an undo mends it',
+  async () => {
+    const [first] = (await machinesOf(1)) as [Machine]
+    await ok(first, 'config set restore-points=on')
+    first.start()
+    await first.says('is the primary')
+    for (const word of ['one', 'two']) await first.sh(`echo ${word} >> value`)
+    await first.run.stop()
+    await ok(first, 'points take')
+    await ok(first, 'del volumes/notes/base')
+    const other = new Machine(first.node, [first.port, first.target])
+    assert.is.not((await other.start().ended()).code, 0)
+    assert.match(other.run.stderr, /but there is volumes\/notes\/log.*undo volume notes/s)
+    await ok(first, 'undo volume notes')
+    other.start()
+    assert.is(await (await primaryOf([other])).sh('cat value'), 'one\ntwo\n')
+  },
+)
 
 mounted('`leave` and `recover` say what happens to a volume', async () => {
   const [first, second] = (await machinesOf(2, 2)) as [Machine, Machine]

@@ -68,6 +68,8 @@ export class Ports {
   readonly #visitors = new Visitors()
   #primary: Primary | null = null
   #record: PrimaryRecord | null = null
+  /** The last term whose ports were compared with this machine's. */
+  #checkedTerm = 0
 
   constructor(parts: PortsParts) {
     this.#parts = parts
@@ -170,6 +172,7 @@ export class Ports {
     const { client, keys } = this.#parts.store
     const { signal } = this.#closed
     const use = (record: PrimaryRecord | null): void => {
+      if (record?.ports && record.term !== this.#checkedTerm) this.#warnOfOtherPorts(record)
       this.#record = record
       for (const [caller, term] of this.#remote)
         if (term !== record?.term) setTimeout(() => cutOff(caller), DRAIN_MS_MAX).unref()
@@ -181,6 +184,16 @@ export class Ports {
       } catch {
         await sleep(10 * RETRY_MS, null, { signal }).catch(() => {})
       }
+    }
+  }
+
+  #warnOfOtherPorts({ term, machine, ports = [] }: PrimaryRecord): void {
+    this.#checkedTerm = term
+    for (const { listen } of this.#parts.mappings) {
+      if (ports.includes(listen)) continue
+      this.#parts.say(
+        `warning: port ${listen} gets no answers, because the primary ${machine} listens on ${ports.join(', ') || 'no port'}. --port must begin with the same port on every machine`,
+      )
     }
   }
 

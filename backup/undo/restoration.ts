@@ -125,7 +125,12 @@ export class Restoration {
       volume?.mayHaveChanged ?? (this.#passes > 0 || app?.mayBeStopped === true)
     const afterWayBack = (text: Text): Text => joined([this.wayBack, text].filter(Boolean), ' ')
     const remedy = (): Text => afterWayBack(advice`Finish it with: ${command}`)
+    const tellIfUnchanged = (): void => {
+      if (volume && !hasBegun())
+        frontEnd.warn('the volume is unchanged. If its program was stopped, it starts again')
+    }
     const forget = frontEnd.atExit?.(() => {
+      if (isRunning) tellIfUnchanged()
       if (isRunning && hasBegun()) frontEnd.warn(advice`the restore is not finished. ${remedy()}`)
     })
     const restoring = {
@@ -149,6 +154,7 @@ export class Restoration {
       this.#secure().then(() => this.#write())
     const record = await work
       .catch((error) => {
+        tellIfUnchanged()
         if (!hasBegun()) throw error
         const { code } = failureOf(error)
         const hint = code === 'bad-file' && app === null ? afterWayBack(OTHER_BACKUP) : remedy()

@@ -114,7 +114,7 @@ export const remove: Run = (invocation) => {
     })
     const undo = commandAt({ kind: 'volume', from: name, to: name }, point)
     return report(invocation, { name, point }, [
-      `Removed the volume ${name}. Each of its machines still has a copy, in the folder of --volume.`,
+      `Removed the volume ${name}. Any machine that has run it still has a copy, in the folder of --volume.`,
       ...(point === null ? [] : [advice`To undo this: ${undo}`]),
     ])
   })

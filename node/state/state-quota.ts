@@ -152,7 +152,8 @@ export class StateQuota {
       limitedBy === undefined
         ? 'max-state'
         : `the memory of ${this.#parts.memoryLimit?.(bytes)?.member.name}`
-    const room = bytesMax >= MIB ? `${Math.round(bytesMax / MIB)} MiB` : `${bytesMax} bytes`
+    const mebibytes = Number((bytesMax / MIB).toFixed(bytesMax < 10 * MIB ? 1 : 0))
+    const room = bytesMax >= MIB ? `${mebibytes} MiB` : `${bytesMax} bytes`
     return joined([
       `the state has filled the ${room} that ${cause} leaves for data; a write that would grow it is refused. `,
       advice`Delete keys, or see how to raise the limit: ${onCluster('status')}`,

@@ -82,6 +82,20 @@ mounted('in a full state, a replica takes over, and the program goes on writing'
   assert.is(await first.sh('cat small large | md5sum'), hash)
 })
 
+mounted('an undo that does not fit says that the volume is unchanged', async () => {
+  const [first] = await two()
+  const at = (line: string) => raft([...line.split(' '), '--data', `${first.node.options.data}`])
+  first.start()
+  await first.says('is the primary')
+  await first.sh('head -c 2000000 /dev/urandom > large')
+  for (const line of ['config set restore-points=on', 'points take', 'bucket create vol-copy'])
+    assert.is((await at(line)).code, 0, line)
+  await at('bucket set vol-copy --max-size 1MiB')
+  const { code, stderr } = await at('undo volume notes --to copy')
+  assert.is.not(code, 0)
+  assert.match(stderr, 'the volume is unchanged')
+})
+
 asRoot('an ordinary account mounts, and its program has its own id and no capability', async () => {
   const [{ node }] = await two()
   const { stdout: token } = await raft([

@@ -8,15 +8,13 @@ import { checkedKey, type NamedTarget, openTarget } from '../../backup/calls/ope
 import type { Repository, StoredBackup } from '../../backup/repository.ts'
 import type { Stage } from '../../backup/state-copy.ts'
 import { expandHome, INPUT_BYTES_MAX, readTextFile } from '../../base/text/read.ts'
-import { waitListeners } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { wordsElsewhere } from '../advice.ts'
-import { type Invocation, switchFlag, textFlag, UsageError, warn } from '../command.ts'
+import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
 import { withFiles } from '../objects/requests.ts'
 import { withProgress } from '../output/progress.ts'
+import { showWaits } from '../output/waits.ts'
 import { whenOf } from '../undo/when.ts'
-
-const NOTICE_EVERY_MS = 60_000
 
 export function namesKey(invocation: Invocation): boolean {
   return textFlag(invocation, 'key-file') !== null || switchFlag(invocation, 'no-encryption')
@@ -36,7 +34,7 @@ export function keyFileOf(invocation: Invocation): string | null {
  * prints a notice while it waits for the target or the cluster.
  */
 export function namedTarget(invocation: Invocation, target: string | undefined): NamedTarget {
-  showWaits(invocation)
+  showWaits(invocation.io)
   return {
     target,
     env: invocation.io.env,
@@ -67,20 +65,6 @@ export async function openRepository(
 
 export function stageOf(invocation: Invocation): Stage {
   return (label, total, work) => withProgress(invocation, { label, unit: 'bytes', total }, work)
-}
-
-/**
- * Prints "still trying" at most once a minute. A backup command retries for minutes, and must not
- * seem to hang meanwhile.
- */
-export function showWaits({ io }: Invocation): void {
-  let dueMs = 0
-  waitListeners.clear()
-  waitListeners.add(({ message }) => {
-    if (performance.now() < dueMs) return
-    dueMs = performance.now() + NOTICE_EVERY_MS
-    warn(io, `still trying: ${message}`)
-  })
 }
 
 export async function openBackup(

@@ -11,17 +11,20 @@ import type { Access } from '../../functions/serving/access.ts'
 import { type FunctionRecord, isPaused, stoppedText } from '../../functions/store/record.ts'
 import { presentOf } from '../../functions/store/versions.ts'
 import { CommandError, failureOf, type Io, warn } from '../command.ts'
+import { showWaits } from '../output/waits.ts'
 import { atAnyEnd } from '../signals.ts'
 
 /**
  * Runs `work` while the app is stopped. Another command may end the pause at any time, so `work`
- * must leave the data consistent after each step. `confirm` throws if the pause has ended.
+ * must leave the data consistent after each step. `confirm` throws if the pause has ended. An app
+ * that `work` has removed, as `isRemoved` says, is not started again.
  */
 export async function whilePaused<T>(
   io: Io,
   access: Access,
   name: string,
   work: (confirm: () => Promise<void>, paused: FunctionRecord) => Promise<T>,
+  isRemoved = (): boolean => false,
 ): Promise<T> {
   const command = onCluster(`functions start ${name}`)
   const pause = {
@@ -48,8 +51,9 @@ export async function whilePaused<T>(
     (resuming ??= pausing.then((paused) =>
       isPaused(paused.stopped) ? setStopped(access, name, (one) => check(one, paused)) : paused,
     ))
-  const forget = atAnyEnd(() => resume().catch(() => {}))
+  const forget = atAnyEnd(async () => isRemoved() || resume().catch(() => {}))
   const paused = await pausing
+  showWaits(io)
   try {
     await persistently(() => untilStopped(access, name), {
       givesUp: (error) => error instanceof StillRunningError,
@@ -60,11 +64,11 @@ export async function whilePaused<T>(
     )
   } finally {
     try {
-      for (const { node, reason } of await rollout(access, await resume()))
+      for (const { node, reason } of isRemoved() ? [] : await rollout(access, await resume()))
         if (reason) warn(io, `${name} does not run on ${node}: ${reason}`)
     } catch (error) {
       const { code, message } = failureOf(error)
-      // Another command has changed the app, or `work` has removed it.
+      // Another command has changed or removed the app.
       if (code !== 'compare-failed' && code !== 'not-found')
         warn(io, advice`${name} may still be stopped (${message}). Start it with: ${command}`)
     }

@@ -300,13 +300,17 @@ async function removeFunction(
     if (!(await mayProceed(invocation, { what, value: { name, losses } }))) return EXIT.ok
   }
   let hasBegun = false
+  let isRemoved = false
   const removeAs = (seen: FunctionRecord | null): Promise<void> => {
     hasBegun = true
     return guard.run(access.client, view, () =>
       removeApp(access, name, {
         planned: seen,
         warn: (text) => warn(invocation.io, text),
-        onStopped: () => markDone(invocation, `${name} no longer runs`),
+        onStopped() {
+          isRemoved = true
+          markDone(invocation, `${name} no longer runs`)
+        },
       }),
     )
   }
@@ -314,8 +318,12 @@ async function removeFunction(
   // Pause the app before the restore point is taken. An undo resets the data to that point, so the
   // point must include the last acknowledged write.
   if (present.version > 0 && (await guard.expectsPoint(access.client, view)))
-    await whilePaused(invocation.io, access, name, (_, paused) =>
-      removeAs(planned && paused),
+    await whilePaused(
+      invocation.io,
+      access,
+      name,
+      (_, paused) => removeAs(planned && paused),
+      () => isRemoved,
     ).catch(
       // If the app cannot be paused, as in a full cluster, it must still be removed.
       (error) => (hasBegun ? Promise.reject(error) : removeAs(null)),

@@ -1,4 +1,5 @@
 /** `raft-p2p export --all DIR`. */
+
 import type { Exported } from '../../backup/calls/types.ts'
 import { exportAll } from '../../backup/export/export.ts'
 import { backupSource, clusterSource, type Source } from '../../backup/export/sources.ts'
@@ -6,11 +7,12 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { expandHome } from '../../base/text/read.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { openBackup, showWaits, stageOf } from '../backup/given.ts'
+import { openBackup, stageOf } from '../backup/given.ts'
 import { EXIT, type Run, report, switchFlag, textFlag, UsageError, warn } from '../command.ts'
 import { timeText } from '../objects/bucket.ts'
 import { withFiles } from '../objects/requests.ts'
 import { isStdout } from '../output/output-file.ts'
+import { showWaits } from '../output/waits.ts'
 import { atAnyEnd } from '../signals.ts'
 import { whenOf } from '../undo/when.ts'
 
@@ -38,7 +40,7 @@ export const exportEverything: Run = async (invocation) => {
       forget()
     })
   }
-  showWaits(invocation)
+  showWaits(invocation.io)
   const exported = await (from === null
     ? withFiles(invocation, 'admin', (client) => clusterSource(client, signal).then(write))
     : write(

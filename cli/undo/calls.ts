@@ -4,9 +4,9 @@ import { callAdmin } from '../../client/admin/call.ts'
 import { FIRST_CONTACT_MS, persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import type { PointInfo } from '../../protocol/points.ts'
-import { showWaits } from '../backup/given.ts'
 import { type Invocation, textFlag } from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
+import { showWaits } from '../output/waits.ts'
 
 /**
  * Connects, lists the restore points, and runs `work`. The first request is retried only briefly,
@@ -18,7 +18,7 @@ export function withPoints<T>(
 ): Promise<T> {
   const givesUp = (_: Error, failingMs: number): boolean =>
     failingMs > FIRST_CONTACT_MS || textFlag(invocation, 'timeout') !== null
-  showWaits(invocation)
+  showWaits(invocation.io)
   const begin = async (client: Client): Promise<T> =>
     work(client, await persistently(() => callAdmin(client, 'points.list', {}), { givesUp }))
   // The client follows the leader, because only then does it learn the other members' addresses.

@@ -45,7 +45,7 @@ let db: Client
 
 /** These need another cluster or a stopped node, so the tests of their subjects run them dry. */
 const ELSEWHERE =
-  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo app|files unshare|layout drain|functions (vacuum|mend))/
+  /^(d1|members|backup|snapshot|service|founding|recover|rejoin|leave|undo (app|volume)|volumes|files unshare|layout drain|functions (vacuum|mend))/
 
 const attempt = (line: string) => raft(line.split(' '), { env, cwd, input: 'sesame' })
 
@@ -198,15 +198,19 @@ test('a pasted hint reaches the same cluster, and removes nothing', async () => 
   assert.match(await said(hint), 'removes 1 object')
 })
 
-/** Runs a command through a proxy that fails for good once the function's record has changed. */
+/**
+ * Runs a command through a proxy that fails for good once the function's record has changed. A
+ * removal first pauses the app, so it is cut off only when the record is gone.
+ */
 async function cutOff(name: string, line: string) {
   const before = await db.get(keyOf(name))
+  const isDue = (record: string | null) => (line.includes('remove') ? !record : record !== before)
   const proxy = createServer(async (near) => {
     const far = createConnection(Number(new URL(url).port), '127.0.0.1')
     far.on('error', () => {}).pipe(near.on('error', () => {}))
     try {
       for await (const chunk of near) {
-        if ((await db.get(keyOf(name))) !== before) break
+        if (isDue(await db.get(keyOf(name)))) break
         far.write(chunk)
       }
     } catch {
@@ -214,7 +218,7 @@ async function cutOff(name: string, line: string) {
     }
     far.destroy()
   })
-  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  await once(proxy.unref().listen(0, '127.0.0.1'), 'listening')
   const through = `--connect ws://127.0.0.1:${(proxy.address() as AddressInfo).port} --token ${token}`
   const { stdout } = await attempt(`${line} ${through} --timeout 3s --json`)
   proxy.close()

@@ -186,6 +186,9 @@ mounted('a volume is removed only when it is stopped, and an undo brings it back
   assert.match(await ok(first, 'bucket list'), 'a volume')
   await refused(first, 'volumes remove notes', 'only when no machine runs it')
   await Promise.all(machines.map(({ run }) => run.stop()))
+  const keys = await ok(first, 'list volumes/')
+  assert.match(await ok(first, 'volumes remove notes --dry-run'), 'removes the volume notes')
+  assert.is(await ok(first, 'list volumes/'), keys)
   const [, hint] =
     /To undo this: .*(undo volume notes --at \d+)/.exec(await ok(first, 'volumes remove notes')) ??
     []

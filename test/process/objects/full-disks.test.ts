@@ -63,8 +63,10 @@ onDisks('144 MiB of state can be overwritten on a disk that files have filled', 
   const data = smallDisk(1450e6)
   const cluster = await DiskCluster.of([{ data }])
   await useKeys(cluster.n(1), { count: 144 })
+  // Until the node has measured its log again, it leaves too much space for it, and refuses early.
+  await cluster.until(({ room }) => Number(room?.bytes) > 8 * 16 * MIB)
   await cluster.fill(16 * MIB)
-  assert.ok(cluster.stored.size > 5)
+  assert.ok(cluster.stored.size > 5, `${cluster.stored.size} files are stored`)
   await useKeys(cluster.n(1), { count: 6 * 144, keys: 144 })
   assert.not.match(cluster.n(1).running.stderr, /disk-full|No room on the disk/)
 })

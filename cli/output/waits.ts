@@ -1,3 +1,4 @@
+/** Tells the user why a command keeps waiting for the cluster. */
 import { waitListeners } from '../../client/admin/cluster-calls.ts'
 import { type Io, warn } from '../command.ts'
 

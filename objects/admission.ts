@@ -1,7 +1,7 @@
 /**
  * Refuses a file before it reaches the log if the replicated state has no space for its metadata.
  * So files can never block writes of keys, locks or apps. Deletes and the state of apps are never
- * refused, and a full state does not stop a volume's files.
+ * refused, and a volume's files may use the reserve of a full state.
  */
 
 import { encodeJson } from '../base/json.ts'

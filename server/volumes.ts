@@ -14,14 +14,19 @@ import {
 import { VOLUME_BUCKET_PREFIX, volumeKeysOf } from '../protocol/volumes.ts'
 
 export class NodeVolumes implements Feature {
-  readonly #runtime: Pick<Runtime, 'replica'>
+  readonly #runtime: Pick<Runtime, 'replica' | 'readiness'>
 
-  constructor(runtime: Pick<Runtime, 'replica'>) {
+  constructor(runtime: Pick<Runtime, 'replica' | 'readiness'>) {
     this.#runtime = runtime
   }
 
   get names(): string[] {
     return this.#buckets().map(({ name }) => name)
+  }
+
+  /** A node that is still catching up may not know a volume yet, so it never says that. */
+  isMissing(name: string): boolean {
+    return this.#runtime.readiness().ready && !this.names.includes(name)
   }
 
   hasApp(name: string): boolean {

@@ -36,7 +36,7 @@ export class VolumeVisitors {
     for (; performance.now() < endMs; await pause(RETRY_MS, null, { ref: false })) {
       if (near.destroyed) return
       const { term = 0, nodeKey, ports = [] } = this.#volumes.primaryOf(name) ?? {}
-      if (nodeKey === undefined && !this.#volumes.names.includes(name))
+      if (nodeKey === undefined && this.#volumes.isMissing(name))
         return refuseOn(near, 503, `there is no volume ${name}`)
       if (nodeKey === undefined) continue
       const route = { name, term, nodeKey, port: port ?? ports[0] ?? 0, visitor }

@@ -21,6 +21,7 @@ import { tellingOutages } from '../output/outages.ts'
 import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import type { DeleteGuard } from '../undo/before-delete.ts'
+import { withBases } from './with-bases.ts'
 
 /**
  * A write echoes a value up to this size. For a larger value it prints only the size, except with
@@ -143,7 +144,7 @@ export async function planDeletion(
   }
   const deleted = planned.size
   if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
-  const guard = deleted === 0 ? null : await guardOf({ key, isWithoutPoint }, first)
+  const guard = deleted === 0 ? null : await guardOf(client, { key, isWithoutPoint }, first, view)
   const what = [
     `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
     ...examples,
@@ -213,11 +214,14 @@ type DeletedKeys = Pick<WriteArguments, 'key'> & {
  * that the other commands start faster.
  */
 async function guardOf(
+  client: ShellClient,
   { key, isWithoutPoint, isWider = false }: DeletedKeys,
   items: readonly KvItem[],
+  { signal }: View,
 ): Promise<DeleteGuard> {
   const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
-  return new DeleteGuard({ ...keysUnder(key, isWider ? [] : items), isWider }, isWithoutPoint)
+  const deleted = isWider ? [] : await withBases(client, items, { signal })
+  return new DeleteGuard({ ...keysUnder(key, deleted), isWider }, isWithoutPoint)
 }
 
 /**
@@ -235,7 +239,7 @@ export async function afterPoint<T>(
     // Go on without the list if the user may write these keys, but not read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
   if (page?.items.length === 0) return remove()
-  return (await guardOf(deletion, page?.items ?? [])).run(client, view, remove)
+  return (await guardOf(client, deletion, page?.items ?? [], view)).run(client, view, remove)
 }
 
 const deletePrefix: Action<WriteArguments> = async (client, given, view) => {

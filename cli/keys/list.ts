@@ -9,6 +9,7 @@ import { volumeKeyOf, volumePrefixOf } from '../../protocol/volumes.ts'
 import type { Action, ShellClient, View } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import { jsonLine, linesOf } from './keys.ts'
+import { withBases } from './with-bases.ts'
 
 /** The number of keys fetched per request. */
 const PAGE = 1000
@@ -68,9 +69,10 @@ async function eachPage(
   { signal }: View,
   take: (items: readonly KvItem[]) => Promise<void>,
 ): Promise<{ more: boolean; hidden: string[] }> {
+  const mayHide = !all && prefix.length === 0
   const volumes = new VolumeFinder()
   const hiddenUnder = ({ key, value }: KvItem): string | undefined => {
-    if (all || prefix.length > 0) return undefined
+    if (!mayHide) return undefined
     const volume = volumes.take({ key, value })
     if (volume !== null && volumeKeyOf(key)?.role === 'log') return volumePrefixOf(volume)
     return INTERNAL_PREFIXES.find(
@@ -82,8 +84,13 @@ async function eachPage(
   for (let after: Uint8Array | undefined; ; ) {
     const page = { ...options, limit: Math.min(PAGE, left), after, signal }
     const { items, more } = await client.listBytes(prefix, page)
+    const { keysOnly, atRevision, consistency } = options
+    const known =
+      keysOnly && mayHide
+        ? await withBases(client, items, { atRevision, consistency, signal })
+        : items
     const visible: KvItem[] = []
-    for (const item of items) {
+    for (const item of known) {
       const under = hiddenUnder(item)
       if (under === undefined) visible.push(item)
       else hidden.add(under)

@@ -210,13 +210,26 @@ mounted("a key that is only named like a volume's log is listed, exported and un
   const key = 'volumes/mine/log/000000000000001'
   await ok(first, `put ${key} old`)
   await ok(first, 'points take')
-  assert.equal((await ok(first, 'list')).match(/\S*log\/\d+/g), [key])
+  for (const line of ['list', 'list --keys-only'])
+    assert.equal((await ok(first, line)).match(/\S*log\/\d+/g), [key])
   assert.match(await ok(first, 'export'), key)
   await ok(first, `put ${key} new`)
   await ok(first, 'undo keys v --at 1')
   await refused(first, 'undo volume notes --at 1 --to mine', `but there is ${key}`)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
   assert.not.match(await ok(first, 'export --prefix volumes/notes/log'), 'volumes/notes')
+})
+
+mounted('a delete of the keys of a volume with an empty log names `undo volume`', async () => {
+  const [first] = (await machinesOf(1)) as [Machine]
+  await ok(first, 'config set restore-points=on')
+  first.start()
+  await first.says('is the primary')
+  await first.run.stop()
+  await ok(first, 'del --prefix volumes/notes/log --without-point')
+  const plan = await ok(first, 'del --prefix volumes/ --dry-run')
+  assert.match(plan, 'The volume notes returns with `undo volume notes`')
+  assert.match((await at(first, 'del --prefix volumes/notes/')).stderr, 'undo volume notes')
 })
 
 mounted(

@@ -1,7 +1,8 @@
 /**
  * Refuses a file before it reaches the log if the replicated state has no space for its metadata.
- * So files can never block writes of keys, locks or apps. Deletes and the state of apps are never
- * refused, and a volume's files may use the reserve of a full state.
+ * So a user's files can never block writes of keys, locks or apps. Deletes are never refused. The
+ * state of apps and volumes is not held to the share of files, and may use the reserve of a full
+ * state too.
  */
 
 import { encodeJson } from '../base/json.ts'

@@ -3,22 +3,8 @@ FROM node:24-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
-COPY tsconfig.base.json tsconfig.build.json ./
-COPY backup backup
-COPY base base
-COPY cli cli
-COPY client client
-COPY diagnosis diagnosis
-COPY directory directory
-COPY discovery discovery
-COPY functions functions
-COPY objects objects
-COPY node node
-COPY options options
-COPY protocol protocol
-COPY scripts scripts
-COPY server server
-COPY web web
+# .dockerignore lists the files that this copies.
+COPY . .
 RUN npm run build
 
 # Without scripts: `postprepare` would look for the compiler, and the native packages need no build.

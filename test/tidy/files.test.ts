@@ -1,7 +1,7 @@
 /** Names and habits that a reader should be able to rely on in every file. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { layerOf, projectFiles, read } from './source.ts'
+import { LAYERS, layerOf, projectFiles, read } from './source.ts'
 
 const KEBAB = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/
 // Spelled in parts, so that this file does not find itself.
@@ -70,6 +70,17 @@ packages('versions are pinned exactly', () => {
 
 packages('the lock file names no download address', () => {
   assert.not.match(read('package-lock.json'), /"resolved"/)
+})
+
+packages('the Docker build and the package get every folder of the source', () => {
+  const inImage = read('.dockerignore').split('\n')
+  const inPackage = JSON.parse(read('package.json')).files
+  assert.ok(LAYERS.flat().includes('node'))
+  for (const folder of LAYERS.flat()) {
+    assert.ok(inImage.includes(`!${folder}`), `.dockerignore must have !${folder}`)
+    // The pages of web/ are shipped only as they are built.
+    assert.is(inPackage.includes(folder), folder !== 'web', `${folder} in the package's files`)
+  }
 })
 
 tidy.run()

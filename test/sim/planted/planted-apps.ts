@@ -14,7 +14,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/keys.md, watches',
     check: 'watch',
-    seed: 306,
+    seed: 307,
   },
   {
     name: 'a watch that waited is told what an earlier one was told',
@@ -108,7 +108,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, the signal',
     check: 'holders',
-    seed: 32,
+    seed: 44,
   },
   {
     name: 'a holder does not notice that its machine slept',
@@ -117,7 +117,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: 'return () => Math.max(performance.now() - startMs, 0 * startDateMs)\n',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, clocks',
-    seed: 190,
+    seed: 218,
   },
   {
     name: 'a holder does not watch the age of its lease',
@@ -156,7 +156,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, elections',
     check: 'elected-shown',
-    seed: 305,
+    seed: 307,
   },
   {
     name: 'a range delete removes claims',
@@ -196,7 +196,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 462,
+    seed: 464,
   },
   {
     name: 'a function that did not finish runs again, though it may not',
@@ -206,7 +206,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',
     check: 'once',
-    seed: 373,
+    seed: 378,
   },
   {
     name: 'two processes take the same tick',
@@ -266,7 +266,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
     replace: '        call.command = this.#number(call, request.operation)\n',
     preset: 'apps',
     breaks: 'thesis 6.3',
-    seed: 65,
+    seed: 67,
   },
   {
     name: 'a client stays with a node that answers but does not serve',

@@ -95,7 +95,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    const soon = (go: (error: StorageError | null) => void) => this.#disk.soon(() => go(null))\n' +
       '    soon((error) => {\n      this.#writing = false\n',
     breaks: 'rule 12',
-    seed: 10,
+    seed: 11,
   },
   {
     name: 'what was rewritten during a save counts as saved',
@@ -103,7 +103,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '      if (!this.matches(entry)) {\n',
     replace: '      if (entry.index > this.lastIndex) {\n',
     breaks: 'rule 43',
-    seed: 183,
+    seed: 201,
   },
   {
     name: 'recovery does not write the last batch again',
@@ -214,7 +214,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       "    if (transfer) this.onVoteResponse(self, { type: 'voteResponse', term, granted: true })\n" +
       "    else this.#transitions.promise(self, { type: 'voteResponse', term, granted: true })\n",
     breaks: 'rule 1, thesis 3.10',
-    seed: 7,
+    seed: 16,
   },
   {
     name: 'a late pre-vote counts as a vote',
@@ -249,7 +249,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace:
       '    if (firstNew === -1) {\n      if (last >= this.#commitIndex && last < this.lastIndex) this.#truncate(last + 1)\n      return last\n    }\n',
     breaks: 'rule 9',
-    seed: 118,
+    seed: 211,
   },
   {
     name: 'heartbeats carry a commit index beyond the match',
@@ -299,7 +299,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     find: '!isConfirmed || !this.termCommitted',
     replace: '!isConfirmed',
     breaks: 'rule 59',
-    seed: 25,
+    seed: 57,
   },
   {
     name: 'a read joins a round that has already been sent',
@@ -309,7 +309,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       '    if (this.#current !== null) this.#current.requestIds.push(requestId)\n' +
       '    else this.#waiting.push(requestId)\n',
     breaks: 'rule 26',
-    seed: 220,
+    seed: 227,
   },
   {
     name: 'a read is served before an entry of the term is committed',
@@ -448,7 +448,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '2 * Math.min(nowMs - this.#readMs, GAP_MS_MAX)',
     breaks: 'rule 49',
     check: 'lease',
-    seed: 427,
+    seed: 434,
   },
   {
     name: 'ticks from before the last time entry count once more',
@@ -634,7 +634,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '      record.u8(1)\n',
     breaks: 'rule 11',
     check: 'state-hash',
-    seed: 292,
+    seed: 293,
   },
   {
     name: 'the snapshot of before goes when another is loaded, not when its base is durable',
@@ -652,7 +652,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    if (this.#installing !== null) return\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 54,
+    seed: 64,
   },
   {
     name: 'a restart takes the newest snapshot, whether its log knows it or not',
@@ -661,6 +661,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replace: '    const info = found[0] ?? null\n',
     breaks: 'paper 7',
     preset: 'hell',
-    seed: 57,
+    seed: 61,
   },
 ]

@@ -7,7 +7,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/reading/lost-changes.ts',
     find: '  if (first > last) return false\n',
     replace: '  return first <= last\n',
-    seed: 229,
+    seed: 240,
   },
   {
     name: 'etcd: a watch skips the changes that a noisy neighbour has pushed out',
@@ -21,7 +21,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/replica/replica.ts',
     find: 'return this.#applier.isMidEntry',
     replace: 'return false',
-    seed: 101,
+    seed: 121,
   },
   {
     name: 'users: a node keeps the rights of a revoked user',
@@ -79,7 +79,7 @@ const BUGS: readonly Omit<PlantedBug, 'breaks' | 'preset'>[] = [
     file: 'node/state/kv/etcd/lease-ids.ts',
     find: '      if (leases.has(lease)) this.#leases.set(String(alias.chosen), lease)\n',
     replace: '',
-    seed: 64,
+    seed: 107,
   },
   {
     name: 'etcd: a watch reports progress before it has read its events',

@@ -43,7 +43,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     replace: 'if (estimateMs >= 0) return true',
     breaks: 'docs/guide/keys.md, leases',
     check: 'lease',
-    seed: 447,
+    seed: 482,
   },
   {
     name: 'a lease that is kept alive ends when it would have ended before',

@@ -94,7 +94,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     replace: '    this.#parts.node.transport.links.length + hello.name.length\n',
     breaks: 'rule 6',
     check: 'kind',
-    seed: 109,
+    seed: 130,
   },
   {
     name: 'the id of a removed member is given again',

@@ -109,7 +109,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'born >= horizon',
     breaks,
     objectTroubles: ['backups'],
-    seed: 20,
+    seed: 38,
   },
   {
     name: 'objects: the blobs of a point are released while it exists',
@@ -145,7 +145,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'died',
     breaks,
     objectTroubles: ['restore points'],
-    seed: 1,
+    seed: 3,
   },
   {
     name: 'objects: garbage is freed while it is read',
@@ -163,7 +163,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'host.view().members.filter((one) => one.isReachable)',
     breaks,
     objectTroubles: ['partition', 'freeze'],
-    seed: 13,
+    seed: 18,
   },
   {
     name: 'objects: a copy is given up before the targets have read theirs',
@@ -235,7 +235,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['flipped bits'],
-    seed: 15,
+    seed: 16,
   },
   {
     name: "objects: two copies are enough for an app's state",
@@ -280,7 +280,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: 'this.isSound(id)',
     breaks,
     objectTroubles: ['growth'],
-    seed: 41,
+    seed: 48,
   },
   {
     name: 'objects: a copy does not count its references',
@@ -289,7 +289,7 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     replace: '',
     breaks,
     objectTroubles: ['slow disk'],
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'objects: copies ignore the zones',

@@ -218,7 +218,9 @@ async function undoFrom(job: Job, source: Source): Promise<Outcome> {
     ((volume && wanted.to === wanted.from) || counts.changed + counts.removed > 0)
   )
     plan.push(...(await earlierLines(wanted, source)))
-  await requireStateSpace(job.access.client, restoration.plan.growthBytes, { hasParts: !volume })
+  await requireStateSpace(job.access.client, restoration.plan.growthBytes, {
+    hasParts: !isWhole(wanted.kind),
+  })
   if (dryRun) return { summary, plan, planId, ending: ['Nothing was changed.'] }
   const done = await restoration.run(await frontEnd.confirm(plan))
   const ending = [...restoration.plan.versions.lines, `Restored. ${restoration.wayBack}`.trim()]

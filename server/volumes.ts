@@ -24,7 +24,7 @@ export class NodeVolumes implements Feature {
     return this.#buckets().map(({ name }) => name)
   }
 
-  /** A node that is still catching up may not know a volume yet, so it never says that. */
+  /** A node that is still catching up may not know a volume yet, so there this returns false. */
   isMissing(name: string): boolean {
     return this.#runtime.readiness().ready && !this.names.includes(name)
   }

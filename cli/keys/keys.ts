@@ -21,7 +21,6 @@ import { tellingOutages } from '../output/outages.ts'
 import type { Action, ShellClient, View, Work } from '../output/types.ts'
 import { shown, wordFor } from '../output/words.ts'
 import type { DeleteGuard } from '../undo/before-delete.ts'
-import { withBases } from './with-bases.ts'
 
 /**
  * A write echoes a value up to this size. For a larger value it prints only the size, except with
@@ -219,9 +218,10 @@ async function guardOf(
   items: readonly KvItem[],
   { signal }: View,
 ): Promise<DeleteGuard> {
-  const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
-  const deleted = isWider ? [] : await withBases(client, items, { signal })
-  return new DeleteGuard({ ...keysUnder(key, deleted), isWider }, isWithoutPoint)
+  const { DeleteGuard, keysUnder, volumesAmong } = await import('../undo/before-delete.ts')
+  const deleted = isWider ? [] : items
+  const volumes = await volumesAmong(client, deleted, { signal })
+  return new DeleteGuard({ ...keysUnder(key, deleted, volumes), isWider }, isWithoutPoint)
 }
 
 /**

@@ -10,8 +10,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { volumeOfItem } from '../../protocol/volume-records.ts'
-import { volumePrefixOf } from '../../protocol/volumes.ts'
+import { volumeKeyOf, volumePrefixOf } from '../../protocol/volumes.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
 const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
@@ -105,9 +104,30 @@ export class DeleteGuard {
 }
 
 /**
- * Describes a delete of the keys with this prefix. `items` are those keys, or the first of them.
+ * Returns the volumes whose base or log is among these keys. A user's key may have such a name too,
+ * so the status says which volumes exist, as it does when `undo keys` refuses a part of one.
  */
-export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[]): Deletion {
+export async function volumesAmong(
+  client: ShellClient,
+  items: readonly KvItem[],
+  { signal }: Pick<View, 'signal'>,
+): Promise<string[]> {
+  const keys = items.flatMap(({ key }) => volumeKeyOf(key) ?? [])
+  const named = new Set(keys.filter(({ role }) => role !== 'leased').map(({ name }) => name))
+  if (named.size === 0) return []
+  const { volumes = [] } = await client.status({ signal })
+  return volumes.map(({ name }) => name).filter((name) => named.has(name))
+}
+
+/**
+ * Describes a delete of the keys with this prefix. `items` are those keys, or the first of them,
+ * and `volumes` are the volumes among them.
+ */
+export function keysUnder(
+  prefix: string | Uint8Array,
+  items: readonly KvItem[],
+  volumes: readonly string[],
+): Deletion {
   const name = typeof prefix === 'string' ? prefix : new TextDecoder().decode(prefix)
   const keys = items.map(({ key }) => new TextDecoder().decode(key))
   const [app, ...others] = new Set(keys.flatMap((key) => APP_KEY.exec(key)?.[1] ?? []))
@@ -115,7 +135,6 @@ export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[])
     const notes = others.length > 0 ? [`Repeat that for each other app, such as ${others[0]}`] : []
     return { kind: 'app', name: app ?? name.split('/')[1] ?? '', notes }
   }
-  const volumes = [...new Set(items.flatMap((item) => volumeOfItem(item) ?? []))]
   const [own] = volumes.filter((one) => name.startsWith(volumePrefixOf(one).slice(0, -1)))
   if (own !== undefined && volumes.length === 1) return { kind: 'volume', name: own }
   const [lost] = items.filter((item) => !isLasting(item) || isSpared(item.key, name))

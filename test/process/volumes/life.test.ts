@@ -218,6 +218,10 @@ mounted("a key that is only named like a volume's log is listed, exported and un
   await refused(first, 'undo volume notes --at 1 --to mine', `but there is ${key}`)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
   assert.not.match(await ok(first, 'export --prefix volumes/notes/log'), 'volumes/notes')
+  assert.not.match(await ok(first, 'del --prefix volumes/ --dry-run'), 'volume mine')
+  const { stderr } = await at(first, 'del --prefix volumes/mine/')
+  await ok(first, /To undo this: .*(undo keys .*)/.exec(stderr)?.[1] ?? stderr)
+  assert.is((await ok(first, `get ${key}`)).trim(), 'old')
 })
 
 mounted('a delete of the keys of a volume with an empty log names `undo volume`', async () => {

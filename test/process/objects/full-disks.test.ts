@@ -64,7 +64,8 @@ onDisks('144 MiB of state can be overwritten on a disk that files have filled', 
   const cluster = await DiskCluster.of([{ data }])
   await useKeys(cluster.n(1), { count: 144 })
   // Until the node has measured its log again, it leaves too much space for it, and refuses early.
-  await cluster.until(({ room }) => Number(room?.bytes) > 8 * 16 * MIB)
+  // The status may still have the room from before the writes, so a lower bound is not enough.
+  await cluster.until(({ room }) => Math.abs(Number(room?.bytes) - 143 * MIB) < 3 * MIB)
   await cluster.fill(16 * MIB)
   assert.ok(cluster.stored.size > 5, `${cluster.stored.size} files are stored`)
   await useKeys(cluster.n(1), { count: 6 * 144, keys: 144 })

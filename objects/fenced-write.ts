@@ -12,8 +12,8 @@
  * - If n2 began after n1's request had arrived, n1 acknowledges its PUT without applying it. Both
  *   were under way at once, so nobody can tell that from a PUT that was applied and replaced at
  *   once.
- * - If no member began later, none of their writes came after the caller gave up, and n1 repeats
- *   its PUT. It must not drop it, because n2's may have been acknowledged before n1's began.
+ * - If no other write began later, none came after the caller gave up, and n1 repeats its PUT. It
+ *   must not drop it, because n2's may have been acknowledged before n1's began.
  */
 import { mark } from '../base/pure/marks.ts'
 import {
@@ -29,6 +29,7 @@ import { KEYS } from '../node/state/catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
 import type { Caller, Host, Moment } from './host.ts'
 import { longestSince } from './moment.ts'
+import type { BegunWrite } from './recent-writes.ts'
 
 /**
  * When many callers write one object, only one succeeds in each round. So that none starves, the
@@ -72,7 +73,7 @@ export async function writeFenced(
   }
   if (!isFenced(change)) return send(change)
   const rows = rowsOf(change)
-  copies.recent.begin(rows)
+  const begun = copies.recent.begin(rows)
   const write = (seen: number): Promise<Outcome[]> =>
     replacesWhole(change)
       ? copies.recent.replace(rows[0] as string, () => send({ ...change, seen }))
@@ -88,7 +89,7 @@ export async function writeFenced(
     if (outcomes[0] !== 'overtaken') return outcomes
     if (hasGivenUp === undefined) await host.catchUp()
     else if (!(await catchesUpBy(host, startMs + PROMPT_MS)))
-      return since ? finishSlowWrite(parts, { change, since, hasGivenUp, write }) : outcomes
+      return since ? finishSlowWrite(parts, { change, since, begun, hasGivenUp, write }) : outcomes
   }
 }
 
@@ -103,6 +104,7 @@ interface SlowWrite {
   readonly change: FencedChange
   /** When the request arrived. This is the last moment at which the caller surely waited. */
   readonly since: Moment
+  readonly begun: BegunWrite
   readonly hasGivenUp: () => boolean
   readonly write: (seen: number) => Promise<Outcome[]>
 }
@@ -139,7 +141,7 @@ type Verdict = 'replaced' | { readonly seen: number } | null
 
 async function verdictOf(
   { host, copies }: FenceParts,
-  { change, since }: SlowWrite,
+  { change, since, begun }: SlowWrite,
 ): Promise<Verdict> {
   const { self, leader = self, members } = host.view()
   // This node may lag, so the version is the leader's. It is read first, so that the reports cover
@@ -151,7 +153,7 @@ async function verdictOf(
   let isQuiet = true
   return new Promise((resolve) => {
     const reports = writers.map(async ({ memberId }) => {
-      const report = await copies.writesOn(memberId, rowsOf(change))
+      const report = await copies.writesOn(memberId, rowsOf(change), begun)
       // The member made its report at some time between the request and the answer. Each comparison
       // assumes the end of that interval that is safe for it.
       const { quietMs = 0, replacedAgoMs = Number.POSITIVE_INFINITY } = report ?? {}

@@ -27,8 +27,14 @@ export interface WriteReport {
   readonly replacedAgoMs?: number
 }
 
+export interface BegunWrite {
+  readonly begunMs: number
+  /** Before this write, the node had begun no write of the same rows since this time. */
+  readonly earlierMs: number
+}
+
 interface Row {
-  begunMs: number
+  latest: BegunWrite
   /** It resolves when the latest attempt to replace the row has its outcome. */
   settled?: Promise<unknown>
   replaced?: Moment
@@ -36,7 +42,7 @@ interface Row {
 
 export class RecentWrites {
   readonly #host: Host
-  /** The rows are in the order of `begunMs`. */
+  /** The rows are in the order in which their latest writes began. */
   readonly #rows = new Map<string, Row>()
   /** A row that is not listed may have been written until this time. */
   #forgottenMs: number
@@ -46,20 +52,16 @@ export class RecentWrites {
     this.#forgottenMs = host.nowMs()
   }
 
-  begin(rows: readonly string[]): void {
-    const begunMs = this.#host.nowMs()
+  begin(rows: readonly string[]): BegunWrite {
+    const latest = { begunMs: this.#host.nowMs(), earlierMs: this.#lastBegunMs(rows) }
     for (const key of rows) {
-      const row = this.#rows.get(key) ?? { begunMs }
-      row.begunMs = begunMs
+      const row = this.#rows.get(key) ?? { latest }
+      row.latest = latest
       this.#rows.delete(key)
       this.#rows.set(key, row)
     }
-    if (this.#rows.size <= ROWS_MAX) return
-    for (const [key, row] of this.#rows) {
-      this.#rows.delete(key)
-      this.#forgottenMs = row.begunMs
-      if (this.#rows.size <= ROWS_MAX / 2) return
-    }
+    if (this.#rows.size > ROWS_MAX) this.#forgetOlderHalf()
+    return latest
   }
 
   /** Runs an attempt to replace the row, and notes its start if it succeeds. */
@@ -77,16 +79,35 @@ export class RecentWrites {
     return result
   }
 
-  async report(keys: readonly string[]): Promise<WriteReport> {
+  /**
+   * A write of this node passes itself as `asker`, and is left out of the report. It began some
+   * time after its request arrived, so it would otherwise take itself for a later write.
+   */
+  async report(keys: readonly string[], asker?: BegunWrite): Promise<WriteReport> {
     const host = this.#host
     // This node's write may have overtaken the asker's while its own outcome is still on the way
     // here, so wait for that.
     await this.#rows.get(keys[0] ?? '')?.settled
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
-    const rows = keys.map((key) => this.#rows.get(key))
-    const begunMs = Math.max(0, ...rows.map((row) => row?.begunMs ?? this.#forgottenMs))
-    const quietMs = host.nowMs() - begunMs
-    const replaced = rows[0]?.replaced
+    const quietMs = host.nowMs() - this.#lastBegunMs(keys, asker)
+    const replaced = this.#rows.get(keys[0] ?? '')?.replaced
     return { version, quietMs, ...(replaced && { replacedAgoMs: longestSince(host, replaced) }) }
+  }
+
+  #lastBegunMs(keys: readonly string[], except?: BegunWrite): number {
+    const times = keys.map((key) => {
+      const latest = this.#rows.get(key)?.latest
+      if (latest === undefined) return this.#forgottenMs
+      return latest === except ? latest.earlierMs : latest.begunMs
+    })
+    return Math.max(0, ...times)
+  }
+
+  #forgetOlderHalf(): void {
+    for (const [key, row] of this.#rows) {
+      this.#rows.delete(key)
+      this.#forgottenMs = row.latest.begunMs
+      if (this.#rows.size <= ROWS_MAX / 2) return
+    }
   }
 }

@@ -304,6 +304,25 @@ test('a slow write never replaces what was begun after its request arrived', asy
     }
 })
 
+test('a slow write at a node that lags is stored, however long its upload took', async () => {
+  for (const uploadMs of [0, 20, 8000])
+    for (const write of [put(1), put(LARGE), put(1, key, { match: ['0'] }), remove]) {
+      const [host, store] = await open()
+      await host.run(1000)
+      const caller = waitingAt(host)
+      const send = host.write.bind(host)
+      host.write = (operation) => {
+        const { head, body } = decodeChange(operation) ?? (assert.unreachable() as never)
+        if (!isFenced(head)) return send(operation)
+        host.write = send
+        return host.sleep(2500).then(() => send(encodeChange({ ...head, seen: 0 }, body)))
+      }
+      await host.run(uploadMs)
+      await finish(host, write(store, caller, 1))
+      assert.is(host.catalog.summary(bucket, key)?.etag, write === remove ? undefined : '1')
+    }
+})
+
 test('a slow write is repeated without the report of a member only once that is marked as away', async () => {
   for (const isAway of [false, true]) {
     const [host, store] = await open()

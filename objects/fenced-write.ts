@@ -6,13 +6,12 @@
  * waits.
  *
  * A node whose attempt was slow may have been cut off, and so not know that its caller has gone.
- * It asks the members when they began their writes of the same rows (recent-writes.ts). Example:
+ * It asks the members when their writes of the same rows arrived (recent-writes.ts). Example:
  * n1's PUT waits 3 s, and is overtaken by a PUT through n2.
  *
- * - If n2 began after n1's request had arrived, n1 acknowledges its PUT without applying it. Both
- *   were under way at once, so nobody can tell that from a PUT that was applied and replaced at
- *   once.
- * - If no other write began later, none came after the caller gave up, and n1 repeats its PUT. It
+ * - If n2's request arrived after n1's, n1 acknowledges its PUT without applying it. Both were
+ *   under way at once, so nobody can tell that from a PUT that was applied and replaced at once.
+ * - If no request arrived later, none was made after the caller gave up, and n1 repeats its PUT. It
  *   must not drop it, because n2's may have been acknowledged before n1's began.
  */
 import { mark } from '../base/pure/marks.ts'
@@ -27,9 +26,8 @@ import { failureOf } from '../node/state/catalog/conditions.ts'
 import { type FencedChange, isFenced, replacesWhole, rowsOf } from '../node/state/catalog/fences.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
 import type { Copies } from './chunks/copies.ts'
-import type { Caller, Host, Moment } from './host.ts'
-import { longestSince } from './moment.ts'
-import type { BegunWrite } from './recent-writes.ts'
+import type { Caller, ClusterView, Host, Moment } from './host.ts'
+import { longestSince, momentOn } from './moment.ts'
 
 /**
  * When many callers write one object, only one succeeds in each round. So that none starves, the
@@ -41,8 +39,8 @@ const PROMPT_MS = 2000
 /** The clocks of two members run at speeds that differ by at most this factor. */
 const DRIFT = 1.002
 /**
- * A member's report cannot tell the order of two writes that began within the report's round trip.
- * Such writes count as simultaneous, unless the uncertainty exceeds `max`.
+ * A member's report cannot tell the order of two writes that arrived within the report's round
+ * trip. Such writes count as simultaneous, unless the uncertainty exceeds `max`.
  */
 const DOUBT_MS = { min: 5, max: 250 }
 /**
@@ -73,13 +71,15 @@ export async function writeFenced(
   }
   if (!isFenced(change)) return send(change)
   const rows = rowsOf(change)
-  const begun = copies.recent.begin(rows)
+  const arrived = since ?? momentOn(host)
+  copies.recent.begin(rows, arrived)
   const write = (seen: number): Promise<Outcome[]> =>
     replacesWhole(change)
-      ? copies.recent.replace(rows[0] as string, () => send({ ...change, seen }))
+      ? copies.recent.replace(rows[0] as string, arrived, () => send({ ...change, seen }))
       : send({ ...change, seen })
   for (let attempt = 1; ; attempt++) {
     const startMs = host.nowMs()
+    const { departures } = host.view()
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
     // If the caller is still waiting after `version` was read, all its later writes get higher
     // versions, so the fence protects them.
@@ -89,7 +89,9 @@ export async function writeFenced(
     if (outcomes[0] !== 'overtaken') return outcomes
     if (hasGivenUp === undefined) await host.catchUp()
     else if (!(await catchesUpBy(host, startMs + PROMPT_MS)))
-      return since ? finishSlowWrite(parts, { change, since, begun, hasGivenUp, write }) : outcomes
+      return since
+        ? finishSlowWrite(parts, { change, since, departures, hasGivenUp, write })
+        : outcomes
   }
 }
 
@@ -104,7 +106,8 @@ interface SlowWrite {
   readonly change: FencedChange
   /** When the request arrived. This is the last moment at which the caller surely waited. */
   readonly since: Moment
-  readonly begun: BegunWrite
+  /** The count from before the slow attempt. */
+  readonly departures: ClusterView['departures']
   readonly hasGivenUp: () => boolean
   readonly write: (seen: number) => Promise<Outcome[]>
 }
@@ -141,19 +144,20 @@ type Verdict = 'replaced' | { readonly seen: number } | null
 
 async function verdictOf(
   { host, copies }: FenceParts,
-  { change, since, begun }: SlowWrite,
+  { change, since, departures }: SlowWrite,
 ): Promise<Verdict> {
   const { self, leader = self, members } = host.view()
-  // This node may lag, so the version is the leader's. It is read first, so that the reports cover
-  // every write that it counts.
-  const seen = (await copies.writesOn(leader, []))?.version
-  const away = await host.read((catalog) => catalog.store?.away ?? [])
-  const writers = members.filter((one) => one.isReachable || !away.includes(one.memberId))
+  // This node may lag, so the version and the members are the leader's. They are read first, so
+  // that the reports cover every write that the version counts.
+  const current = await copies.writesOn(leader, [])
+  const writers = current?.members ?? members.map(({ memberId }) => memberId)
+  // A member that has left since the attempt began may have made a later write, and cannot say so.
+  const seen = current?.departures === departures ? current?.version : undefined
   const waitedMs = { min: host.nowMs() - since.ms, max: longestSince(host, since) }
   let isQuiet = true
   return new Promise((resolve) => {
-    const reports = writers.map(async ({ memberId }) => {
-      const report = await copies.writesOn(memberId, rowsOf(change), begun)
+    const reports = writers.map(async (memberId) => {
+      const report = await copies.writesOn(memberId, rowsOf(change))
       // The member made its report at some time between the request and the answer. Each comparison
       // assumes the end of that interval that is safe for it.
       const { quietMs = 0, replacedAgoMs = Number.POSITIVE_INFINITY } = report ?? {}

@@ -38,6 +38,8 @@ export interface ClusterView {
   readonly leader?: number | undefined
   /** The members, at least as recent as the catalog. */
   readonly members: readonly Member[]
+  /** How many members have ever left the cluster. It is as recent as `members`. */
+  readonly departures: number
 }
 
 export interface DiskSpace {

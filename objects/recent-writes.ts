@@ -1,6 +1,9 @@
 /**
- * Remembers when this node began its latest writes of each row. Another member asks for that when
+ * Remembers when the latest writes of each row arrived at this node. A member asks for that when
  * one of its own writes was delayed and overtaken (fenced-write.ts). Nothing here is replicated.
+ *
+ * A write is dated by the arrival of its request, and not by its attempts. An upload or a retry can
+ * go on long after its caller has left, and would then seem later than that caller's next write.
  *
  * A *row* is one entry of the catalog, such as that of an object, a part of an upload or a bucket.
  * A write *replaces* a row if it is an unconditional PUT or DELETE of that one object and does
@@ -9,8 +12,8 @@
  */
 import type { Outcome } from '../node/state/catalog/changes.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
-import type { Host, Moment } from './host.ts'
-import { longestSince, momentOn } from './moment.ts'
+import type { ClusterView, Host, Moment } from './host.ts'
+import { longestSince } from './moment.ts'
 
 const ROWS_MAX = 8192
 
@@ -18,23 +21,20 @@ const ROWS_MAX = 8192
 export interface WriteReport {
   /** The version counter of its catalog. */
   readonly version: number
-  /** It has begun no write of these rows for at least this long. */
+  /** The ids of the members, at least as recent as that version. */
+  readonly members: readonly number[]
+  readonly departures: ClusterView['departures']
+  /** Each write of these rows that it has begun arrived at least this long ago. */
   readonly quietMs: number
   /**
-   * It has replaced the first row that was asked about, in an attempt that began at most this long
-   * ago.
+   * It has replaced the first row that was asked about, for a request that arrived at most this
+   * long ago.
    */
   readonly replacedAgoMs?: number
 }
 
-export interface BegunWrite {
-  readonly begunMs: number
-  /** Before this write, the node had begun no write of the same rows since this time. */
-  readonly earlierMs: number
-}
-
 interface Row {
-  latest: BegunWrite
+  arrivedMs: number
   /** It resolves when the latest attempt to replace the row has its outcome. */
   settled?: Promise<unknown>
   replaced?: Moment
@@ -52,62 +52,51 @@ export class RecentWrites {
     this.#forgottenMs = host.nowMs()
   }
 
-  begin(rows: readonly string[]): BegunWrite {
-    const latest = { begunMs: this.#host.nowMs(), earlierMs: this.#lastBegunMs(rows) }
+  begin(rows: readonly string[], arrived: Moment): void {
     for (const key of rows) {
-      const row = this.#rows.get(key) ?? { latest }
-      row.latest = latest
+      const row = this.#rows.get(key) ?? { arrivedMs: this.#forgottenMs }
+      row.arrivedMs = Math.max(row.arrivedMs, arrived.ms)
       this.#rows.delete(key)
       this.#rows.set(key, row)
     }
-    if (this.#rows.size > ROWS_MAX) this.#forgetOlderHalf()
-    return latest
+    if (this.#rows.size <= ROWS_MAX) return
+    for (const [key, row] of this.#rows) {
+      this.#rows.delete(key)
+      this.#forgottenMs = Math.max(this.#forgottenMs, row.arrivedMs)
+      if (this.#rows.size <= ROWS_MAX / 2) return
+    }
   }
 
-  /** Runs an attempt to replace the row, and notes its start if it succeeds. */
-  replace(key: string, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
-    const replaced = momentOn(this.#host)
+  /** Runs an attempt to replace the row, and notes its request's arrival if it succeeds. */
+  replace(key: string, arrived: Moment, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
     const result = attempt()
     const row = this.#rows.get(key)
     if (row === undefined) return result
     row.settled = result.then(
       ([outcome]) => {
-        if (outcome === 'done') row.replaced = replaced
+        if (outcome === 'done') row.replaced = arrived
       },
       () => {},
     )
     return result
   }
 
-  /**
-   * A write of this node passes itself as `asker`, and is left out of the report. It began some
-   * time after its request arrived, so it would otherwise take itself for a later write.
-   */
-  async report(keys: readonly string[], asker?: BegunWrite): Promise<WriteReport> {
+  async report(keys: readonly string[]): Promise<WriteReport> {
     const host = this.#host
     // This node's write may have overtaken the asker's while its own outcome is still on the way
     // here, so wait for that.
     await this.#rows.get(keys[0] ?? '')?.settled
     const version = await host.read((catalog) => catalog.counter(KEYS.versions).count)
-    const quietMs = host.nowMs() - this.#lastBegunMs(keys, asker)
-    const replaced = this.#rows.get(keys[0] ?? '')?.replaced
-    return { version, quietMs, ...(replaced && { replacedAgoMs: longestSince(host, replaced) }) }
-  }
-
-  #lastBegunMs(keys: readonly string[], except?: BegunWrite): number {
-    const times = keys.map((key) => {
-      const latest = this.#rows.get(key)?.latest
-      if (latest === undefined) return this.#forgottenMs
-      return latest === except ? latest.earlierMs : latest.begunMs
-    })
-    return Math.max(0, ...times)
-  }
-
-  #forgetOlderHalf(): void {
-    for (const [key, row] of this.#rows) {
-      this.#rows.delete(key)
-      this.#forgottenMs = row.latest.begunMs
-      if (this.#rows.size <= ROWS_MAX / 2) return
+    const rows = keys.map((key) => this.#rows.get(key))
+    const arrivedMs = Math.max(0, ...rows.map((row) => row?.arrivedMs ?? this.#forgottenMs))
+    const replaced = rows[0]?.replaced
+    const { members, departures } = host.view()
+    return {
+      version,
+      members: members.map(({ memberId }) => memberId),
+      departures,
+      quietMs: host.nowMs() - arrivedMs,
+      ...(replaced && { replacedAgoMs: longestSince(host, replaced) }),
     }
   }
 }

@@ -22,7 +22,7 @@ import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
-import { type BegunWrite, RecentWrites, type WriteReport } from '../recent-writes.ts'
+import { RecentWrites, type WriteReport } from '../recent-writes.ts'
 import { type ChunkFile, type MemberRoom, OwnCopies, requireWhole } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
@@ -125,18 +125,9 @@ export class Copies {
 
   /**
    * Returns the member's recent writes of the rows, or null if it does not answer, as 0.6.0 does.
-   * The report leaves out `asker`, which is a write of this node.
    */
-  writesOn(
-    member: number,
-    rows: readonly string[],
-    asker?: BegunWrite,
-  ): Promise<WriteReport | null> {
-    const report =
-      member === this.#host.view().self
-        ? this.recent.report(rows, asker)
-        : this.#query<WriteReport>(member, { type: 'writes', rows })
-    return report.catch(() => null)
+  writesOn(member: number, rows: readonly string[]): Promise<WriteReport | null> {
+    return this.#query<WriteReport>(member, { type: 'writes', rows }).catch(() => null)
   }
 
   /** Whether the member is still sending a copy of a new chunk. */

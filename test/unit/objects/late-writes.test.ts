@@ -323,22 +323,6 @@ test('a slow write at a node that lags is stored, however long its upload took',
     }
 })
 
-test('a slow write is repeated without the report of a member only once that is marked as away', async () => {
-  for (const isAway of [false, true]) {
-    const [host, store] = await open()
-    const members = [...host.cluster.members, { memberId: 2, isReachable: false }]
-    host.cluster = { ...host.cluster, members }
-    if (isAway) host.change({ type: 'mark', member: 2, mark: 'away', isSet: true })
-    await host.run(1000)
-    const write = host.write.bind(host)
-    host.write = (operation) => host.sleep(2500).then(() => write(operation))
-    const waiting = waitingAt(host)
-    const both = Promise.allSettled([1, 2].map((round) => put(1)(store, waiting, round)))
-    const statuses = (await finish(host, both)).map(({ status }) => status)
-    assert.equal(statuses, ['fulfilled', isAway ? 'fulfilled' : 'rejected'])
-  }
-})
-
 test('each change that has a fence is tried, and each change of an object or bucket has one', () => {
   const fenced = CHANGE_TYPES.filter((type) => isFenced({ type } as Change))
   assert.equal(

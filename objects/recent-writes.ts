@@ -74,7 +74,7 @@ export class RecentWrites {
     if (row === undefined) return result
     row.settled = result.then(
       ([outcome]) => {
-        if (outcome === 'done') row.replaced = arrived
+        if (outcome === 'done' && arrived.ms >= (row.replaced ?? arrived).ms) row.replaced = arrived
       },
       () => {},
     )

@@ -102,6 +102,17 @@ test('the later write stays, although the abandoned one is applied during its up
     }
 })
 
+test('a slow write counts as replaced, although an older upload ends after the later one', async () => {
+  const { shared, slow, other, outcomeOf } = await open()
+  const upload = other.put('upload', 3000)
+  await shared.run(500)
+  slow.delaysMs = [5000]
+  const waiting = slow.put('slow')
+  await shared.run(1000)
+  const later = other.put('later')
+  assert.equal(await outcomeOf(upload, waiting, later), ['done', 'done', 'done', 'upload'])
+})
+
 type Cluster = Awaited<ReturnType<typeof open>>
 
 const remove = (node: TestNode): void => {

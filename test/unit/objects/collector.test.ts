@@ -12,7 +12,7 @@ import { FakeHost } from './fake-host.ts'
 test('the uploads of a member that stays out of reach end after replace-after, and no others', async () => {
   const host = new FakeHost()
   const members = [1, 2, 3].map((memberId) => ({ memberId, isReachable: memberId !== 2 }))
-  host.cluster = { self: 1, isLeader: true, members }
+  host.cluster = { ...host.cluster, self: 1, isLeader: true, members }
   host.limits = { ...host.limits, awayMs: 10_000 }
   const store = host.randomId()
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
@@ -60,7 +60,7 @@ test("a member whose log is full deletes by the leader's word, unless one voter 
     const members = [1, 2].map((memberId) => {
       return { memberId, isReachable: true, isVoter: isVoter || memberId === 2 }
     })
-    host.cluster = { self: 1, isLeader: false, leader: 2, members }
+    host.cluster = { ...host.cluster, self: 1, isLeader: false, leader: 2, members }
     host.room = { ...host.room, isLogFull: true }
     const path = pathOf({ store, name: chunkName(host.randomId(), 0) })
     host.files.set(path, Uint8Array.of(1))

@@ -20,7 +20,12 @@ export class FakeHost implements Host {
   readonly warnings: string[] = []
   /** Each successful read and write of a file. */
   readonly accesses: { readonly atMs: number; readonly bytes: number }[] = []
-  cluster: ClusterView = { self: 1, isLeader: true, members: [{ memberId: 1, isReachable: true }] }
+  cluster: ClusterView = {
+    self: 1,
+    isLeader: true,
+    members: [{ memberId: 1, isReachable: true }],
+    departures: 0,
+  }
   limits: HostSettings = {
     featureLevel: FEATURE_LEVEL,
     awayMs: 600_000,

@@ -20,7 +20,7 @@ function start({ hasFile }: { hasFile: boolean }) {
   const store = host.randomId()
   const id = host.randomId()
   const members = [1, 2, 3].map((memberId) => ({ memberId, isReachable: memberId !== 2 }))
-  host.cluster = { self: 1, isLeader: false, members }
+  host.cluster = { ...host.cluster, self: 1, isLeader: false, members }
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
   host.change({ type: 'beginBlob', blob: id, writer: 2 })
   host.change({

@@ -29,6 +29,7 @@ function start({
   const store = host.randomId()
   const data = new Uint8Array(size).fill(7)
   host.cluster = {
+    ...host.cluster,
     self: 1,
     isLeader: false,
     members: [1, 2].map((memberId) => ({ memberId, isReachable: true })),

@@ -55,7 +55,7 @@ function cluster(
       isReachable: !down.includes(memberId),
       ...(diskless.includes(memberId) && { capacity: 0 }),
     }))
-  host.cluster = { self: n1, isLeader: false, members }
+  host.cluster = { ...host.cluster, self: n1, isLeader: false, members }
   const attempts = new Map<Uint8Array, Attempt>()
   const spreader = new Spreader(host, {
     writeNew: (member, _, bytes) =>

@@ -75,7 +75,10 @@ test('paused downloads of anybody and of one user keep neither other users nor a
   const greedy = await userOf('greedy')
   const other = await userOf('other')
   const path = '/bucket/film'
-  await raw(endpoint, other, { method: 'PUT', path, body: Buffer.alloc(30e6) })
+  // A socket's buffers can hold 36 MiB, and a download that fits into them ends although it is
+  // paused.
+  const bytes = 40e6
+  await raw(endpoint, other, { method: 'PUT', path, body: Buffer.alloc(bytes) })
   await app.until('object-row/first?100')
   for (const [round, who] of [null, greedy].entries()) {
     for (let count = 0; count <= 256; count++) {
@@ -86,7 +89,7 @@ test('paused downloads of anybody and of one user keep neither other users nor a
       assert.is(answer.statusCode, count < 256 ? 200 : 503)
     }
     assert.is(await app.ask(`object-row/${round}?400000`), 1)
-    assert.is((await raw(endpoint, other, { path })).body.length, 30e6)
+    assert.is((await raw(endpoint, other, { path })).body.length, bytes)
   }
   await app.killAll()
 })

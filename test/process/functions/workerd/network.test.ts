@@ -41,11 +41,11 @@ test.after(async () => {
 
 test.before(async () => {
   if (inLab !== test) return
-  lab = await createNatLab(['open', 'keep'])
+  lab = await createNatLab(['open', 'keep', 'open'])
   const env = {
     NODE_EXTRA_CA_CERTS: `${writeFiles(temporaryDirectory(), { 'ca.pem': AUTHORITY })}/ca.pem`,
   }
-  const apps = await startApps(lab.hosts.map((machine) => ({ machine, env })))
+  const apps = await startApps(lab.hosts.slice(0, 2).map((machine) => ({ machine, env })))
   ;[n1, n2] = apps as [AppNode, AppNode]
 })
 
@@ -93,12 +93,13 @@ inLab("a function's TLS trusts the node's extra authority, and no other", async 
 })
 
 inLab("a server's `https.request` has Node's codes for errors of DNS and TLS", async () => {
-  const neighbour = (lab.hosts[1] as NatHost).addNeighbour()
-  await serveOn(neighbour, 8442)
+  // The app runs on either node, so it calls a machine that both can reach.
+  const remote = lab.hosts[2] as NatHost
+  await serveOn(remote, 8442)
   const servers = [LOCAL_CERTIFICATE, { cert: CERTIFICATE, key: CERTIFICATE_KEY }]
   const script = `${JSON.stringify(servers)}.forEach((pair, at) => require('https')
     .createServer(pair).listen(8443 + at, () => console.log('up' + at)))`
-  const server = neighbour.run([process.execPath, '-e', script])
+  const server = remote.run([process.execPath, '-e', script])
   await eventually('the servers', () => /up0/.test(server.stdout) && /up1/.test(server.stdout))
   const code = `require('http').createServer(({ url }, out) => require('https').get('https://' + url.split('?')[1])
     .on('error', ({ code, message }) => out.end(JSON.stringify(code ?? message)))).listen(80)`
@@ -106,7 +107,7 @@ inLab("a server's `https.request` has Node's codes for errors of DNS and TLS", a
   // The resolver refuses a label of this length without a query.
   const hosts = [
     `${'a'.repeat(70)}.invalid`,
-    ...[8442, 8443, 8444].map((port) => `${neighbour.address}:${port}`),
+    ...[8442, 8443, 8444].map((port) => `${remote.address}:${port}`),
   ]
   assert.equal(await Promise.all(hosts.map((host) => n2.ask(`?${host}`, 'codes'))), [
     'ENOTFOUND',

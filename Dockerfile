@@ -1,5 +1,5 @@
 # Debian and not Alpine: the native packages ship prebuilt binaries for glibc only.
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
@@ -8,13 +8,13 @@ COPY . .
 RUN npm run build
 
 # Without scripts: `postprepare` would look for the compiler, and the native packages need no build.
-FROM node:24-slim AS packages
+FROM node:26-slim AS packages
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
 # No identity is in the image: each container makes or takes its own slot under the data root.
-FROM node:24-slim
+FROM node:26-slim
 ENV NODE_ENV=production RAFT_P2P_DATA_ROOT=/data
 # glibc otherwise keeps a heap for each thread, which costs a node about 12 MiB.
 ENV MALLOC_ARENA_MAX=1

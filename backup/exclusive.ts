@@ -31,7 +31,7 @@ export async function exclusively<T>(
   stop: AbortSignal,
   work: (turn: Turn) => Promise<T>,
 ): Promise<T> {
-  for (let failedClaims = 0; ; ) {
+  for (let failedClaims = 0; ;) {
     const status = await currentStatus(client, { signal: stop })
     repository.requireOwner(status)
     if (status.machine !== null) return work({ signal: stop, isAlone: false })

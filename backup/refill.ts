@@ -26,7 +26,7 @@ export async function refillChunks(
     }
   }
   let last = { after: '', sent: new Set<string>() }
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const sent = new Set<string>()
     const { chunks, next } = await callAdmin(client, 'chunks.lost', { after })
     for (const chunk of chunks) {

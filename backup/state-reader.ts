@@ -28,7 +28,7 @@ export type Seek = (range: RowRange) => Promise<Uint8Array | null>
 /** `start` is where the items begin. */
 export function itemsOfRecord(record: Uint8Array, start = 1): KvItem[] {
   const items: KvItem[] = []
-  for (const reader = new ByteReader(record, start); reader.remaining > 0; )
+  for (const reader = new ByteReader(record, start); reader.remaining > 0;)
     items.push(itemFrom(reader))
   return items
 }

@@ -16,7 +16,7 @@ export async function* inChunks(
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, 64 * 1024))
   let length = 0
   for await (const piece of source) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       if (length === chunk.length) {
         const larger = Buffer.allocUnsafe(Math.min(chunkBytes, 4 * length || chunkBytes))
         larger.set(chunk)

@@ -38,7 +38,7 @@ async function open(protocol: string): Promise<Duplex> {
 /** How long each call took, in ms. */
 async function repeat(work: () => unknown): Promise<number[]> {
   const times: number[] = []
-  for (let last = performance.now(), end = last + MEASURE_MS; last < end; ) {
+  for (let last = performance.now(), end = last + MEASURE_MS; last < end;) {
     await work()
     const now = performance.now()
     times.push(now - last)

@@ -12,7 +12,7 @@ for (const row of LARGE_ROWS.filter(({ name }) => name.includes(process.argv[2] 
   // The name comes first, so that it shows if the decoder hangs.
   process.stdout.write(`${row.name}: `)
   let slowestMs = 0
-  for (const input of largeInputs(row)) {
+  for (const input of await largeInputs(row)) {
     const before = process.cpuUsage()
     row.decode(input as never)
     const { user, system } = process.cpuUsage(before)

@@ -74,7 +74,7 @@ export class EtcdConnection {
   private constructor(socket: Socket) {
     this.#socket = socket
     socket.setNoDelay(true)
-    socket.on('data', (chunk) => this.#read(chunk))
+    socket.on('data', (chunk: Buffer) => this.#read(chunk))
     socket.on('close', () => {
       for (const { reject } of this.#waiting.values())
         reject(new Error('etcd closed the connection'))

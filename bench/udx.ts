@@ -56,7 +56,7 @@ async function measure([file = '', ...args]: readonly string[], lost: number): P
     return { child, lines: createInterface(child.stdout)[Symbol.asyncIterator]() }
   })
   const nextOfEach = () =>
-    Promise.all(ends.map(async ({ lines }) => JSON.parse((await lines.next()).value)))
+    Promise.all(ends.map(async ({ lines }) => JSON.parse((await lines.next()).value as string)))
   const relay = await startRelay((await nextOfEach()) as [number, number], { ...LINE, lost })
   for (const { child } of ends) child.stdin.write(`${relay.port}\n`)
   await sleep(WARM_UP_MS)

@@ -1,6 +1,6 @@
 /**
  * A SQLite program under `raft-p2p run` on three nodes, in turns with the same program on a local
- * disk. `npx tsx bench/volumes.ts [files]` after `npm run build`, on Node 22.13 or later. It needs
+ * disk. `npx tsx bench/volumes.ts [files]` after `npm run build`. It needs
  * /dev/fuse. By default the last part writes 100,000 files, and needs 12 GB of disk.
  */
 import { randomBytes } from 'node:crypto'

@@ -3,7 +3,7 @@
  * command that the line names, because the flags of all commands would slow the start.
  */
 
-import { Command, CommanderError, Option } from 'commander'
+import { Command, CommanderError, type ErrorOptions, Option } from 'commander'
 import { advice, locally, plain } from '../base/pure/advice.ts'
 import { VERSION } from '../options/version.ts'
 import { EXIT, type Invocation, type Io, warn } from './command.ts'
@@ -19,6 +19,18 @@ const DESCRIPTION =
   'Strongly consistent keys, locks, S3 files and Workers apps, on a few machines that share one secret'
 const EXAMPLES: readonly string[] = ['start', 'put greeting hello', 'deploy ./my-app']
 
+/** Commander repeats all arguments when there are too many, but one of them may be a secret. */
+class DiscreetCommand extends Command {
+  override createCommand(name?: string): Command {
+    return new DiscreetCommand(name)
+  }
+
+  override error(message: string, options?: ErrorOptions): never {
+    const isExcess = options?.code === 'commander.excessArguments'
+    return super.error(isExcess ? message.replace(/( but got \d+):.*/s, '$1.') : message, options)
+  }
+}
+
 /**
  * Throws UsageError, or CommanderError. The latter means that the help, the version or, without
  * `--json`, an error has been printed.
@@ -31,7 +43,7 @@ export async function parseCommandLine(
   const isFullHelp = typed[fullHelpAt] === '--help-all'
   const argv = isFullHelp ? typed.with(fullHelpAt, '--help') : typed
   const json = argv.includes('--json')
-  const program = new Command('raft-p2p')
+  const program = new DiscreetCommand('raft-p2p')
     .description(DESCRIPTION)
     .version(VERSION)
     .exitOverride()

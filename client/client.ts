@@ -846,7 +846,7 @@ export class Client implements OperationMethods {
     const read = (offset: number) =>
       this.#adminCall('snapshot.read', { offset }, {}, ({ body }) => body)
     async function* chunks(): AsyncGenerator<Uint8Array> {
-      for (let offset = 0; offset < info.sizeBytes; ) {
+      for (let offset = 0; offset < info.sizeBytes;) {
         const part = await read(offset)
         if (part.length === 0) return
         offset += part.length

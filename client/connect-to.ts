@@ -1,7 +1,7 @@
 /**
  * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given, and
- * must never read the environment. It uses the WebSocket of the package `ws` (Node 20 has no global
- * one), or an encrypted link if the client knows the topic.
+ * must never read the environment. It uses the WebSocket of the package `ws`,
+ * or an encrypted link if the client knows the topic.
  */
 
 import type { ClientRequest } from 'node:http'

@@ -57,7 +57,7 @@ export async function consistentList(
   const revision = position.from - 1
 
   async function* pages(): AsyncGenerator<readonly KvItem[]> {
-    for (let after: Uint8Array | undefined; ; ) {
+    for (let after: Uint8Array | undefined; ;) {
       const { items, more } = await pageAfter(after)
       const unchanged = items.filter((item) => item.revision <= revision)
       // Whether an item that a change replaced must be yielded: it existed at `revision`, and is no
@@ -83,7 +83,7 @@ export async function consistentList(
 }
 
 function hasKey(sorted: readonly KvItem[], key: Uint8Array): boolean {
-  for (let low = 0, high = sorted.length; low < high; ) {
+  for (let low = 0, high = sorted.length; low < high;) {
     const middle = (low + high) >> 1
     const order = compareBytes((sorted[middle] as KvItem).key, key)
     if (order === 0) return true

@@ -39,7 +39,7 @@ export function listing<Item>(
   async function* all(): AsyncGenerator<Item> {
     yield* (await converted).items
     let left = range.limit ?? Number.POSITIVE_INFINITY
-    for (let page = await first; ; ) {
+    for (let page = await first; ;) {
       left -= page.items.length
       // The next page starts after the key's raw bytes, because decoding alters a key that is not
       // valid UTF-8.

@@ -279,8 +279,6 @@ export async function lookUpAt(
 ): Promise<readonly AnnouncedPeer[] | null> {
   try {
     const query = client.lookup(topic, { nodes: [node], onlyClosestNodes: true, retries: 1 })
-    // A query that starts with few nodes would first ping or resolve every bootstrap node.
-    query._open = (done) => done(null)
     for await (const { peers } of query) return peers
     return query.closestReplies.length > 0 ? [] : null
   } catch {
@@ -309,6 +307,7 @@ export function searchFromRelays(
     if (nodes.length === 0) return findPeer(target, options)
     // If all these relays are dead, the query goes on with the routing table after one retry.
     const query = findPeer(target, { ...options, nodes, retries: 1 })
+    // A query that starts with few nodes would first ping or resolve every bootstrap node.
     query._open = (done) => done(null)
     return query
   }
@@ -343,14 +342,9 @@ async function create(
   }
 }
 
+/** Never fails, so that the other nodes are freed too and an earlier error is not hidden. */
 async function destroyNode(node: HyperDhtNode): Promise<void> {
-  try {
-    await node.destroy({ force: true })
-  } catch {
-    // Destroying a node whose bind failed throws halfway. Stop its network interface watcher, which
-    // would keep the process alive.
-    node.io.networkInterfaces.destroy()
-  }
+  await node.destroy({ force: true }).catch(() => {})
 }
 
 /** Lowers the retries, so that a dead bootstrap node stalls a query for 2 s instead of 6 s. */

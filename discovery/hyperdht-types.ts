@@ -99,7 +99,7 @@ export interface HyperDhtNode extends EventEmitter {
     get(nodeKey: string): readonly Endpoint[] | null
   }
   _filterNode: ((node: Endpoint) => boolean) | null
-  readonly io: { firewalled: boolean; readonly networkInterfaces: { destroy(): void } }
+  readonly io: { firewalled: boolean }
 }
 
 export interface HyperDhtClass {

@@ -15,7 +15,6 @@ import { logError } from './built-in/log-error.ts'
 import { guardNetwork } from './built-in/network-guards.ts'
 import { connect } from './built-in/sockets.ts'
 import { mapStacks, reasonOf } from './built-in/stacks.ts'
-import { trustAlso } from './host/authorities.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
 import type { StartMessage } from './messages.ts'
 
@@ -28,7 +27,6 @@ linkToHost()
   .then(serve, (error) => failToStart(reasonOf(error)))
 
 async function load(start: StartMessage): Promise<Handlers> {
-  if (start.authorities !== null) trustAlso(start.authorities)
   mapStacks(start.sourceMap)
   if (start.isDrill) guardNetwork(start.urls)
   installGlobals(start.bindings)

@@ -24,11 +24,6 @@ export type StartMessage = Runnable & {
    * (caller.ts).
    */
   readonly peerKey: string
-  /**
-   * Extra certificate authorities as PEM. On Node 20 they are sent here instead of in
-   * NODE_EXTRA_CA_CERTS (authorities.ts).
-   */
-  readonly authorities: string | null
 }
 
 export type FunctionEvent =

@@ -22,7 +22,7 @@ export async function signAgain(
 ): Promise<void> {
   const earlier = trusted.filter((token) => token !== adminToken)
   // A deploy that began before the rotation may add a record, so the last pass must find none.
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     isDone = true
     for await (const key of functionKeys(client)) {
       const [, name] = RECORD_KEY.exec(key.slice(FUNCTIONS_PREFIX.length)) ?? []

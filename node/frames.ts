@@ -229,7 +229,6 @@ export const PEER_FRAMES = {
 }
 
 export type PeerFrame =
-  | { readonly type: 'raft'; readonly message: RaftMessage }
-  | FrameOf<typeof PEER_FRAMES>
+  { readonly type: 'raft'; readonly message: RaftMessage } | FrameOf<typeof PEER_FRAMES>
 
 export type StreamFrame = PeerFrame & { readonly type: 'stream' }

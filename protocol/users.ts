@@ -137,9 +137,7 @@ export function levelOfUserChange(operation: Uint8Array): number {
  * names begin with `START*`. All are UTF-8 text.
  */
 export type GrantedKeys =
-  | string
-  | { readonly from: string; readonly to: string | null }
-  | { readonly bucket: string }
+  string | { readonly from: string; readonly to: string | null } | { readonly bucket: string }
 
 /** A user as the admin API shows it. */
 export interface UserInfo {

@@ -79,7 +79,7 @@ function bundle(name: string, plugins: readonly Plugin[]): Promise<unknown> {
     packages: 'external',
     platform: 'node',
     format: 'cjs',
-    target: 'node20',
+    target: 'node26',
     // V8 keeps the whole source in memory. The names stay, so that a stack trace can be read.
     minifyWhitespace: true,
     lineLimit: 200,

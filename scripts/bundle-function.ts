@@ -36,7 +36,7 @@ const { metafile } = await build({
   bundle: true,
   platform: 'node',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
   metafile: true,
   // Optional native helpers of ws.
   external: ['bufferutil', 'utf-8-validate'],

@@ -47,7 +47,7 @@ const common: BuildOptions = {
   outdir: OUT,
   platform: 'node',
   format: 'cjs',
-  target: 'node20',
+  target: 'node26',
   plugins: [ownPlace],
   logOverride: { 'empty-import-meta': 'error' },
 }

@@ -941,6 +941,6 @@ export class LocalNode extends EventEmitter<NodeEvents> {
    * own work or count as its bug.
    */
   #tell<Name extends keyof NodeEvents>(name: Name, ...news: NodeEvents[Name]): void {
-    setImmediate(() => this.emit(name as string, ...(news as never)))
+    setImmediate(() => this.emit(name as string, ...(news as never[])))
   }
 }

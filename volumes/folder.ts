@@ -226,7 +226,7 @@ async function readInto(
     for (let count = -1; count !== 0; size += count) {
       count = fs.readSync(file, buffer)
       const bytes = withoutEndingZeros(buffer.subarray(0, count))
-      for (let at = 0; at < bytes.length; ) at += files.write(inode, size + at, bytes.subarray(at))
+      for (let at = 0; at < bytes.length;) at += files.write(inode, size + at, bytes.subarray(at))
       if (turns.isDue) await turns.next()
     }
     files.set(inode, { size })

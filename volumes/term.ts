@@ -132,7 +132,7 @@ export class Term {
           if (isVolumeFile(file.key)) unused.set(file.key, versionOf(file))
       for (const file of [...needed(), ...this.unnamed]) unused.delete(file)
       if (unused.size > 0) await this.commit([])
-      for (const all = [...unused]; all.length > 0; ) {
+      for (const all = [...unused]; all.length > 0;) {
         const some = all.splice(0, REMOVED_AT_ONCE)
         const request = {
           bucket,

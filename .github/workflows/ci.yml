@@ -24,7 +24,7 @@ jobs:
       ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     # The stages install Debian's packages, and the tests make network namespaces and mount small disks.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -53,7 +53,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: .ci/run containers
 
   macos:
@@ -63,6 +63,6 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm test

@@ -32,7 +32,7 @@ export class Spool {
   constructor(file: string) {
     this.#descriptor = openSync(file, 'r')
     const end = fstatSync(this.#descriptor).size
-    for (let start = 4; start < end; ) {
+    for (let start = 4; start < end;) {
       const size = new ByteReader(this.#read(start - 4, 4)).u32()
       const record = this.#read(start, size)
       const key = new Uint8Array(itemFrom(new ByteReader(record, 1)).key)
@@ -71,7 +71,7 @@ export class Spool {
 
   #read(start: number, size: number): Buffer {
     const bytes = Buffer.alloc(size)
-    for (let at = 0; at < size; ) {
+    for (let at = 0; at < size;) {
       const count = readSync(this.#descriptor, bytes, at, size - at, start + at)
       if (count === 0) throw new Error("the export's copy of the state was cut while it ran")
       at += count
@@ -82,7 +82,7 @@ export class Spool {
 
 function countBefore(sorted: readonly Pick<Page, 'key'>[], key: Buffer): number {
   let low = 0
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >> 1
     if (key.compare((sorted[middle] as Page).key) > 0) low = middle + 1
     else high = middle

@@ -57,7 +57,7 @@ export function* piecesIn(file: PartialBytes): Generator<PartialBytes | typeof L
     while (at < end && isHeadKnown(at)) at = next(at)
     return at > start && at <= end
   }
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     let start = file.bytes.indexOf(PIECE_MAGIC, at)
     while (start >= 0 && !beginsChain(start)) start = file.bytes.indexOf(PIECE_MAGIC, start + 1)
     if (start < 0) return yield LOST
@@ -152,7 +152,7 @@ export function* itemsIn(
     first: Uint8Array,
   ): { items: EncodedItem[]; end: number } | null => {
     const items: EncodedItem[] = []
-    for (let at = start, last = first; ; ) {
+    for (let at = start, last = first; ;) {
       const end = endOf(at)
       const isCut =
         end === null
@@ -165,7 +165,7 @@ export function* itemsIn(
       at = end
     }
   }
-  for (let at = 1, last = after, isLost = false; at < bytes.length; ) {
+  for (let at = 1, last = after, isLost = false; at < bytes.length;) {
     const chain = record.known[at] === 1 ? chainFrom(at, last) : null
     if (chain?.items.length) {
       yield* chain.items

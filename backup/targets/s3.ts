@@ -102,7 +102,7 @@ export class S3Target implements Target {
     const sizes = new Map<string, number>()
     const prefix = this.#folders.slice(bucket.length)
     const query = `/${encodePath(bucket.slice(0, -1))}?list-type=2&prefix=${percentEncode(prefix + folder)}`
-    for (let more = ''; ; ) {
+    for (let more = ''; ;) {
       const xml = (await this.#send('GET', query + more))?.bytes ?? Buffer.alloc(0)
       const root = await Element.parseInTurns(xml, 'ListBucketResult').catch(
         ({ message }: Error) => {

@@ -91,7 +91,7 @@ export class UplinkPace {
   /** Yields the body piece by piece. All bodies together keep to the rate. */
   async *pieces(body: Uint8Array): AsyncGenerator<Uint8Array> {
     const { base } = this.#rate
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       if (base.ms >= LAN_MS) this.#probeIfDue()
       if (!Number.isFinite(base.ms)) await this.#probing
       if (base.ms < LAN_MS || !Number.isFinite(base.ms)) return yield body.subarray(at)

@@ -84,7 +84,7 @@ export async function restoreKeys(pass: Pass, from: string, to: string): Promise
 }
 
 async function* present({ client, signal }: Pass, prefix: string): AsyncGenerator<KvItem> {
-  for (let after: Uint8Array | undefined; ; ) {
+  for (let after: Uint8Array | undefined; ;) {
     const { items, more } = await persistently(() => client.listBytes(prefix, { after }), {
       signal,
     })

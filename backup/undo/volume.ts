@@ -93,7 +93,7 @@ export class VolumeUndo {
   /** A restore point shares its chunks with the present, so it may lack those that are lost. */
   async #requireReadable(): Promise<void> {
     const { client, bucket } = this.#store
-    for (let after: string | null = ''; after !== null; ) {
+    for (let after: string | null = ''; after !== null;) {
       const page: CheckedPage = await insist(client, 'check', { bucket, after })
       const lost = page.damaged.find(({ key }) => this.#files.has(key))
       after = page.next

@@ -51,7 +51,7 @@ function onThread(fd: number, signal: AbortSignal): Promise<string> {
 async function onEventLoop(fd: number, signal: AbortSignal): Promise<string> {
   const hash = createHash('sha256')
   const bytes = Buffer.alloc(SLICE_BYTES)
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     signal.throwIfAborted()
     const { bytesRead } = await promisify(read)(fd, bytes, 0, bytes.length, at)
     if (bytesRead === 0) return hash.digest('hex')

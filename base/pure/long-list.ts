@@ -37,7 +37,7 @@ export function longList<Element>(
 ): LongList<Element> {
   return new LongList(function* () {
     const elementAt = begin()
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       const chunk: Element[] = []
       for (let bytes = 0; at < count && bytes < CHUNK_BYTES; at++) {
         const element = elementAt(at)

@@ -79,7 +79,7 @@ export class BaselineConnection {
   }
 
   #answered(body: Buffer): void {
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const request = this.#waiting.get(body.readUInt32BE(at))
       if (request === undefined) throw new Error('the baseline answered an unknown request')
       this.#waiting.delete(request.id)

@@ -97,7 +97,7 @@ export class Leader {
 
   #answerPuts({ socket, body }: Requests): void {
     const frame = newFrame(4 * applyPuts(this.#values, body, 0))
-    for (let at = 0, end = 4; at < body.length; ) {
+    for (let at = 0, end = 4; at < body.length;) {
       end = frame.writeUInt32BE(body.readUInt32BE(at), end)
       at += KEY_AT + body.readUInt16BE(at + KEY_LENGTH_AT) + body.readUInt32BE(at + VALUE_LENGTH_AT)
     }
@@ -107,7 +107,7 @@ export class Leader {
   #answerGets({ socket, body }: Requests): void {
     const found: { readonly id: number; readonly value: Buffer }[] = []
     let bytes = 0
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const keyEnd = at + KEY_AT + body.readUInt16BE(at + KEY_LENGTH_AT)
       const value = this.#values.get(body.toString('latin1', at + KEY_AT, keyEnd)) ?? ABSENT
       found.push({ id: body.readUInt32BE(at), value })

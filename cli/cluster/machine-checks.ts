@@ -43,6 +43,8 @@ export function check(
   return plainFields({ name, result, detail, steps })
 }
 
+/** The oldest Node that `engines` in package.json allows. A test compares the two. */
+const NODE_MAJOR_MIN = 26
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
 const NAME_A_PEER = step(
@@ -56,18 +58,10 @@ export function checkRuntime(runtime: string, platform: string): Check {
   if (platform !== 'linux' && platform !== 'darwin') {
     return check('runtime', 'failed', detail, step('Use Linux, macOS, or WSL on Windows'))
   }
-  const [name, major, minor] = runtime.split(/[ .]/)
-  if (name !== 'node' || isSupportedNode(Number(major), Number(minor)))
-    return check('runtime', 'ok', detail)
-  return check('runtime', 'warning', `${detail} is not tested`, step('Install the newest Node 24'))
-}
-
-/**
- * Mirrors `engines` in package.json. Node 21, 22.0 and 22.1 lack the CRC-32 function that the log
- * needs.
- */
-function isSupportedNode(major: number, minor: number): boolean {
-  return major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 20)
+  const [name, major] = runtime.split(/[ .]/)
+  if (name !== 'node' || Number(major) >= NODE_MAJOR_MIN) return check('runtime', 'ok', detail)
+  const advice = step(`Install Node ${NODE_MAJOR_MIN} or later`)
+  return check('runtime', 'warning', `${detail} is not supported`, advice)
 }
 
 /** Returns a failed check if the native addons do not load, and no check otherwise. */

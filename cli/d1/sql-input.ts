@@ -60,7 +60,7 @@ export async function withSql<T>(
 
 async function startOf(input: AsyncIterator<Uint8Array>): Promise<Buffer> {
   const pieces: Uint8Array[] = []
-  for (let length = 0; length <= LARGE_BYTES; ) {
+  for (let length = 0; length <= LARGE_BYTES;) {
     const { done, value } = await input.next()
     if (done) break
     pieces.push(value)

@@ -181,7 +181,7 @@ function assetsIn(
 function assetStarts({ path, offer }: BackupFile): Map<string, number> {
   const starts = new Map<string, number>()
   const end = (nodeDisk.stat(path)?.sizeBytes ?? 0) - TRAILER_BYTES
-  for (let at = offer.sizeBytes; at + SIZE_BYTES <= end; ) {
+  for (let at = offer.sizeBytes; at + SIZE_BYTES <= end;) {
     const size = Buffer.from(nodeDisk.readPart(path, at, SIZE_BYTES) as Uint8Array).readUInt32BE()
     at += SIZE_BYTES
     if (size === 0 || size > Math.min(ASSET_BYTES_MAX, end - at)) break

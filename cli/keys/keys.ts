@@ -186,7 +186,7 @@ async function deletePlanned(
     else if (outcome.results[0] !== null) planned.keep(key)
     result.revision = Math.max(result.revision, outcome.revision)
   }
-  for (let after: Uint8Array | undefined, hasMore = true; hasMore; ) {
+  for (let after: Uint8Array | undefined, hasMore = true; hasMore;) {
     const { items, more } = await client.listBytes(prefix, { keysOnly: true, after, signal })
     await Promise.all(items.map(remove))
     ;[after, hasMore] = [items.at(-1)?.key, more]

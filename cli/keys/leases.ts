@@ -73,7 +73,7 @@ async function done(
 
 export async function list(client: ShellClient, view: View): Promise<number> {
   const all: LeaseInfo[] = []
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const { leases, more } = await client.leases({
       after: all.at(-1)?.lease ?? 0,
       signal: view.signal,

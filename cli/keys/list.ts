@@ -81,7 +81,7 @@ async function eachPage(
   }
   const hidden = new Set<string>()
   let left = limit ?? Number.POSITIVE_INFINITY
-  for (let after: Uint8Array | undefined; ; ) {
+  for (let after: Uint8Array | undefined; ;) {
     const page = { ...options, limit: Math.min(PAGE, left), after, signal }
     const { items, more } = await client.listBytes(prefix, page)
     const { keysOnly, atRevision, consistency } = options

@@ -3,12 +3,7 @@
  * nothing but a node, a host of functions or `run`. The executable cannot choose its own startup
  * flags, so it uses only flags that V8 rereads at run time.
  */
-import {
-  constants,
-  type NodeGCPerformanceDetail,
-  type PerformanceEntry,
-  PerformanceObserver,
-} from 'node:perf_hooks'
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { DeadBuffers } from './dead-buffers.ts'
@@ -28,17 +23,14 @@ const GAP_MS_MIN = 30_000
 /**
  * V8 optimises a function once enough of its bytecode has run. A node takes short paths through
  * long functions in each event-loop turn, so they would stay unoptimised for a long time. These
- * flags lower the thresholds; their names changed in V8 12 (Node 22). A still lower one for
+ * flags lower the thresholds. A still lower one for
  * TurboFan makes its threads crowd out the event loop whenever the load changes, as in a failover.
  */
-const EARLY_OPTIMISATION =
-  Number(process.versions.v8.split('.')[0]) < 12
-    ? ['--interrupt-budget=9000']
-    : [
-        '--invocation-count-for-maglev=100',
-        '--invocation-count-for-turbofan=1000',
-        '--minimum-invocations-after-ic-update=100',
-      ]
+const EARLY_OPTIMISATION = [
+  '--invocation-count-for-maglev=100',
+  '--invocation-count-for-turbofan=1000',
+  '--minimum-invocations-after-ic-update=100',
+]
 
 /**
  * Sets the flags that suit any server, such as the host of functions. Returns null on Bun and Deno.
@@ -75,7 +67,7 @@ export function tuneV8(): void {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
     if (young !== undefined) flags.collected(young.space_used_size + young.space_available_size)
     for (const entry of entries) {
-      const { kind } = (entry as { detail?: unknown }).detail as NodeGCPerformanceDetail
+      const { kind } = (entry as PerformanceEntry & { detail: { kind: number } }).detail
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true
       if (kind === constants.NODE_PERFORMANCE_GC_MINOR) deadBuffers.check()
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue
@@ -125,9 +117,8 @@ export class V8Flags {
 
   /**
    * Called after each collection. Stops the young generation from growing once it nears its cap,
-   * and lets it grow again after it has shrunk, as it does on an idle node. Under load Node 24
-   * would grow it to 128 MiB, four times as much as Node 20, and retain dead buffers
-   * correspondingly longer.
+   * and lets it grow again after it has shrunk, as it does on an idle node. Under load V8
+   * would grow it to 128 MiB, and retain dead buffers correspondingly longer.
    */
   collected(semiSpaceBytes: number): void {
     const mayGrow = semiSpaceBytes < SEMI_SPACE_BYTES_MAX * 0.75

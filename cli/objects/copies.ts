@@ -69,7 +69,7 @@ export const check: Run = async (invocation) => {
     const task = { label: 'checking', unit: 'files', total: null } as const
     await withProgress(invocation, task, async (advance) => {
       for (const bucket of buckets) {
-        for (let after: string | null = ''; after !== null; ) {
+        for (let after: string | null = ''; after !== null;) {
           const page: FileRequests['check'][1] = await callAdmin(client, 'files.check', {
             bucket,
             after,

@@ -22,7 +22,7 @@ const STUCK_MS = 30_000
 const LINE_MS = 10_000
 
 export async function planOf(client: Client, change: LayoutChange): Promise<LayoutPlan> {
-  for (let after = '', movingBytes = 0; ; ) {
+  for (let after = '', movingBytes = 0; ;) {
     const { next, ...page } = await callAdmin(client, 'layout.plan', { ...change, after })
     movingBytes += page.movingBytes
     if (next === null) return { ...page, movingBytes }

@@ -124,7 +124,7 @@ function offerText({ bucket, key, modifiedMs }: ObjectPath & EarlierVersion): st
 
 async function damagedUnits(client: Client, bucket: string): Promise<Set<string>> {
   const units = new Set<string>()
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const page: FileRequests['check'][1] = await callAdmin(client, 'files.check', { bucket, after })
     for (const { key } of page.damaged) units.add(unitOf(bucket, key))
     after = page.next

@@ -50,7 +50,7 @@ async function* contentOf(
   handle: FileHandle,
   before: Stats,
 ): AsyncGenerator<Uint8Array> {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     // Size the buffer by the file, so that a small file does not allocate a full piece. The minimum
     // is for files in /proc, which may be longer than their reported size.
     const length = Math.min(FILE_PIECE_BYTES, Math.max(READ_BYTES_MIN, before.size - at))

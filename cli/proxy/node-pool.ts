@@ -126,7 +126,7 @@ export class NodePool {
    */
   async open(service: ProxyService, s3Port?: number): Promise<Duplex | null> {
     const tried = new Set<NodeLink>()
-    for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + WAIT_MS_MAX; performance.now() < endMs;) {
       const { links } = this
       const link = links.find((one) => !tried.has(one))
       if (link === undefined) {
@@ -152,7 +152,7 @@ export class NodePool {
   async #whileInReach(WebSocket: WebSocketConstructor): Promise<void> {
     const { signal } = this.#stop
     let wakingTicks = 0
-    for (let lonelyTicks = 0; lonelyTicks < LONELY_TICKS_MAX || this.needsMoreTime; ) {
+    for (let lonelyTicks = 0; lonelyTicks < LONELY_TICKS_MAX || this.needsMoreTime;) {
       if (wakingTicks-- > 0 && this.links.length === 0) return
       const isServed = this.links[0]?.node?.isReady === true
       for (const link of this.#all) {

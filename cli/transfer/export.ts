@@ -90,7 +90,7 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
 }
 
 async function* livePages(client: Client, prefix: Uint8Array): Pages {
-  for (let after: Uint8Array | undefined; ; ) {
+  for (let after: Uint8Array | undefined; ;) {
     const { items, more } = await client.listBytes(prefix, { after })
     yield items
     if (!more) return

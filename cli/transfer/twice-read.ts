@@ -66,7 +66,7 @@ function spooled({ name, chunks }: InputStream): TwiceRead {
 }
 
 async function* chunksOf(fd: number, name: string, advance?: Advance): AsyncGenerator<Uint8Array> {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
     const count = orFail(
       () => readSync(fd, chunk, 0, CHUNK_BYTES, at),

@@ -177,7 +177,7 @@ export async function* elected(
     return { first: queue?.claims[0] }
   }
   try {
-    for (let { first } = await retried(oldest, retry); ; ) {
+    for (let { first } = await retried(oldest, retry); ;) {
       const token = first?.createRevision
       const change =
         first === undefined

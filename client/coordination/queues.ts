@@ -39,7 +39,7 @@ export async function listedClaims(
   options: ListOptions,
 ): Promise<KvItem[]> {
   const found: KvItem[] = []
-  for (let after: Uint8Array | undefined; ; ) {
+  for (let after: Uint8Array | undefined; ;) {
     const page = await db.listBytes(prefix, after === undefined ? options : { ...options, after })
     for (const item of page.items) if (isClaim(item)) found.push(item)
     if (!page.more) return found.sort((a, b) => a.createRevision - b.createRevision)

@@ -100,7 +100,7 @@ interface Zoned {
  * it searches again from the change.
  */
 function nextInZone(afterMs: number, { inUtc, offsetAt, isFixed }: Zoned): Date | null {
-  for (let fromMs = afterMs; ; ) {
+  for (let fromMs = afterMs; ;) {
     const offsetMs = offsetAt(fromMs + 1)
     const localMs = isFixed ? latestLocalMs(fromMs, offsetAt) : fromMs + offsetMs
     const local = inUtc.nextRun(new Date(localMs))

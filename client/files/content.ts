@@ -86,7 +86,7 @@ export async function openContent(pool: ConnectionPool, wanted: Wanted): Promise
 async function gather(body: ReadableStream<Uint8Array>, length: number): Promise<Uint8Array> {
   const reader = body.getReader()
   const all = new Uint8Array(length)
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const { value } = await reader.read()
     if (value === undefined)
       throw new TypeError('the data of a file can be read only once, but its "body" was used')

@@ -34,7 +34,7 @@ export class PortableMd5 implements Md5 {
   }
 
   update(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const filled = this.#length % BLOCK_BYTES
       const part = bytes.subarray(at, at + BLOCK_BYTES - filled)
       this.#block.set(part, filled)

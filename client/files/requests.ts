@@ -62,7 +62,7 @@ export async function* listPages(
   askPage: (query: ListQuery) => Promise<ListPage>,
   query: Pick<ListQuery, 'bucket' | 'prefix'> & Partial<ListQuery>,
 ): AsyncGenerator<ListPage> {
-  for (let after: string | null = query.after ?? ''; after !== null; ) {
+  for (let after: string | null = query.after ?? ''; after !== null;) {
     const page: ListPage = await askPage({ delimiter: '', ...query, after })
     yield page
     after = page.next

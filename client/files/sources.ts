@@ -94,7 +94,7 @@ export async function* piecesOf(chunks: Chunks): AsyncGenerator<Uint8Array, unde
   let length = 0
   for await (const chunk of chunks) {
     const bytes = bytesOf(chunk)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + FILE_PIECE_BYTES - length)
       at += part.length
       if (part.length === FILE_PIECE_BYTES) {

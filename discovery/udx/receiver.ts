@@ -38,7 +38,7 @@ export class Receiver {
       this.#aheadBytes += data.length
       return
     }
-    for (let next = { flags, data } as Pick<Packet, 'flags' | 'data'> | undefined; next; ) {
+    for (let next = { flags, data } as Pick<Packet, 'flags' | 'data'> | undefined; next;) {
       if (next.data.length > 0) this.#ready.push(next.data)
       this.readyBytes += next.data.length
       this.ack = nextSeq(this.ack)
@@ -60,7 +60,7 @@ export class Receiver {
   /** Returns the start and the end of the first ranges that have arrived beyond `ack`. */
   sacks(): number[] {
     const edges: number[] = []
-    for (let seq = this.ack, left = this.#ahead.size; left > 0 && !this.hasEnded; ) {
+    for (let seq = this.ack, left = this.#ahead.size; left > 0 && !this.hasEnded;) {
       seq = nextSeq(seq)
       if (!this.#ahead.has(seq)) continue
       left--

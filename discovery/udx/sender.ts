@@ -174,7 +174,7 @@ export class Sender {
   #cut(): Outgoing {
     const size = Math.min(DATA_BYTES_MAX, this.queuedBytes)
     const bytes = Buffer.allocUnsafe(HEADER_BYTES + size)
-    for (let at = HEADER_BYTES; at < bytes.length; ) {
+    for (let at = HEADER_BYTES; at < bytes.length;) {
       const first = this.#queue[0] as Uint8Array
       const part = first.subarray(0, bytes.length - at)
       bytes.set(part, at)

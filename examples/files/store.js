@@ -145,7 +145,7 @@ export class FileStore {
   async *read({ bytes, chunkBytes, chunks }, start = 0, end = bytes) {
     const unpin = this.#copies.pin(chunks.slice(start / chunkBytes, Math.ceil(end / chunkBytes)))
     try {
-      for (let at = start; at < end; ) {
+      for (let at = start; at < end;) {
         const chunk = await this.#fetch(chunks[Math.floor(at / chunkBytes)])
         const from = at % chunkBytes
         const piece = chunk.subarray(from, Math.min(chunk.length, from + end - at))

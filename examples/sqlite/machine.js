@@ -1,4 +1,4 @@
-// A replicated SQLite database, on Node 24. On each machine:
+// A replicated SQLite database. On each machine:
 //   raft-p2p join <topic> --machine-exec 'node machine.js'
 // The log holds changed rows, not SQL. So random() and datetime() give all members the same value.
 import { createInterface } from 'node:readline'

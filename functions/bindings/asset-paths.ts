@@ -2,8 +2,7 @@
 import type { Assets } from '../store/record.ts'
 
 export type Found =
-  | { readonly file: string; readonly status: 200 | 404 }
-  | { readonly redirect: string }
+  { readonly file: string; readonly status: 200 | 404 } | { readonly redirect: string }
 type Exists = (file: string) => boolean
 type Handling = Assets['htmlHandling']
 
@@ -37,7 +36,7 @@ export function fallbackAt(
   exists: Exists,
 ): Found | null {
   if (handling === 'single-page-application' && exists(INDEX)) return { file: INDEX, status: 200 }
-  for (let folder = path.slice(0, FOLDER_CHARS_MAX); handling === '404-page' && folder !== ''; ) {
+  for (let folder = path.slice(0, FOLDER_CHARS_MAX); handling === '404-page' && folder !== '';) {
     folder = folder.slice(0, folder.lastIndexOf('/'))
     if (exists(`${folder}/404.html`)) return { file: `${folder}/404.html`, status: 404 }
   }

@@ -5,7 +5,7 @@
  */
 import Module from 'node:module'
 
-/** The list has every module of Node 20 to 24. */
+/** Of the modules of Node 26, the list lacks only `ffi`, which calls native code. */
 export const BUILT_INS: ReadonlySet<string> = new Set(
   `_http_agent _http_client _http_common _http_incoming _http_outgoing _http_server _stream_duplex
   _stream_passthrough _stream_readable _stream_transform _stream_wrap _stream_writable _tls_common
@@ -17,15 +17,6 @@ export const BUILT_INS: ReadonlySet<string> = new Set(
   util/types v8 vm wasi worker_threads zlib`.split(/\s+/),
 )
 
-type Resolve = (specifier: string, context: unknown) => unknown
-
-/** The types of Node 20 lack this function. */
-const { registerHooks } = Module as {
-  registerHooks?: (hooks: {
-    resolve(specifier: string, context: unknown, next: Resolve): unknown
-  }) => void
-}
-
 /**
  * From now on `import`, `require` and `process.getBuiltinModule` throw for every built-in module
  * that is not allowed.
@@ -36,8 +27,8 @@ export function allowBuiltIns(allowed: ReadonlySet<string> = BUILT_INS): void {
     const message = `the module "${specifier}" is not available to functions`
     throw Object.assign(new Error(message), { code: 'ERR_ACCESS_DENIED' })
   }
-  // Node before 22.15 has no such hook, but no module outside BUILT_INS either.
-  registerHooks?.({
+  // A runtime without this hook has no module outside BUILT_INS either.
+  Module.registerHooks?.({
     resolve(specifier, context, next) {
       check(specifier)
       return next(specifier, context)

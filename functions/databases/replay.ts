@@ -123,7 +123,7 @@ export class Replay {
     const descriptor = openSync(path, 'r+')
     try {
       for (const [number, page] of frame.pages) {
-        for (let at = 0; at < page.length; )
+        for (let at = 0; at < page.length;)
           at += writeSync(descriptor, page, at, page.length - at, (number - 1) * page.length + at)
       }
       const [, page] = frame.pages[0] ?? []

@@ -84,7 +84,7 @@ async function failureIn(
   signal?: AbortSignal,
 ): Promise<{ readonly node: string; readonly error: string } | null> {
   const endMs = performance.now() + START_CHECK_MS_MAX
-  for (let isPending = true; isPending && performance.now() < endMs; ) {
+  for (let isPending = true; isPending && performance.now() < endMs;) {
     isPending = false
     for (const { node, functions } of await hostsOf(access)) {
       const own = functions?.[name]

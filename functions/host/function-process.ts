@@ -28,10 +28,9 @@ import { redactorOf } from '../serving/redaction.ts'
 import type { Running, RunningEvents } from '../serving/running.ts'
 import { Watchdog } from '../serving/watchdog.ts'
 import { NO_BINDINGS } from '../store/record.ts'
-import { lateAuthorities } from './authorities.ts'
 
 export interface FunctionProcessParts extends RunningEvents {
-  readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'authorities'>
+  readonly start: Omit<StartMessage, 'type' | 'peerKey'>
   readonly unconfined: boolean
   readonly memoryMb?: number | undefined
   /** Gets the requests that the process has served directly. */
@@ -78,12 +77,8 @@ export class FunctionProcess implements Running {
     const { secrets } = start
     this.#withoutSecrets = redactorOf(secrets)
     this.#memoryMb = parts.memoryMb ?? MEMORY_MB
-    const authorities = lateAuthorities()
     this.#child = spawn(...childCommand(parts.unconfined, Math.floor(this.#memoryMb / 2)), {
-      env: {
-        ...childEnvironment(),
-        ...(authorities !== null && { NODE_EXTRA_CA_CERTS: undefined }),
-      },
+      env: childEnvironment(),
       cwd: '/',
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
@@ -104,7 +99,7 @@ export class FunctionProcess implements Running {
     void this.ended.then(() => {
       for (const socket of this.#offered.values()) socket.destroy()
     })
-    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey, authorities })
+    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey })
   }
 
   request(incoming: IncomingMessage, outgoing: ServerResponse): void {

@@ -64,7 +64,6 @@ export class Forwarder {
     this.#omitted = [...NOT_IN_REQUEST, ...(parts.dropped ?? [])]
     this.#agent = new Agent({
       keepAlive: !parts.closesConnections,
-      noDelay: true,
       ...('path' in target && { timeout: WORKERD_IDLE_MS_MAX }),
     })
   }

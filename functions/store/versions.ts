@@ -316,7 +316,7 @@ export async function* functionKeys(
   client: Access['client'],
   reading: ReadOptions = {},
 ): AsyncGenerator<string> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { items, more } = await client.list(FUNCTIONS_PREFIX, {
       ...reading,
       keysOnly: true,

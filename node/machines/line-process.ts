@@ -52,7 +52,7 @@ export class LineProcess {
   write(line: Uint8Array): void {
     const bytes = Buffer.concat([line, Uint8Array.of(NEWLINE)])
     const endMs = performance.now() + this.#timeoutMs
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = Math.min(bytes.length - at, WRITE_BYTES_MAX)
       at += this.#poll(endMs, () => writeSync(this.#input, bytes, at, count))
     }
@@ -63,7 +63,7 @@ export class LineProcess {
     const endMs = performance.now() + this.#timeoutMs
     const buffer = this.#buffer
     const parts: Buffer[] = []
-    for (let total = 0; total <= LINE_BYTES_MAX; ) {
+    for (let total = 0; total <= LINE_BYTES_MAX;) {
       const count = this.#poll(endMs, () => readSync(this.#output, buffer, 0, buffer.length, null))
       if (count === 0) throw new Error('it ended')
       const part = Buffer.from(buffer.subarray(0, count))

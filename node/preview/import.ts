@@ -60,7 +60,7 @@ export async function importDirectory(
 ): Promise<OldState> {
   const log = readPreviewLog(disk, `${path}/${LOG_FOLDER}`, storageId)
   const snapshots = openSnapshots({ disk, directory: `${path}/${SNAPSHOT_FOLDER}` })
-  for (let { found } = snapshots; ; ) {
+  for (let { found } = snapshots; ;) {
     const info = snapshotFor(log, found, clusterId)
     const entries = log.entries.filter(({ index }) => index > (info?.index ?? 0))
     try {

@@ -46,7 +46,7 @@ export class Applier {
     const { log } = raft
     const isResumed = this.isMidEntry
     if (isResumed) mark('replica: an entry takes several turns')
-    for (let left = slicesMax; log.appliedIndex < log.commitIndex; ) {
+    for (let left = slicesMax; log.appliedIndex < log.commitIndex;) {
       this.#work ??= begin(log.entryAt(log.appliedIndex + 1) as Entry)
       const step = this.#work.next()
       if (step.done) {

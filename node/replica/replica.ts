@@ -773,7 +773,7 @@ export class Replica {
 
   /** Forwards all writes of an event-loop turn in one frame, or in several if they are large. */
   #forwardWrites(leader: PeerId, writes: readonly Pending[], isUrgent: boolean): void {
-    for (let from = 0; from < writes.length; ) {
+    for (let from = 0; from < writes.length;) {
       let size = 0
       let to = from
       while (to < writes.length) {

@@ -69,7 +69,7 @@ export async function writeTo(
 
 export async function writeAll(writer: FileWriter, pieces: Pieces, start: number): Promise<void> {
   const left = pieces.filter(({ length }) => length > 0)
-  for (let at = start; left.length > 0; ) {
+  for (let at = start; left.length > 0;) {
     const some = left.splice(0, PIECES_MAX)
     const count = await call<number>((done) => writer.write(some, at, done))
     if (count === 0) throw new Error('ENOSPC: the disk has taken no byte of a write')

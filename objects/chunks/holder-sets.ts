@@ -13,7 +13,7 @@ export async function copiesOf(
   const sets = new Map<string, { holders: readonly number[]; chunks: number }>()
   let count = 0
   for (const { blob } of extents) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const from: string = after
       const page = await host.read((catalog) => catalog.chunks(blob, from, PAGE_CHUNKS))
       for (const { holders } of page) {

@@ -232,7 +232,7 @@ export function* chunkRanges(
   let offset = 0
   for (const { blob, size } of extents) {
     const end = Math.min(size, range.end - offset)
-    for (let at = Math.max(0, range.start - offset); at < end; ) {
+    for (let at = Math.max(0, range.start - offset); at < end;) {
       const index = Math.floor(at / CHUNK_BYTES)
       const base = index * CHUNK_BYTES
       const next = Math.min(base + CHUNK_BYTES, end, at + bytesMax())

@@ -76,7 +76,7 @@ export class ContentReader {
   }
 
   async *pieces(length: number): AsyncGenerator<Uint8Array> {
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       if (await this.isAtEnd()) throw new RangeError(`the file ends ${left} bytes too early`)
       const piece = this.#rest.subarray(0, left)
       this.#rest = this.#rest.subarray(piece.length)

@@ -311,7 +311,7 @@ export async function withSnapshotFile<T>(
     runtime.backup((answer) => ('code' in answer ? reject(clusterError(answer)) : resolve(answer)))
   })
   async function* pieces(): AsyncGenerator<Uint8Array> {
-    for (let at = 0; at < backup.info.sizeBytes; ) {
+    for (let at = 0; at < backup.info.sizeBytes;) {
       const piece = await new Promise<Uint8Array | null>((resolve) =>
         backup.read(at, SNAPSHOT_PIECE_BYTES, resolve),
       )

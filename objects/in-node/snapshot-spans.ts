@@ -65,7 +65,7 @@ export async function* snapshotSpans(
 function* recordHeads(piece: Uint8Array, mayHaveItems: boolean): Generator<[number, number]> {
   // The piece with the metadata has no kind and no records: its second byte begins its JSON.
   if (piece[1] !== WHOLE && piece[1] !== FIRST) return
-  for (const reader = new ByteReader(piece, TYPE_BYTES); reader.remaining > 0; ) {
+  for (const reader = new ByteReader(piece, TYPE_BYTES); reader.remaining > 0;) {
     const start = reader.at
     const length = reader.u32()
     if (mayHaveItems && hasItems(piece[reader.at])) yield [start, start + LENGTH_BYTES + 1]

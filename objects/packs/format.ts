@@ -120,7 +120,7 @@ export function scanPack(
   bytes: Uint8Array,
 ): { readonly records: FoundRecord[]; readonly debris: Blocks[] } {
   const found: ReturnType<typeof scanPack> = { records: [], debris: [] }
-  for (let block = INDEX_BLOCKS; block * BLOCK_BYTES < bytes.length; ) {
+  for (let block = INDEX_BLOCKS; block * BLOCK_BYTES < bytes.length;) {
     const rest = bytes.subarray(block * BLOCK_BYTES)
     const record = decodeRecord(pack, block, rest)
     if (record !== null) found.records.push(record)

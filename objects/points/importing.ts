@@ -51,7 +51,7 @@ function cutter(bytes: Bytes): (size: number) => Bytes {
   })()
   let rest: Uint8Array = new Uint8Array(0)
   return async function* (size) {
-    for (let left = size; left > 0; ) {
+    for (let left = size; left > 0;) {
       const next = rest.length > 0 ? rest : (await source.next()).value
       if (!next) return
       const piece = next.subarray(0, left)

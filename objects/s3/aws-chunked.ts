@@ -34,7 +34,7 @@ export async function* decodeAwsChunked(
   }
   for await (const piece of source) {
     const found: Uint8Array[] = []
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       if (state === 'data') {
         const data = piece.subarray(at, at + left)
         at += data.length

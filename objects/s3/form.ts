@@ -100,7 +100,7 @@ async function* parse(
     return ready.splice(0)
   }
   for await (const piece of body) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const slice = piece.subarray(at, at + SLICE_BYTES[hasBegun ? 'file' : 'fields'])
       at += slice.length
       otherBytes += slice.length

@@ -114,7 +114,7 @@ class Cutter {
 
   *add({ framing, content }: Span): Generator<CutSegment> {
     if (framing?.length) writeFraming(this.#framing, this.#length, framing)
-    for (let at = 0; at < content.length; ) {
+    for (let at = 0; at < content.length;) {
       const start = this.#length
       const sizeMax = this.#expected?.size ?? this.#content.length
       const taken = content.subarray(at, at + sizeMax - start)

@@ -48,7 +48,7 @@ export async function rowsIn(
   }
   // The search ends at the last record that begins at or before `from`, or else at the first.
   let first = 0
-  for (let end = places.length; end - first > 1; ) {
+  for (let end = places.length; end - first > 1;) {
     const middle = (first + end) >> 1
     const { key } = itemFrom(new ByteReader(await recordAt(places[middle] as Place)))
     if (compareBytes(key, from) <= 0) first = middle
@@ -59,7 +59,7 @@ export async function rowsIn(
   for (const place of places.slice(first)) {
     if (page.length >= ROWS_PAGE_BYTES) break
     const record = await recordAt(place)
-    for (const reader = new ByteReader(record); reader.remaining > 0; ) {
+    for (const reader = new ByteReader(record); reader.remaining > 0;) {
       const start = reader.at
       const { key } = itemFrom(reader)
       if (compareBytes(key, from) < 0) continue

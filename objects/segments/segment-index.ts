@@ -84,7 +84,7 @@ export function* insertsOf({
   size,
 }: Pick<Segment, 'framing' | 'size'>): Generator<[offset: number, bytes: Uint8Array]> {
   let last = 0
-  for (const reader = new ByteReader(framing); reader.remaining > 0; ) {
+  for (const reader = new ByteReader(framing); reader.remaining > 0;) {
     const offset = reader.u32()
     if (offset < last || offset > size)
       throw new MalformedError(

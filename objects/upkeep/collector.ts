@@ -43,7 +43,7 @@ export async function abandonLeftovers(
  * out of reach until that is marked as away.
  */
 export async function freeGarbage(host: Host, copies: Copies): Promise<void> {
-  for (let after = ''; host.view().isLeader; ) {
+  for (let after = ''; host.view().isLeader;) {
     const { garbage, store } = await host.read((catalog) => ({
       garbage: catalog.garbage(after, BATCH_MAX),
       store: catalog.store,

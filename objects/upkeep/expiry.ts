@@ -94,7 +94,7 @@ export class Expiry {
     ) => { changes: Change[]; next: Next },
   ): Promise<void> {
     const host = this.#host
-    for (let next: Next = { key: '', id: '' }; next !== null; ) {
+    for (let next: Next = { key: '', id: '' }; next !== null;) {
       const from = next
       await host.catchUp()
       const page: ReturnType<typeof look> = await host.read((catalog) =>

@@ -14,7 +14,7 @@ const PAGE_UNITS = 100
 const PAUSE_MS_PER_UNIT = 1
 
 export async function releaseFallbacks(host: Host): Promise<void> {
-  for (let last: Fallback | undefined; host.view().isLeader; ) {
+  for (let last: Fallback | undefined; host.view().isLeader;) {
     const [page, needless] = await host.read((catalog) => {
       const page = [] as Fallback[]
       const layout = layoutOf(catalog, host)

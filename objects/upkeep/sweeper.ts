@@ -39,7 +39,7 @@ export class Sweeper {
     if (own.disk.fault !== null) return
     this.#isKeeping = keepsFound && this.#keptMs() < KEEPING_MS
     if (host.stateRoom().isLogFull) return this.#sweepAll(id)
-    for (const names = isHeld ? [] : [...own.unlisted.keys()]; names.length > 0; ) {
+    for (const names = isHeld ? [] : [...own.unlisted.keys()]; names.length > 0;) {
       const page = names.splice(0, BATCH_MAX)
       const { self } = host.view()
       const unknown = await host.read((catalog) =>

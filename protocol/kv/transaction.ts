@@ -30,8 +30,7 @@ export type BytesLike = string | Uint8Array
  * it to the last key).
  */
 export type RangeLike =
-  | { readonly prefix: BytesLike }
-  | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
+  { readonly prefix: BytesLike } | { readonly from: BytesLike; readonly to?: BytesLike | undefined }
 
 /**
  * The metadata that a put sets besides the value. Without these attributes the key does not expire

@@ -115,7 +115,7 @@ export class BinaryFrames {
   readonly #read = (next: Buffer): void => {
     const chunk = this.#head === null ? next : Buffer.concat([this.#head, next])
     this.#head = null
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#missingBytes === 0) at = this.#readHeader(chunk, at)
       if (at < 0) return
       const end = Math.min(chunk.length, at + this.#missingBytes)

@@ -141,6 +141,9 @@ unpack() {
   version=$("$fresh/bin/raft-p2p" --version) && return
   # A 32-bit Raspberry Pi OS may have a 64-bit kernel, so uname does not tell.
   [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "$NEEDS_64_BITS"
+  if ldd "$fresh/runtime/node" 2>/dev/null | grep -q 'libatomic.*not found'; then
+    fail "Node needs the library libatomic, but this machine lacks it, so nothing was installed. As root, run \`apt install libatomic1\` on Debian and Ubuntu, or \`dnf install libatomic\` on Fedora and RHEL. Then run this script again"
+  fi
   fail "the new version does not run here, so nothing was installed. It needs glibc 2.33 or later (not Alpine), and a file system without noexec"
 }
 

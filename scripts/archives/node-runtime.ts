@@ -3,13 +3,13 @@ import { mkdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from 'n
 import { join, resolve } from 'node:path'
 import { pack, run, sha256Of } from './programs.ts'
 
-export const NODE_VERSION = '24.24.0'
+export const NODE_VERSION = '26.15.1'
 export const MAKERS_URL = 'https://nodejs.org/dist'
 const SUMS = 'SHASUMS256.txt'
 /** The SHA-256 of the packages node-linux-ARCH. Node's makers do not publish these. */
 const REGISTRY_SUMS = {
-  x64: '8a6cee38d46f52e673962ecf1c941e0a109dc083899f917d05f78ad0aa98e6a6',
-  arm64: '0d3ea9c292fb3bb66eac4ab36ae3faf70f195c352874fff273b9cbaa8f91cdf8',
+  x64: '0a2a8cf5423a174f6b6832fcfae65de4b15e2d332a35f1e79891205103406807',
+  arm64: '83c9e67fd4f50c9e8b19799edd37ed43377b432fcc9f876820c8842706cc4c6c',
 }
 
 export type Architecture = keyof typeof REGISTRY_SUMS

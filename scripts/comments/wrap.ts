@@ -21,7 +21,7 @@ export function wrapComments(source: string): string {
   })
   const wrapped: string[] = []
   let isFenced = false
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const line = lines[at++] ?? ''
     const [, margin = '', bullet = '', text = ''] = COMMENT.exec(line) ?? []
     if (text.startsWith('```')) isFenced = !isFenced

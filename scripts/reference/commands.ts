@@ -1,5 +1,5 @@
 /** docs/reference/commands.md, from the table that `--help` is made from. */
-import * as ts from 'typescript/unstable/ast'
+import * as ts from 'typescript/ast'
 import { type CommandSpec, commandsOf, type Entry, nameOf } from '../../cli/declaration.ts'
 import { CLIENT, DESTRUCTIVE, type Flags, flagName, flagSections } from '../../cli/flags.ts'
 import { helpRows, SHELL_COMMANDS } from '../../cli/shell/dispatch.ts'

@@ -1,7 +1,7 @@
 /**
  * docs/reference/configuration.md: the options of a node, the cluster settings and the environment.
  */
-import * as ts from 'typescript/unstable/ast'
+import * as ts from 'typescript/ast'
 import {
   envNameOf,
   flagOf,

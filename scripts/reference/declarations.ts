@@ -2,8 +2,8 @@
  * Turns a declaration into what a caller sees of it: its signature and docstring, and those of its
  * public members.
  */
-import * as ts from 'typescript/unstable/ast'
-import { NodeBuilderFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync'
+import * as ts from 'typescript/ast'
+import { NodeBuilderFlags, type Symbol as TsSymbol } from 'typescript/sync'
 import { descendants, docstringOf, present, type Source } from './source.ts'
 
 export interface Declared {

@@ -1,5 +1,5 @@
 /** docs/reference/errors.md: every error code by where it occurs, and the exit codes. */
-import * as ts from 'typescript/unstable/ast'
+import * as ts from 'typescript/ast'
 import { CommandError, EXIT, failureOf } from '../../base/command-error.ts'
 import { MEANINGS } from '../../node/gateway/http/wire/problem.ts'
 import { ERROR_CODES, errorBody } from '../../protocol/protocol.ts'

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { SymbolFlags, type Symbol as TsSymbol } from 'typescript/unstable/sync'
+import { SymbolFlags, type Symbol as TsSymbol } from 'typescript/sync'
 import { type Declared, declared } from './declarations.ts'
 import { code, fenced, mismatches, type Page, prose, table } from './markdown.ts'
 import { ROOT, type Source } from './source.ts'

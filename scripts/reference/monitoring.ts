@@ -1,5 +1,5 @@
 /** docs/reference/monitoring.md: findings, log events and the fields of the status. */
-import * as ts from 'typescript/unstable/ast'
+import * as ts from 'typescript/ast'
 import { KINDS, specOf } from '../../diagnosis/kinds.ts'
 import type { RaftEvent } from '../../node/raft/ready.ts'
 import { replicaEventOf } from '../../node/replica/replica-effects.ts'

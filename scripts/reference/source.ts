@@ -4,7 +4,7 @@
  */
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import * as ts from 'typescript/unstable/ast'
+import * as ts from 'typescript/ast'
 import {
   API,
   type Checker,
@@ -12,7 +12,7 @@ import {
   SymbolFlags,
   type Symbol as TsSymbol,
   type Type,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -59,11 +59,11 @@ export class Source {
 
   constructor() {
     const config = join(ROOT, 'tsconfig.build.json')
-    const snapshot = this.#api.updateSnapshot({ openProjects: [config] })
-    const project = present(snapshot.getProject(config), config)
+    const snapshot = this.#api.createSnapshot({ openProjects: [config] })
+    const project = present(snapshot.getConfiguredProject(config), config)
     this.checker = project.checker
     this.#program = project.program
-    this.#paths = project.rootFiles.map((path) => relative(ROOT, path))
+    this.#paths = project.parsedCommandLine.fileNames.map((path) => relative(ROOT, path))
   }
 
   file(path: string): ts.SourceFile {

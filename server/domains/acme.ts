@@ -73,7 +73,7 @@ export async function orderCertificate(
       throw new AcmeError(message, { waitMs })
     })
   const { url, key, answer } = ordering.order ?? (await begin(authority, ordering, thumbprint))
-  for (let waitedMs = 0, hasAsked = false; ; ) {
+  for (let waitedMs = 0, hasAsked = false; ;) {
     let last = await authority.post(url)
     const order = bodyOf(last, isOrderState, 'an order')
     if (order.status === 'valid') return { cert: await download(authority, order, key), key }

@@ -133,7 +133,7 @@ export class Authority {
   }
 
   async #retrying(attempt: () => Promise<Answer>): Promise<Answer> {
-    for (let retries = 0, badNonces = 0; ; ) {
+    for (let retries = 0, badNonces = 0; ;) {
       try {
         return await attempt()
       } catch (error) {

@@ -57,7 +57,7 @@ function element(tag: number, ...parts: Buffer[]): Buffer {
 /** Returns the contents of those consecutive elements in `bytes` that have this tag. */
 function contentsOf(bytes: Buffer | undefined, tag: number): Buffer[] {
   const found: Buffer[] = []
-  for (let at = 0; bytes !== undefined && at < bytes.length; ) {
+  for (let at = 0; bytes !== undefined && at < bytes.length;) {
     const first = bytes.readUInt8(at + 1)
     const more = Math.max(0, first - 128)
     const start = at + 2 + more

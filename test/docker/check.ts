@@ -332,7 +332,7 @@ assert.equal(
   COUNT,
   'each has its own identity',
 )
-for (const { runtime } of before) assert.match(runtime, /^node 24\./, 'the image runs on Node 24')
+for (const { runtime } of before) assert.match(runtime, /^node 26\./, 'the image runs on Node 26')
 const [first = '', ...others] = containers
 docker('exec', first, 'raft-p2p', 'put', 'pizzatoppings', 'pepperoni', 'cheddar', '--connect', NODE)
 for (const container of others) {

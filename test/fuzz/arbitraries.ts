@@ -1,6 +1,6 @@
 /** Valid values of the product's own types, for the tables of decoders and for the sequences. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   blankRecord,
   type Founder,

@@ -4,7 +4,7 @@
  * Quorums of neighbours share a replica, ids are never handed out twice, a joint configuration can
  * always be left, and every node can read what is made.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type ConfChange, isJoint, leaveJoint, nextRecord } from '../../node/raft/change.ts'
@@ -203,8 +203,8 @@ const step = fc.oneof(
   }),
 )
 
-walks('no id comes back, and every record can be read, however long it goes on', () => {
-  holds(
+walks('no id comes back, and every record can be read, however long it goes on', async () => {
+  await holds(
     fc.property(
       fc.array(fc.tuple(fc.array(step, { maxLength: 3 }), fc.string()), { maxLength: 120 }),
       (steps) => {

@@ -4,7 +4,7 @@
  * have to agree.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { founderOf, makeOffer, parseFoundingRecord } from '../../node/founding/record.ts'
@@ -60,8 +60,8 @@ const nameText = fc.oneof(
     .map((parts) => parts.join('')),
 )
 
-doors('a name that --name takes is stored, told in a hello, and founded with', () => {
-  holds(
+doors('a name that --name takes is stored, told in a hello, and founded with', async () => {
+  await holds(
     fc.property(nameText, (text) => {
       const name = nameOf(text)
       if (name === null) return
@@ -90,8 +90,8 @@ const longUrl = fc
   .tuple(url, fc.nat(700))
   .map(([text, length]) => `${text.replace(/\/+$/, '')}/${'a'.repeat(length)}`)
 
-doors('an address that --advertise takes is told in a hello', () => {
-  holds(
+doors('an address that --advertise takes is told in a hello', async () => {
+  await holds(
     fc.property(fc.oneof(url, longUrl), (text) => {
       const advertised = parseNodeUrl(text)
       if (advertised === null) return
@@ -106,8 +106,8 @@ doors('an address of more than 512 characters is refused where it is typed', () 
   assert.is(parseNodeUrl(`ws://h/${'\u20ac'.repeat(100)}`), null, 'its normal form is longer')
 })
 
-doors('the normal form of an address is its own normal form', () => {
-  holds(
+doors('the normal form of an address is its own normal form', async () => {
+  await holds(
     fc.property(fc.oneof(url, longUrl, fc.webUrl({ validSchemes: ['ws', 'wss'] })), (text) => {
       const normal = parsePeerUrl(text)
       if (normal === null) return
@@ -135,8 +135,8 @@ const invited = fc
   .tuple(anyText, fc.array(clusterId, { maxLength: 2 }))
   .map(([text, ids]) => [text, ...ids].join('.'))
 
-doors('a topic without its invitation is itself a topic, and the same', () => {
-  holds(
+doors('a topic without its invitation is itself a topic, and the same', async () => {
+  await holds(
     fc.property(invited, (text) => {
       const topic = topicOf(text)
       if (topic !== null) assert.is(topicOf(topic), topic)

@@ -5,7 +5,7 @@
  * change of its record allowed.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { plain } from '../../base/pure/advice.ts'
@@ -319,9 +319,9 @@ const founding = suite('founding')
 
 founding(
   'any calls, any peers: nothing throws, and nothing is saved or said that may not be',
-  () => {
+  async () => {
     const seen = new Map<string, number>()
-    holds(
+    await holds(
       fc.property(start, fc.array(call, { maxLength: 60, size: 'max' }), (terms, calls) => {
         const lab = new Lab(terms)
         for (const one of calls) lab.run(one)

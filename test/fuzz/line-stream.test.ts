@@ -2,12 +2,12 @@
  * The lines of a shell that is fed in pieces: however the bytes are cut, the lines are those of the
  * whole.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { linesOf } from '../../cli/shell/script-lines.ts'
 import { codePoint } from '../support/code-point.ts'
-import { holdsLater } from './runs.ts'
+import { holds } from './runs.ts'
 
 const stream = suite('lines of a stream')
 
@@ -52,8 +52,8 @@ const encode = fc.constantFrom(
 )
 
 stream('cut anywhere, in any encoding', async () => {
-  await holdsLater(
-    fc.asyncProperty(text, encode, places, async (parts, bytesOf, at) => {
+  await holds(
+    fc.property(text, encode, places, async (parts, bytesOf, at) => {
       const script = `#\n${parts.join('')}`
       assert.equal(await read(cut(bytesOf(script), at)), expected(script))
     }),
@@ -64,8 +64,8 @@ stream('cut anywhere, in any encoding', async () => {
 stream('any bytes give the same lines or are refused, however they are cut', async () => {
   const outcome = (pieces: readonly Uint8Array[]) =>
     read(pieces).catch((error) => (error.code === 'usage' ? 'refused' : Promise.reject(error)))
-  await holdsLater(
-    fc.asyncProperty(fc.uint8Array({ maxLength: 40 }), places, async (all, at) => {
+  await holds(
+    fc.property(fc.uint8Array({ maxLength: 40 }), places, async (all, at) => {
       assert.equal(await outcome(cut(all, at)), await outcome([all]))
     }),
     1000,

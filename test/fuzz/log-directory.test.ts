@@ -4,7 +4,7 @@
  * what any damage makes of it. A log opens with what was acknowledged, or it is refused; only the
  * last batch can go (docs/internals/wal.md, rule 12 of the correctness list).
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { StorageError } from '../../directory/storage-error.ts'
@@ -38,9 +38,9 @@ const step: fc.Arbitrary<Step> = fc.record({
 
 const world = suite('saves, failures and power cuts')
 
-world('after each restart the log is what was acknowledged', () => {
+world('after each restart the log is what was acknowledged', async () => {
   const sum = { restarts: 0, survived: 0, compacted: 0 }
-  holds(
+  await holds(
     fc.property(fc.array(step, { minLength: 1, maxLength: 25, size: 'max' }), (steps) => {
       const one = new WalWorld()
       for (const each of steps) one.run(each)
@@ -162,9 +162,9 @@ function strike(disk: MemoryDisk, one: Disaster, elsewhere: MemoryDisk): void {
 
 const damage = suite('damaged directories')
 
-damage('a log opens with what it once held, or it is refused and left as it is', () => {
+damage('a log opens with what it once held, or it is refused and left as it is', async () => {
   const sum = { opened: 0, refused: 0, front: 0 }
-  holds(
+  await holds(
     fc.property(
       batches,
       batches,
@@ -204,8 +204,8 @@ const byte = fc.record({ at: fc.nat(), flip: fc.integer({ min: 1, max: 255 }) })
 
 damage(
   'whatever is lost of the batches before the last: refused, while its header is whole',
-  () => {
-    holds(
+  async () => {
+    await holds(
       fc.property(
         batches,
         fc.nat(),
@@ -229,8 +229,8 @@ damage(
   },
 )
 
-damage('whatever is lost of the last batch: it is cut, or it is whole', () => {
-  holds(
+damage('whatever is lost of the last batch: it is cut, or it is whole', async () => {
+  await holds(
     fc.property(
       batches,
       fc.array(byte, { minLength: 1, maxLength: 12 }),

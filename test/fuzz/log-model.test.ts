@@ -2,7 +2,7 @@
  * The log of one node against a plain array: any sequence of appends, merges, commits, saves,
  * snapshots, compactions and installations, legal or not.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { InvariantError } from '../../base/pure/assert.ts'
@@ -360,10 +360,10 @@ class Pair {
 
 const log = suite('raft log against an array')
 
-log('every sequence of calls', () => {
+log('every sequence of calls', async () => {
   const sum = { calls: 0, refusals: 0 }
   const base = fc.record({ term: fc.nat(3), index: fc.nat(3) })
-  holds(
+  await holds(
     fc.property(base, fc.array(op, { maxLength: 60, size: 'max' }), (start, ops) => {
       const pair = new Pair(start.index === 0 ? { term: 0, index: 0 } : start)
       for (const one of ops) {
@@ -379,8 +379,8 @@ log('every sequence of calls', () => {
   assert.ok(sum.refusals > 0)
 })
 
-log('what was recovered is what was there', () => {
-  holds(
+log('what was recovered is what was there', async () => {
+  await holds(
     fc.property(fc.array(op, { maxLength: 40, size: 'max' }), (ops) => {
       const pair = new Pair({ term: 0, index: 0 })
       for (const one of ops) if (!pair.run(one)) return

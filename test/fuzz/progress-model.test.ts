@@ -3,7 +3,7 @@
  * follower whose log is any. Whatever happens it never believes more than is so; and when the
  * network is kind again, the follower has everything soon.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RaftLog } from '../../node/raft/log.ts'
@@ -242,8 +242,8 @@ function beKind(lab: Lab): number {
 
 const progress = suite('progress of a follower')
 
-progress('never more than is so, and in the end everything', () => {
-  holds(
+progress('never more than is so, and in the end everything', async () => {
+  await holds(
     fc.property(logs, fc.array(move, { maxLength: 80, size: 'max' }), ({ own, others }, moves) => {
       // A leader has at least its own no-op.
       const lab = new Lab([...own, (own.at(-1) ?? 0) + 40], others)

@@ -3,7 +3,7 @@
  * disk that they speak of. A promise (a vote, an acknowledgement) leaves only when the disk holds
  * all that it says; a read is answered once, and never with an index from before it was asked.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Durability } from '../../node/raft/durability.ts'
@@ -21,7 +21,7 @@ const reads = suite('read rounds')
 
 type ReadOp = 'add' | 'start' | 'confirm' | 'commit' | 'abandon'
 
-reads('each read is answered once, or lost once, and never with an older index', () => {
+reads('each read is answered once, or lost once, and never with an older index', async () => {
   const op = fc.constantFrom<ReadOp>(
     'add',
     'add',
@@ -31,7 +31,7 @@ reads('each read is answered once, or lost once, and never with an older index',
     'commit',
     'abandon',
   )
-  holds(
+  await holds(
     fc.property(fc.array(op, { maxLength: 60, size: 'max' }), (ops) => {
       const rounds = new ReadRounds()
       /** What was committed when the read came. */
@@ -230,9 +230,9 @@ class Node {
 
 const promises = suite('promises and the disk')
 
-promises('leave only when the disk holds what they say, and then they do leave', () => {
+promises('leave only when the disk holds what they say, and then they do leave', async () => {
   const sum = { held: 0, released: 0 }
-  holds(
+  await holds(
     fc.property(
       fc.array(saveOp, { maxLength: 80, size: 'max' }),
       fc.constantFrom(0, 6, 1000),

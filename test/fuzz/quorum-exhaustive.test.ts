@@ -2,7 +2,7 @@
  * Quorums of up to four replicas in every joint configuration, with every vote and every index: by
  * definition, and by overlap.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { agreedIndex, type Quorum, type VoteResult, voteResult } from '../../node/raft/quorum.ts'
@@ -110,8 +110,8 @@ const distinct = configuration.filter(
   ({ members }) => new Set(members.map(peerIdOf)).size === members.length,
 )
 
-tracker('is what the configuration says, learners apart', () => {
-  holds(
+tracker('is what the configuration says, learners apart', async () => {
+  await holds(
     fc.property(distinct, fc.nat(4), (one: Configuration, which) => {
       const ids = one.members.map((member) => peerIdOf(member))
       const self = ids[which % ids.length] as string

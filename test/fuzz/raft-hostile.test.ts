@@ -5,7 +5,7 @@
  * InvariantError ends the process, which is better than a node that lies), in the ways that are
  * listed here and in no other; anything else that is thrown is a bug.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CALLS, type Hostile, HostileWorld, MESSAGES, type Step } from './hostile-world.ts'
@@ -89,10 +89,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 const hostile = suite('peers that keep no rule')
 
-hostile('stop a core in known ways only, and never do worse', () => {
+hostile('stop a core in known ways only, and never do worse', async () => {
   const stops = new Map<string, number>()
   let ran = 0
-  holds(
+  await holds(
     fc.property(fc.nat(), fc.array(step, { maxLength: 80, size: 'max' }), (seed, steps) => {
       const world = new HostileWorld(seed)
       for (const one of steps) {

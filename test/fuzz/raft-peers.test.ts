@@ -4,7 +4,7 @@
  * however oddly, must never make it throw or break a promise. Those that keep none may stop it, in
  * ways that are listed here, and must not do worse.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type ClaimStatus, GHOST_ACTS, GhostWorld, REAL_CALLS } from './ghost-world.ts'
@@ -53,9 +53,9 @@ const turns = fc.array(fc.oneof({ weight: 8, arbitrary: turn }, { weight: 1, arb
 
 const peers = suite('peers that keep the rules')
 
-peers('never make a core throw, and are never betrayed by it', () => {
+peers('never make a core throw, and are never betrayed by it', async () => {
   const sum = { led: 0, committed: 0, reads: 0, restarts: 0, truncated: 0 }
-  holds(
+  await holds(
     fc.property(fc.constantFrom(2, 3, 3, 5), fc.nat(), turns, (size, seed, all) => {
       const world = new GhostWorld(size, seed)
       for (const one of all) world.run(one)

@@ -5,7 +5,7 @@
  * stop the replica nor make it answer twice.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../node/frames.ts'
@@ -324,9 +324,9 @@ class World {
 
 const replica = suite('a replica')
 
-replica('answers every request exactly once, whatever its peers and its disk do', () => {
+replica('answers every request exactly once, whatever its peers and its disk do', async () => {
   const sum = { done: 0, failed: 0, cancelled: 0, forwarded: 0, led: 0 }
-  holds(
+  await holds(
     fc.property(
       fc.constantFrom(1, 2, 3),
       fc.nat(),

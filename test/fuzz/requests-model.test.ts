@@ -2,7 +2,7 @@
  * What waits and who is linked, against plain lists: requests without an answer, forwards to a
  * leader, links to peers.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Member, type PeerId, peerIdOf } from '../../node/raft/types.ts'
@@ -124,8 +124,8 @@ class TableModel {
 
 const requests = suite('requests without an answer')
 
-requests('are sent when they are due, in order, and none is lost', () => {
-  holds(
+requests('are sent when they are due, in order, and none is lost', async () => {
+  await holds(
     fc.property(fc.array(tableOp, { maxLength: 60, size: 'max' }), (ops) => {
       const model = new TableModel()
       for (const one of ops) {
@@ -149,8 +149,8 @@ const forwardOp = fc.record({
 
 const forwards = suite('forwards to a leader')
 
-forwards('are answered by the one who was asked, once', () => {
-  holds(
+forwards('are answered by the one who was asked, once', async () => {
+  await holds(
     fc.property(
       fc.array(forwardOp, { maxLength: 50, size: 'max' }),
       fc.nat(0xffff_ffff),
@@ -216,8 +216,8 @@ const linkOp = fc.record({
 
 const links = suite('links to peers')
 
-links('the oldest link that is up carries, and the newest words of a peer stand', () => {
-  holds(
+links('the oldest link that is up carries, and the newest words of a peer stand', async () => {
+  await holds(
     fc.property(fc.array(linkOp, { maxLength: 50, size: 'max' }), (ops) => {
       const first = memberOf(0, 0, ['ws://remembered'])
       const book = new PeerBook([first])

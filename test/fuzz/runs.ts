@@ -1,5 +1,5 @@
 /** Runs the properties of this folder. `FUZZ_RUNS=10` runs each of them ten times as often. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { rounds } from '../support/short-run.ts'
 
 /** A factor for every number of runs; below 1 it makes them fewer. */
@@ -16,11 +16,7 @@ export function times(runs: number): number {
  * Asserts a property. A failure names the seed, the path to the shrunk example, the example, and
  * what was wrong with it.
  */
-export function holds<Args>(property: fc.IProperty<Args>, runs: number): void {
-  fc.assert(property, { numRuns: times(runs), includeErrorInReport: true })
-}
-
-/** The same for a property that has to wait. */
-export function holdsLater<Args>(property: fc.IAsyncProperty<Args>, runs: number): Promise<void> {
-  return fc.assert(property, { numRuns: times(runs), includeErrorInReport: true })
+export function holds<Args>(property: fc.Property<Args>, runs: number): Promise<void> {
+  const plugins = [fc.defaultReporter({ includeErrorInReport: true })]
+  return fc.assert(property, { numRuns: times(runs), plugins, noDefaultPlugins: true })
 }

@@ -4,7 +4,7 @@
  * entries make the same state, however they are cut into batches.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RaftLog } from '../../node/raft/log.ts'
@@ -169,9 +169,9 @@ const sessions = suite('sessions')
 
 sessions(
   'any commands at all: nothing runs twice, and every answer is one that may be given',
-  () => {
+  async () => {
     const sum = { repeats: 0, forgotten: 0 }
-    holds(
+    await holds(
       fc.property(fc.array(anyOp, { maxLength: 80, size: 'max' }), (ops) => {
         const table = new Table()
         const ids = [table.open()]
@@ -209,8 +209,8 @@ const clientOp = fc.record({
   which: fc.nat(9),
 })
 
-sessions('a client that keeps the rules gets the answer of its one and only run', () => {
-  holds(
+sessions('a client that keeps the rules gets the answer of its one and only run', async () => {
+  await holds(
     fc.property(fc.array(clientOp, { maxLength: 100, size: 'max' }), (ops) => {
       const table = new Table()
       const id = table.open()
@@ -339,8 +339,8 @@ function applied(
 
 const state = suite('applied state')
 
-state('the same entries make the same state, however they are cut', () => {
-  holds(
+state('the same entries make the same state, however they are cut', async () => {
+  await holds(
     fc.property(
       fc.array(payload, { maxLength: 60, size: 'max' }),
       fc.array(fc.nat(9), { maxLength: 8 }),
@@ -367,48 +367,51 @@ state('the same entries make the same state, however they are cut', () => {
   )
 })
 
-state('an outcome is that of the machine, and a repeat is the outcome of the first time', () => {
-  holds(
-    fc.property(
-      fc.array(operation, { minLength: 1, maxLength: 20, size: 'max' }),
-      fc.nat(30),
-      (all, again) => {
-        const one = freshState()
-        const machine = new KvMachine()
-        const write = (index: number, sequence: number): Uint8Array => {
-          const body = encodeKvOperation(all[sequence - 1] as KvOperation)
-          const made = encodeCommand({
-            kind: 'operation',
-            session: 1,
-            sessionKey: SESSION_KEY,
-            sequence,
-            firstOutstanding: 1,
-            operation: body,
+state(
+  'an outcome is that of the machine, and a repeat is the outcome of the first time',
+  async () => {
+    await holds(
+      fc.property(
+        fc.array(operation, { minLength: 1, maxLength: 20, size: 'max' }),
+        fc.nat(30),
+        (all, again) => {
+          const one = freshState()
+          const machine = new KvMachine()
+          const write = (index: number, sequence: number): Uint8Array => {
+            const body = encodeKvOperation(all[sequence - 1] as KvOperation)
+            const made = encodeCommand({
+              kind: 'operation',
+              session: 1,
+              sessionKey: SESSION_KEY,
+              sequence,
+              firstOutstanding: 1,
+              operation: body,
+            })
+            const payload = encodeCommandBatch([made])
+            return one.apply({ term: 1, index, kind: 'command', payload })[0] as Uint8Array
+          }
+          one.apply({
+            term: 1,
+            index: 1,
+            kind: 'command',
+            payload: encodeCommandBatch([encodeCommand(command('openSession', 0, 0, 0))]),
           })
-          const payload = encodeCommandBatch([made])
-          return one.apply({ term: 1, index, kind: 'command', payload })[0] as Uint8Array
-        }
-        one.apply({
-          term: 1,
-          index: 1,
-          kind: 'command',
-          payload: encodeCommandBatch([encodeCommand(command('openSession', 0, 0, 0))]),
-        })
-        const outcomes = all.map((operated, at) => {
-          const outcome = write(at + 2, at + 1)
-          const expected = machine.apply(encodeKvOperation(operated))
-          assert.equal(decodeKvResult(decodeOutcome(outcome).body), decodeKvResult(expected))
-          return hex(outcome)
-        })
-        const before = one.hash()
-        const sequence = 1 + (again % all.length)
-        assert.is(hex(write(all.length + 2, sequence)), outcomes[sequence - 1])
-        assert.is(one.hash(), before, 'a repeat changes nothing')
-      },
-    ),
-    500,
-  )
-})
+          const outcomes = all.map((operated, at) => {
+            const outcome = write(at + 2, at + 1)
+            const expected = machine.apply(encodeKvOperation(operated))
+            assert.equal(decodeKvResult(decodeOutcome(outcome).body), decodeKvResult(expected))
+            return hex(outcome)
+          })
+          const before = one.hash()
+          const sequence = 1 + (again % all.length)
+          assert.is(hex(write(all.length + 2, sequence)), outcomes[sequence - 1])
+          assert.is(one.hash(), before, 'a repeat changes nothing')
+        },
+      ),
+      500,
+    )
+  },
+)
 
 sessions.run()
 state.run()

@@ -1,6 +1,6 @@
 /** The compressed formats of a volume. Their decoders are asynchronous, and so have no rows. */
 import { brotliCompressSync } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -13,7 +13,7 @@ import {
 import { decodeManifest, encodeManifest } from '../../volumes/log/manifest.ts'
 import { within } from '../support/stand-in-cluster.ts'
 import { damaged, damages } from './decoders/mutations.ts'
-import { holdsLater } from './runs.ts'
+import { holds } from './runs.ts'
 
 const KINDS = { alone: 0, beginsStream: 1, continuesStream: 2 }
 
@@ -35,7 +35,7 @@ const rowsOf = (file: Uint8Array): Promise<unknown[] | string> =>
 
 test('a damaged log is refused, or yields batches of their declared sizes', async () => {
   const changes = fc.array(fc.uint8Array({ minLength: 1 }), { minLength: 1, maxLength: 4 })
-  const property = fc.asyncProperty(changes, damages, async (given, damage) => {
+  const property = fc.property(changes, damages, async (given, damage) => {
     const encoder = new BatchEncoder()
     const all = given.map((one) => Buffer.from(one))
     const log = Buffer.concat(await Promise.all(all.map((one, at) => encoder.encode(at, one))))
@@ -49,7 +49,7 @@ test('a damaged log is refused, or yields batches of their declared sizes', asyn
       [...batchesIn(changed)].map(({ rawBytes }) => rawBytes),
     )
   })
-  await holdsLater(property, 500)
+  await holds(property, 500)
 })
 
 test('a batch is not inflated beyond its declared size, and that has a limit', async () => {
@@ -74,7 +74,7 @@ test('a batch that continues a finished stream, or none, is refused', async () =
 
 test('a damaged manifest is refused, or has no more rows than lines', async () => {
   const header = { nextId: 3, packs: [] }
-  const property = fc.asyncProperty(fc.array(fc.json()), damages, async (rows, damage) => {
+  const property = fc.property(fc.array(fc.json()), damages, async (rows, damage) => {
     const values = rows.map((row) => JSON.parse(row))
     assert.equal(await rowsOf(await encodeManifest(header, rows)), values)
     const text = damaged(Buffer.from(`${[JSON.stringify(header), ...rows].join('\n')}\n`), damage)
@@ -82,7 +82,7 @@ test('a damaged manifest is refused, or has no more rows than lines', async () =
     const lines = text.filter((byte) => byte === 0x0a).length
     if (typeof found !== 'string') assert.is(found.length, lines - 1)
   })
-  await holdsLater(property, 300)
+  await holds(property, 300)
 })
 
 test('a manifest without its last newline is refused before any row is read', async () => {

@@ -4,7 +4,7 @@
  * when the client is gone.
  */
 import { EventEmitter } from 'node:events'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { GATEWAY_LIMITS } from '../../node/gateway/limits.ts'
@@ -24,7 +24,7 @@ import {
 } from '../../protocol/protocol.ts'
 import { frameOf } from '../support/client-messages.ts'
 import { LocalService } from '../support/local-service.ts'
-import { holdsLater } from './runs.ts'
+import { holds } from './runs.ts'
 
 type Stream = Request & { type: 'stream' }
 
@@ -64,7 +64,7 @@ const streams = suite('streams of a hostile client')
 
 streams('stay within their credit, and leave nothing behind', async () => {
   let pushes = 0
-  const property = fc.asyncProperty(steps, async (all) => {
+  const property = fc.property(steps, async (all) => {
     const service = new LocalService()
     const reads = new ReadScheduler({ ...GATEWAY_LIMITS, turnBytesMax: Infinity }, () => 0)
     const clients = new Clients(service, GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
@@ -108,7 +108,7 @@ streams('stay within their credit, and leave nothing behind', async () => {
     clients.close()
     assert.is(service.watches.count, 0)
   })
-  await holdsLater(property, 60)
+  await holds(property, 60)
   assert.ok(pushes > 0)
 })
 

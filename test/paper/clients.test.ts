@@ -402,7 +402,7 @@ replicated(
     cluster.tick(5)
     const oneByOne = replay(leader, 1)
     const at = new Map<number, string>()
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       more = oneByOne.drain().more
       at.set(oneByOne.stateHash.index, oneByOne.stateHash.hash)
     }
@@ -410,7 +410,7 @@ replicated(
     assert.ok(new Set(at.values()).size > 55, 'every write shows in the hash')
     for (const applyCountMax of [2, 3, 7, 8, 10, 64]) {
       const portions = replay(leader, applyCountMax)
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         more = portions.drain().more
         const { index, hash } = portions.stateHash
         assert.is(index, portions.raft.log.appliedIndex)

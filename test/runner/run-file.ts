@@ -33,12 +33,6 @@ const OWN_PROCESSES = ['unshare', '--pid', '--fork', '--kill-child', '--mount-pr
 const OWN_NETWORK = ['--net', 'env', 'TEST_OWN_NETWORK=true']
 /** For Node's `--import`. */
 export const TYPESCRIPT = new URL('./typescript.mjs', import.meta.url).href
-/**
- * V8 optimizes a function only after fifteen times the usual work: most files end so soon that it
- * would take more time than it saves. For the others it makes no difference. Node 24 has no such
- * option.
- */
-const FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []
 
 export interface Finished extends Time {
   /** As in a shell, it is 128 + N after signal N. It is null if the wrapper was killed too. */
@@ -83,8 +77,8 @@ function testEnvironment(directory: string): NodeJS.ProcessEnv {
     XDG_CACHE_HOME: join(directory, 'cache'),
     XDG_DATA_HOME: join(directory, 'share'),
     NO_COLOR: '1',
-    // With this variable Node 20 reads all certificates at every start, which then takes three
-    // times as long. Only npm needs them (support/process/installed.ts).
+    // Tests must not depend on this machine's certificate authorities. Only npm needs them
+    // (support/process/installed.ts).
     NODE_EXTRA_CA_CERTS: undefined,
     TEST_REGISTRY_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS,
     TEST_OWN_NETWORK: undefined,
@@ -128,7 +122,7 @@ export async function runFile(
   const sink = openSync(log, 'a')
   const [program = '', ...args] = [
     ...(isIsolated ? [...OWN_PROCESSES, ...(plan.registry ? [] : OWN_NETWORK)] : []),
-    ...['sh', WRAPPER, process.execPath, ...FLAGS, '--import', TYPESCRIPT, script],
+    ...['sh', WRAPPER, process.execPath, '--import', TYPESCRIPT, script],
   ]
   const startedMs = performance.now()
   const wrapper = spawn(program, args, {

@@ -34,7 +34,7 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^(debootstrap|qemu-aarch64|libc6-arm64-cross|flock) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
-  /^the frameworks (need a newer Node|cannot be installed here)$/,
+  /^the frameworks cannot be installed here$/,
   /^this is no git checkout$/,
   /^no browser is installed here$/,
   /^another user: not permitted here$/,

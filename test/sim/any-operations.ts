@@ -3,7 +3,7 @@
  * clients of a world. They stay on keys of their own and name no lease that exists, so only the
  * model judges them.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Condition } from '../../protocol/protocol.ts'
 import { encodedOperations } from '../support/kv-codecs.ts'
 
@@ -19,7 +19,7 @@ const condition = fc.oneof(
 )
 
 /** The same in every process. */
-export const ANY_OPERATIONS: readonly Uint8Array[] = fc.sample(
+export const ANY_OPERATIONS: readonly Uint8Array[] = await fc.sample(
   encodedOperations({
     key,
     value,

@@ -165,7 +165,7 @@ export class Model {
     const answered: Answered[] = []
     if (entry.kind === 'command') {
       const view = Buffer.from(entry.payload)
-      for (let at = 0; at < view.length; ) {
+      for (let at = 0; at < view.length;) {
         const end = at + 4 + view.readUInt32BE(at)
         const command = entry.payload.subarray(at + 4, end)
         answered.push({ command, outcome: this.#command(command, entry.index) })
@@ -254,7 +254,7 @@ export class Model {
     }
     const total = () => living().reduce((sum, session) => sum + replyBytes(session), 0)
     if (total() <= this.#shareBytes) return
-    for (let most = this.#shareBytes; total() > 0.75 * this.#shareBytes; ) {
+    for (let most = this.#shareBytes; total() > 0.75 * this.#shareBytes;) {
       most = Math.floor(most / 2)
       for (const session of living()) {
         while (replyBytes(session) > most) {

@@ -1,5 +1,5 @@
 /** Any request and any answer of the client protocol, and a frame of them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import type { Answer, Request } from '../../protocol/protocol.ts'
 import { bytes, u32, u64 } from '../fuzz/arbitraries.ts'

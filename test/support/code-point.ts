@@ -3,7 +3,7 @@
  * `unit: 'binary'` does the same, and takes more than a second of each process that uses it to
  * build a table of all code points.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const SURROGATES_FROM = 0xd800
 const SURROGATES = 0x800

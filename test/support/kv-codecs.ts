@@ -2,7 +2,7 @@
  * Random operations, queries and answers of the key-value machine, of every kind, and their codecs:
  * for the tables of the tests.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ByteWriter } from '../../protocol/bytes.ts'
 import {
   isStepType,

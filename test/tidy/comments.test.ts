@@ -1,5 +1,5 @@
 /** The tool with which `npm run format` wraps comments. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { wrapComments } from '../../scripts/comments/wrap.ts'
@@ -26,7 +26,7 @@ test('code, tables, examples and directives stay', () => {
   assert.equal(wrap(...lines), lines)
 })
 
-test('every word stays in its order, the lines fit, and a second pass changes nothing', () => {
+test('every word stays in its order, the lines fit, and a second pass changes nothing', async () => {
   const word = fc.constantFrom('a', 'leader', 'ends.', '`npm test`', 'rule 12', 'x - y', 'is 3.')
   const line = fc.array(word, { minLength: 1, maxLength: 40, size: 'max' })
   const property = fc.property(fc.array(line, { minLength: 1 }), (lines) => {
@@ -35,7 +35,7 @@ test('every word stays in its order, the lines fit, and a second pass changes no
     assert.ok(wrapped.every((one) => one.length <= 100))
     assert.equal(wrap(...wrapped), wrapped)
   })
-  fc.assert(property)
+  await fc.assert(property)
 })
 
 test.run()

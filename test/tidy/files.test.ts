@@ -63,7 +63,7 @@ packages('versions are pinned exactly', () => {
     Record<string, string>
   >
   const loose = Object.entries({ ...dependencies, ...devDependencies }).filter(
-    ([, version]) => !/^\d+\.\d+\.\d+(-rc\.\d+)?$/.test(version),
+    ([, version]) => !/^(npm:[\w-]+@)?\d+\.\d+\.\d+(-rc\.\d+)?$/.test(version),
   )
   assert.equal(loose, [])
 })

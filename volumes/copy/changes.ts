@@ -53,7 +53,7 @@ export function encodeChange({ edit, atUs, bytes }: Change): Buffer {
 }
 
 export function* decodeChanges(records: Buffer): Generator<Change> {
-  for (let at = 0; at < records.length; ) {
+  for (let at = 0; at < records.length;) {
     const headEnd = at + LENGTHS_BYTES + records.readUInt32LE(at)
     const end = headEnd + records.readUInt32LE(at + 4)
     if (end > records.length) throw new RangeError('a change in the log is cut short')

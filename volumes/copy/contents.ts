@@ -92,7 +92,7 @@ export class Contents {
   }
 
   writeAll(file: File, offset: number, bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const size = at === 0 ? file.size : Math.max(file.size, offset + at)
       at += this.write({ id: file.id, size }, offset + at, bytes.subarray(at))
     }
@@ -140,7 +140,7 @@ export class Contents {
   #readUnchecked(file: File, first: number, blocks: Buffer): void {
     const offset = first * BLOCK_BYTES
     const length = Math.max(0, Math.min(blocks.length, file.size - offset))
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const count = fs.readSync(this.#descriptor(file), blocks, at, length - at, offset + at)
       if (count === 0) throw new DamagedCopy(`${this.pathOf(file.id)} is cut short`)
       at += count

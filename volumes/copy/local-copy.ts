@@ -43,7 +43,7 @@ export class LocalCopy {
   /** Applies the whole change, or throws. After an error the copy must not be used. */
   replay(change: Change): void {
     const { edit } = change
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const part = edit.type === 'write' ? { ...edit, offset: edit.offset + at } : edit
       at += this.apply({ ...change, edit: part, bytes: change.bytes.subarray(at) }).bytes.length
       if (at >= change.bytes.length) return

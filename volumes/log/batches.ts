@@ -36,7 +36,7 @@ export interface Batch {
 }
 
 export function* batchesIn(bytes: Buffer): Generator<Batch> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + HEAD_BYTES + bytes.readUInt32LE(at + 11)
     if (end > bytes.length) throw new RangeError('a batch of the log is cut short')
     yield {

@@ -50,7 +50,7 @@ export async function decodeManifest(
   if (text.at(-1) !== 0x0a) throw new Error('a manifest must end with a newline, but is cut short')
   const start = text.indexOf('\n') + 1
   function* rows(): Generator<Row> {
-    for (let at = start; at < text.length; ) {
+    for (let at = start; at < text.length;) {
       const end = text.indexOf('\n', at)
       yield JSON.parse(text.toString('utf8', at, end))
       at = end + 1

@@ -46,7 +46,7 @@ export async function* historyOf(
   { key, revision }: { readonly key: Uint8Array; readonly revision: number },
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent> {
-  for (let from = 1; from <= revision; ) {
+  for (let from = 1; from <= revision;) {
     try {
       yield* client.watch({ key }, { from, signal })
     } catch (error) {

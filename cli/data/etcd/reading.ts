@@ -77,7 +77,7 @@ export async function* readPages(
   revision: number,
 ): AsyncGenerator<KeyValue[]> {
   let limit = PAGE_KEYS.min
-  for (let key: Uint8Array = ZERO; ; ) {
+  for (let key: Uint8Array = ZERO; ;) {
     const { kvs, more } = await etcd.call<RangeResponse>('KV/Range', {
       ...ALL_KEYS,
       key,

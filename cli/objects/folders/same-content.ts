@@ -64,7 +64,7 @@ async function md5Of(
   const hash = createHash('md5')
   const handle = await open(path)
   try {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const { bytesRead } = await handle.read(buffer, 0, Math.min(buffer.length, end - at), at)
       if (bytesRead === 0) break
       hash.update(buffer.subarray(0, bytesRead))

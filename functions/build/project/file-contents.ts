@@ -61,7 +61,7 @@ function* entriesOf(bytes: Buffer, path: string): Generator<Entry> {
 }
 
 function* entriesOfTar(bytes: Buffer, path: string): Generator<Entry> {
-  for (let at = 0; bytes[at]; ) {
+  for (let at = 0; bytes[at];) {
     const name = bytes.toString('latin1', at, at + 100).replace(/\0.*/s, '')
     const size = Math.abs(Number.parseInt(bytes.toString('latin1', at + 124, at + 136), 8)) || 0
     at += TAR_BLOCK_BYTES
@@ -72,7 +72,7 @@ function* entriesOfTar(bytes: Buffer, path: string): Generator<Entry> {
 
 /** An entry that was written as a stream has the size 0 in its head. */
 function* entriesOfZip(bytes: Buffer, path: string): Generator<Entry> {
-  for (let at = 0; at !== -1 && at + ZIP_HEAD_BYTES <= bytes.length; ) {
+  for (let at = 0; at !== -1 && at + ZIP_HEAD_BYTES <= bytes.length;) {
     const nameEnd = at + ZIP_HEAD_BYTES + bytes.readUInt16LE(at + 26)
     const start = nameEnd + bytes.readUInt16LE(at + 28)
     const size = bytes.readUInt32LE(at + 18)

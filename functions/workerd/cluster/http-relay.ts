@@ -18,10 +18,7 @@ export type Edit = (body: string) => string
  * had been stored.
  */
 export type Verdict =
-  | 'pass'
-  | Edit
-  | { readonly status: number; readonly text: string }
-  | { readonly etag: string }
+  'pass' | Edit | { readonly status: number; readonly text: string } | { readonly etag: string }
 
 /** A request up to this size is judged once it is complete, and `judge` gets it as `whole`. */
 const SMALL_BYTES_MAX = 2048

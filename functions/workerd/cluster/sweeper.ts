@@ -106,7 +106,7 @@ export class Sweeper {
     const { admin, membership, end } = this.#parts
     const bucket = bucketOf(membership.instance.name)
     let owned = 0
-    for (let after = ''; instances === this.#instances; ) {
+    for (let after = ''; instances === this.#instances;) {
       const startMs = performance.now()
       const page = await askFiles(admin(), 'sweep', { bucket, after }).catch(() => null)
       if (page?.head) {

@@ -142,7 +142,7 @@ async function repeat(
   pauseMs: number,
   end: AbortSignal,
 ): Promise<void> {
-  for (let tookMs = 0; ; ) {
+  for (let tookMs = 0; ;) {
     await SYSTEM_CLOCK.wait(Math.max(pauseMs, PAUSE_FACTOR * tookMs), end)
     if (end.aborted) return
     const startMs = performance.now()

@@ -39,7 +39,7 @@ class Size {
     else if (value instanceof Uint8Array) this.#addBytes(value.length)
     else if (ArrayBuffer.isView(value)) this.#values += value.byteLength
     else if (Array.isArray(value))
-      for (let at = 0; at < value.length && this.fits; ) this.add(value[at++])
+      for (let at = 0; at < value.length && this.fits;) this.add(value[at++])
     else if (value instanceof Error) this.#addText(`${value.message}`)
     else if (typeof value === 'object' && value !== null) {
       for (const [name, field] of Object.entries(value))

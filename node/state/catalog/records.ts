@@ -284,7 +284,7 @@ export function encodeExtents(extents: readonly Extent[]): Uint8Array {
 
 export function decodeExtents(bytes: Uint8Array): Extent[] {
   const extents: Extent[] = []
-  for (const reader = new ByteReader(bytes); reader.remaining > 0; ) {
+  for (const reader = new ByteReader(bytes); reader.remaining > 0;) {
     extents.push({ blob: toHex(reader.raw(ID_DIGITS / 2)), size: reader.u64() })
   }
   return extents

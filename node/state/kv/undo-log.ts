@@ -123,7 +123,7 @@ class BlockUndo implements Past {
     // rebuilt first.
     if (this.copy === null && this.#newer.past !== null) this.#newer.past.rebuild(into)
     else into.load(this.copy ?? this.#newer)
-    for (let { chunk, offset } = this; chunk !== NONE; ) {
+    for (let { chunk, offset } = this; chunk !== NONE;) {
       const { bytes, view } = this.#chunks[chunk] as Chunk
       const at = view.getUint16(offset + 6)
       const before = view.getUint16(offset + 8)

@@ -410,7 +410,7 @@ export class Sessions {
   #forgetReplies(): void {
     if (this.#replyBytes <= this.#replyBytesMax) return
     mark('sessions: the replies need too much memory')
-    for (let share = this.#replyBytesMax; this.#replyBytes > this.#replyBytesMax * 0.75; ) {
+    for (let share = this.#replyBytesMax; this.#replyBytes > this.#replyBytesMax * 0.75;) {
       share = Math.floor(share / 2)
       for (const [id, shared] of this.#sessions) {
         if (shared.replyBytes <= share) continue

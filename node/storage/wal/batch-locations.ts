@@ -101,7 +101,7 @@ function entriesIn(
   { from, to }: LogRange,
 ): Entry[] | StorageError {
   const entries: Entry[] = []
-  for (let at = 0; from + entries.length <= to; ) {
+  for (let at = 0; from + entries.length <= to;) {
     const decoded = decodeRecord(bytes, at, seed)
     if (!decoded.ok) {
       const offset = start + at

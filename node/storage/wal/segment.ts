@@ -398,7 +398,7 @@ function readHardState(
 
 function readEntries(view: DataView, bytes: Uint8Array, from: number, end: number): Entry[] | null {
   const entries: Entry[] = []
-  for (let at = from; at < end; ) {
+  for (let at = from; at < end;) {
     const read = readEntry(view, bytes, at, end)
     const last = entries[entries.length - 1]
     if (read === null || (last !== undefined && read.entry.index !== last.index + 1)) return null

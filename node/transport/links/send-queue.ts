@@ -292,7 +292,7 @@ export class SendQueue {
   #takeChunks(taken: WireFrame[], bytesMax: number, pieceBytes: number): void {
     const window = this.#window
     const nowMs = this.sentMs
-    for (let bytes = 0; taken.length < FRAMES_MAX - 2; ) {
+    for (let bytes = 0; taken.length < FRAMES_MAX - 2;) {
       const room = window.streamRoom(nowMs)
       const frame = this.#chunks.peek(room)
       if (frame === undefined) return

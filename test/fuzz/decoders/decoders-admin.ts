@@ -3,7 +3,7 @@
  * HTTP, and replicated settings.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { parseBody } from '../../../node/gateway/http/routes/admin.ts'
 import { Refusal } from '../../../node/gateway/requests/refusal.ts'

@@ -1,5 +1,5 @@
 /** What a node says to a client, as the client reads it: frames on a link, and the JSON in them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeJsonObject } from '../../../base/json.ts'
 import { Connection, type Introduction } from '../../../client/connection/connection.ts'

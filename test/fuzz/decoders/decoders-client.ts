@@ -1,7 +1,7 @@
 /**
  * The decoders of `client/`: the wire format, its reader, addresses, and the lines of the shell.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../base/command-error.ts'
 import { encodeJson } from '../../../base/json.ts'

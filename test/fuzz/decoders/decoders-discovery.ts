@@ -2,7 +2,7 @@
  * The decoders of `discovery/`: what strangers say on a local network, in a DHT, and in files that
  * a killed node has left.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import {
   type Endpoint,

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { type Endpoint, readEndpoint } from '../../../directory/directory.ts'
 import { type DirectoryRecord, parseDirectoryRecord } from '../../../directory/local-nodes.ts'

@@ -1,5 +1,5 @@
 /** The encodings of etcd's requests and results, and the state that they leave in a snapshot. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'

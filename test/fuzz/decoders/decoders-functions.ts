@@ -1,5 +1,5 @@
 /** What the host of functions reads from workerd. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AnswerParser } from '../../../functions/serving/answer-parser.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import { type AnyRow, orNull, row } from './rows.ts'

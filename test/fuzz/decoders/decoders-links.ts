@@ -2,7 +2,7 @@
  * The decoders of what the two ends of a new link say before frames travel: the topic proof,
  * hellos, and the addresses in them.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeHello, encodeHello } from '../../../node/transport/links/hello.ts'
 import type { Hello } from '../../../node/transport/transport.ts'

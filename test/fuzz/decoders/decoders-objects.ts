@@ -2,7 +2,7 @@
  * The object store: the changes of its catalog, its rows, and the heads, values and XML of S3
  * requests.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { packUtf8, unpackUtf8, utf8Length } from '../../../base/pure/utf8.ts'
 import { parseRetention, type Tier } from '../../../base/retention.ts'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'

@@ -3,7 +3,7 @@
  * topics.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
 import { parseJsonText } from '../../../base/text/json-text.ts'

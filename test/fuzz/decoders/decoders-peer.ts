@@ -2,7 +2,7 @@
  * The decoders of what other nodes send: entries, configurations, frames, hellos, founding, the
  * leader's view.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { isHex } from '../../../base/pure/hex.ts'
@@ -78,7 +78,7 @@ const view = (all: Uint8Array): DataView => new DataView(all.buffer, all.byteOff
 /** As many entries as there are, one behind the other; the rest must be none. */
 function readAll(input: Uint8Array): Entry[] | null {
   const found: Entry[] = []
-  for (let at = 0; at < input.length; ) {
+  for (let at = 0; at < input.length;) {
     const read = readEntry(view(input), input, at, input.length)
     if (read === null) return null
     assert.is(read.next, at + entryBytes(read.entry))

@@ -3,7 +3,7 @@
  * size.
  */
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import {
   decodeSnapshotHeader,
@@ -58,7 +58,7 @@ export function snapshotFile({ meta, pieces }: Whole): Uint8Array {
 function readInChunks(input: Uint8Array): Outcome<Whole> {
   const reading = new SnapshotReading(input.length)
   const pieces: Uint8Array[] = []
-  for (let at = 0; at < input.length; ) {
+  for (let at = 0; at < input.length;) {
     const size = 1 + ((input[at] as number) % 50)
     const fault = reading.push(input.subarray(at, at + size), (piece) => pieces.push(piece.slice()))
     if (fault !== null) return { ok: false }

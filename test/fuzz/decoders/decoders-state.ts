@@ -2,7 +2,7 @@
  * The decoders of a snapshot's state: the whole of it, the machine's part, and the sessions' part.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
 import { AppliedState } from '../../../node/state/applied-state.ts'
 import { encodeCommandBatch, readCommandBatch } from '../../../node/state/command-batch.ts'

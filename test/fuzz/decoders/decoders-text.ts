@@ -1,5 +1,5 @@
 /** The decoders of text files and of the JSON that people write. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../base/command-error.ts'
 import { decodeText } from '../../../base/text/decode.ts'

@@ -1,5 +1,5 @@
 /** The decoder of the files that `import` reads. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeKeyLine, type KeyLine, parseKeyLine } from '../../../backup/export/key-lines.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import { type AnyRow, row, throwing } from './rows.ts'

@@ -4,7 +4,7 @@
  * Decoders of JSON: every value of a valid tree in turn becomes each of a list of hostile ones. And
  * what is known to be broken.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { holds } from '../runs.ts'
@@ -18,8 +18,8 @@ const trees = suite('every place of a tree')
 
 for (const row of DECODERS) {
   if (row.kind !== 'json' && row.inner !== 'json') continue
-  trees(row.name, () => {
-    holds(
+  trees(row.name, async () => {
+    await holds(
       fc.property(row.values, (value) => {
         everyDamaged(row, row.encode(value), (input) => examined(row, input))
       }),

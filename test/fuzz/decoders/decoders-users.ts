@@ -1,6 +1,6 @@
 /** The changes of users, the envelopes of their requests, and the value of `--network-user`. */
 import { BlockList } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import { type NetworkUser, parseNetworkUser } from '../../../options/network-users.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'

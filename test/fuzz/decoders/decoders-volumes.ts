@@ -1,6 +1,6 @@
 /** The decoders of a volume's log and routes. Any error of the former ends the replay. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { encodeJson } from '../../../base/json.ts'
 import type { KvItem } from '../../../protocol/protocol.ts'
 import { type BaseRecord, decodeBase } from '../../../protocol/volume-records.ts'

@@ -4,7 +4,7 @@
  * Every decoder of the product against the same laws: valid input, noise, damage, and announced
  * sizes (laws.ts).
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { holds } from '../runs.ts'
@@ -20,8 +20,8 @@ const damage = suite('damaged input')
 const sizes = suite('announced sizes')
 
 for (const row of DECODERS) {
-  valid(row.name, () => {
-    holds(
+  valid(row.name, async () => {
+    await holds(
       fc.property(row.values, (value) => {
         const shown = row.shown ?? ((one: unknown) => one)
         const outcome = examine(row, row.encode(value))
@@ -32,23 +32,23 @@ for (const row of DECODERS) {
     )
   })
 
-  noise(row.name, () => {
-    holds(
+  noise(row.name, async () => {
+    await holds(
       fc.property(noiseFor(row), (input) => examined(row, input)),
       2 * RUNS,
     )
   })
 
-  damage(row.name, () => {
-    holds(
+  damage(row.name, async () => {
+    await holds(
       fc.property(damagedFor(row), (input) => examined(row, input)),
       2 * RUNS,
     )
   })
 
   if (row.kind !== 'bytes') continue
-  sizes(row.name, () => {
-    holds(
+  sizes(row.name, async () => {
+    await holds(
       fc.property(row.values, (value) => announcedSizes(row, row.encode(value))),
       RUNS / 30,
     )

@@ -12,8 +12,8 @@ import { LARGE_ROWS, largeInputs } from './large-inputs.ts'
 const count = rounds('decoders', { short: 8, long: LARGE_ROWS.length })
 
 for (const row of new Dice(SEED).shuffle(LARGE_ROWS).slice(0, count)) {
-  test(row.name, () => {
-    for (const input of largeInputs(row)) {
+  test(row.name, async () => {
+    for (const input of await largeInputs(row)) {
       try {
         row.decode(input as never)
       } catch (error) {

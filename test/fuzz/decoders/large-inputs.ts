@@ -1,5 +1,5 @@
 /** Large repetitive inputs, which show a decoder that is quadratic or recurses without a limit. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SEED } from '../../support/seed.ts'
 import { DECODERS } from './decoders.ts'
 import { jsonText } from './mutations.ts'
@@ -32,8 +32,8 @@ export const LARGE_ROWS: readonly AnyRow[] = DECODERS.filter(
 )
 
 /** A valid input, and inputs that begin, end or are filled with very many of one piece. */
-export function largeInputs(row: AnyRow): unknown[] {
-  const encoded: unknown = row.encode(fc.sample(row.values, { numRuns: 1, seed: SEED })[0])
+export async function largeInputs(row: AnyRow): Promise<unknown[]> {
+  const encoded: unknown = row.encode((await fc.sample(row.values, { numRuns: 1, seed: SEED }))[0])
   if (row.kind === 'json') return typeof encoded === 'string' ? texts(encoded) : trees(encoded)
   const isText = row.kind === 'text'
   const written = isText

@@ -3,7 +3,7 @@
  * anything else it returns or refuses in its own way; what it accepts it can write again; it stays
  * inside its input, leaves it as it was, and makes nothing out of all proportion to it.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import {
   anyJson,

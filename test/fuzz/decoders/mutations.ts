@@ -2,7 +2,7 @@
  * Damage: bytes, text and JSON that were valid and are changed a little. What is cut, doubled and
  * overwritten is drawn by fast-check, so that a failure shrinks to the smallest damage.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { codePoint } from '../../support/code-point.ts'
 
 // --- bytes ---------------------------------------------------------------------------------------

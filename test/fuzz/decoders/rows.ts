@@ -2,7 +2,7 @@
  * What the fuzzing knows of one decoder: how to make valid input for it, how to call it, and how it
  * refuses. One row a decoder; the properties that every row must have are in laws.ts.
  */
-import type fc from 'fast-check'
+import type * as fc from 'fast-check'
 
 export type Outcome<Value> =
   | { readonly ok: true; readonly value: Value }

@@ -190,7 +190,7 @@ test('an undo whose result fits max-state finishes', async () => {
     await fill('z')
     assert.match(await cluster.run('undo keys k/'), /600 to bring back, 0 to change, 600 to remove/)
     assert.match(await cluster.run('undo keys k/'), 'Nothing differs')
-    for (let at = 0; await admin.put(`k/junk${at}`, 'x'.repeat(200)).catch(() => null); ) at++
+    for (let at = 0; await admin.put(`k/junk${at}`, 'x'.repeat(200)).catch(() => null);) at++
     assert.match(await cluster.run('undo keys k/'), /Restored. Point \d has the state from just/)
   })
   await cluster.putMany(30, 10)
@@ -209,7 +209,7 @@ test('an undo replaces a file by a smaller one, although keys leave the catalog 
   await cluster.run('points take')
   await cluster.send({ method: 'PUT', path: '/bucket/doc', body: Buffer.alloc(200) })
   await asAdmin(cluster.n(1), async (admin) => {
-    for (let at = 0; await admin.put(`${at}`, Buffer.alloc(30_000)).catch(() => null); ) at++
+    for (let at = 0; await admin.put(`${at}`, Buffer.alloc(30_000)).catch(() => null);) at++
     await admin.delete('0')
   })
   assert.is(await cluster.put('doc', 300), 507)

@@ -67,7 +67,7 @@ starts('as soon as each of its files is there', async () => {
 
 starts('at any time until it runs', async () => {
   const seen: string[] = []
-  for (let delayMs = 0; seen.at(-1) !== 'late' || seen.at(-2) !== 'late'; ) {
+  for (let delayMs = 0; seen.at(-1) !== 'late' || seen.at(-2) !== 'late';) {
     assert.ok(seen.length < 50, `a start takes longer than ${delayMs} ms: ${seen.join(' ')}`)
     seen.push(await endedAt((_data, startedMs) => performance.now() - startedMs >= delayMs))
     // Larger steps on a busy machine, where a start takes longer.

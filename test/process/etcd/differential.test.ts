@@ -195,7 +195,7 @@ step('an empty store', async () => {
 step(`${REQUESTS} random requests`, async () => {
   const dice = new Dice(SEED)
   const requests = new EtcdRequests(dice, { ...MATERIAL, revision: () => revision })
-  for (let count = 0; count < REQUESTS; ) {
+  for (let count = 0; count < REQUESTS;) {
     if (dice.below(REQUESTS > 10_000 ? 150 : 50) === 0) await changeWatches(dice, requests)
     const request = requests.next()
     if (mayCrashEtcd(request)) continue

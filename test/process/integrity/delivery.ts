@@ -31,7 +31,7 @@ export async function* delivered(chunks: Chunks, delivery: Delivery, dice: Dice)
 }
 
 async function* split(chunk: Buffer, dice: Dice) {
-  for (let at = 0; at < chunk.length; ) {
+  for (let at = 0; at < chunk.length;) {
     const end = at + dice.magnitude(1, PIECE_BYTES_MAX)
     yield chunk.subarray(at, end)
     at = end

@@ -110,7 +110,7 @@ export function randomBytes(dice: Dice, size: number): Buffer {
 function randomText(dice: Dice, size: number): Buffer {
   const text = Buffer.alloc(size, '.')
   const rolls = randomBytes(dice, size)
-  for (let at = 0; at + 4 <= size; ) {
+  for (let at = 0; at + 4 <= size;) {
     const character = CHARACTERS[(rolls[at] as number) % CHARACTERS.length] as Buffer
     for (let index = 0; index < character.length; index++) text[at++] = character[index] as number
   }

@@ -4,7 +4,7 @@
  * It must also be cheap.
  */
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StateMachine } from '../../../node/state/machine.ts'
@@ -67,7 +67,7 @@ mirrors('it equals the catalog after any commands and snapshots', async () => {
     fc.tuple(fc.constant('place'), fc.subarray([1, 2, 3])),
   )
   const step = fc.tuple(call, fc.constantFrom('log', 'log', 'snapshot'), fc.boolean())
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
     const { apply, check } = await setUp()
     for (const [call, by, isChecked] of steps) {
       apply(call, by)

@@ -175,9 +175,7 @@ test('the counter in Python', () => {
 })
 
 test('SQLite: random() is the same after a restart, and a query changes nothing', async () => {
-  const hasSqlite = Number.parseInt(process.versions.node, 10) >= 24
-  const runtime = hasSqlite ? `'${process.execPath}'` : `'${ROOT}/node_modules/.bin/deno' run -A`
-  const command = `exec ${runtime} '${ROOT}/examples/sqlite/machine.js'`
+  const command = `exec '${process.execPath}' '${ROOT}/examples/sqlite/machine.js'`
   const args = ['--machine-exec', command, '--expect', '1', ...PATIENT]
   const node = new NodeProcess({ args, data: temporaryDirectory() })
   const sql = async (statement: string): Promise<string> => {

@@ -80,7 +80,7 @@ api(
     assert.equal(await keys(), all)
     for (const key of all) assert.is(`${await bytesOf(key)}`, key)
     const paged = []
-    for (let token: string | undefined = ''; token !== undefined; ) {
+    for (let token: string | undefined = ''; token !== undefined;) {
       const page: ListObjectsV2Output = await s3.listObjectsV2({
         Bucket,
         Delimiter: '/',

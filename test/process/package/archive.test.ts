@@ -2,7 +2,7 @@
 // long
 // registry
 /** The real archives, on a machine without Node: the first commands of the README, and upgrades. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -62,6 +62,17 @@ test.after(async () => {
 })
 
 const alone = story(inDebian)
+
+alone('without libatomic nothing is installed, and the error names the package', async () => {
+  const library = join(n0.root, 'usr/lib/x86_64-linux-gnu/libatomic.so.1')
+  renameSync(library, `${library}.away`)
+  try {
+    assert.match(await n0.run('! sh install.sh 2>&1'), '`apt install libatomic1`')
+    await n0.run(`! test -e ${RAFT}`)
+  } finally {
+    renameSync(`${library}.away`, library)
+  }
+})
 
 alone("the README's three commands serve a stateful app, without root or Node", async () => {
   assert.is(await n0.run('id -u; ! command -v node'), '1000\n')

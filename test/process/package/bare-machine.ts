@@ -1,6 +1,6 @@
 /**
- * A machine with a minimal Debian, systemd, sudo and curl, but no Node. It is on a lab's network,
- * which has no route out. Commands run in a login session of an ordinary user.
+ * A machine with a minimal Debian, systemd, sudo, curl and libatomic, but no Node. It is on a lab's
+ * network, which has no route out. Commands run in a login session of an ordinary user.
  */
 import { randomBytes } from 'node:crypto'
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
@@ -26,7 +26,7 @@ export const SLOW_MS = 2 * DEADLINE_MS
 export const ARCHIVES = process.env.TEST_ARCHIVES ?? temporaryDirectory()
 
 const CACHE = join(ROOT, 'node_modules/.cache/debian-bookworm-systemd.tar')
-const PACKAGES = 'curl,systemd,systemd-sysv,dbus,libpam-systemd,polkitd,sudo'
+const PACKAGES = 'curl,libatomic1,systemd,systemd-sysv,dbus,libpam-systemd,polkitd,sudo'
 /** With the space, every printed path must be quoted. */
 const HOME = '/home/the ops'
 const BUILD_MS_MAX = 480_000

@@ -200,7 +200,7 @@ onLinux('a signal after any step leaves the old version up to the switch, and th
   const PATH = `${shims}:${process.env.PATH}`
   for (const SIGNAL of ['KILL', 'TERM']) {
     let at = 0
-    for (let status: number | null = null; status !== 0 && at < 30; ) {
+    for (let status: number | null = null; status !== 0 && at < 30;) {
       assert.is(install(prefix, [old], { PATH }).status, 0)
       assert.ok(foldersAt(prefix) <= 2)
       rmSync(steps)

@@ -134,7 +134,7 @@ mounted("damage on the primary's disk does not replace the cluster's copy", asyn
   while ((await baseNumber()) === 0) await rewrite()
   // The file has the first inode after the root, and shares its pack with the large one.
   writeFileSync(join(first.folder, 'raft-p2p-volume/contents/2'), 'broken', { flag: 'r+' })
-  for (const before = await baseNumber(); (await baseNumber()) === before; ) await rewrite()
+  for (const before = await baseNumber(); (await baseNumber()) === before;) await rewrite()
   await first.run.stop()
   second.start()
   await second.says('is the primary')

@@ -66,7 +66,7 @@ mounted('in a full state, a replica takes over, and the program goes on writing'
   first.start()
   await first.says('is the primary')
   await asAdmin(first.node, async (client) => {
-    for (let bytes = 2 ** 18, count = 0; bytes >= 1; )
+    for (let bytes = 2 ** 18, count = 0; bytes >= 1;)
       await client.put(`filler/${count++}`, Buffer.alloc(bytes)).catch((error) => {
         assert.is(error.code, 'quota')
         bytes /= 4

@@ -27,7 +27,6 @@ function bodyOf(id: string): Buffer {
 }
 
 function inSqlite(): Ledger {
-  // The project's types are those of Node 20, which lacks this module.
   const { DatabaseSync } = createRequire(import.meta.url)('node:sqlite')
   const db = new DatabaseSync('ledger.db')
   db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 200;

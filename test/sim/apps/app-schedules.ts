@@ -167,7 +167,7 @@ class ScheduleCheck {
   async #fill(db: Client): Promise<void> {
     let count = 0
     const fill = async (fromBytes: number): Promise<void> => {
-      for (let bytes = fromBytes; bytes >= 1; ) {
+      for (let bytes = fromBytes; bytes >= 1;) {
         const key = FILLER + count++
         await persist(() => db.put(key, 'x'.repeat(bytes))).catch((error) => {
           if (!(error instanceof RaftError) || error.code !== 'quota') throw error

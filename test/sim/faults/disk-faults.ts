@@ -175,7 +175,7 @@ function lastRecordAt(bytes: Uint8Array): number | null {
   if (typeof header === 'string') return null
   const seed = recordSeed(header.storageId, header.number)
   let last: number | null = null
-  for (let at = SEGMENT_HEADER_BYTES; ; ) {
+  for (let at = SEGMENT_HEADER_BYTES; ;) {
     const decoded = decodeRecord(bytes, at, seed)
     if (!decoded.ok) return last
     last = at

@@ -78,7 +78,7 @@ export class Memo {
 
   #rehash(): void {
     this.#table = new Int32Array(Math.max(TABLE_START, this.#table.length * 2))
-    for (let place = 0; place < this.#used; ) {
+    for (let place = 0; place < this.#used;) {
       this.#link(place)
       place += HEAD + (this.#arena[place + 2] as number)
     }

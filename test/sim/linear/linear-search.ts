@@ -177,7 +177,7 @@ export class Search {
   #absorb(): void {
     const { kind, from } = this.#problem
     const next = this.#next
-    for (let entry = next[this.#head] as number; entry < this.#required; ) {
+    for (let entry = next[this.#head] as number; entry < this.#required;) {
       const operation = entry
       const fits =
         (kind[operation] === READ && from[operation] === this.#state) ||

@@ -78,7 +78,7 @@ export async function recoveryPhase(site: Site, workload: Workload): Promise<voi
 export async function serve(site: Site, workload: Workload, ms: number): Promise<void> {
   const { dice, timeline, hasFailed } = site.world
   // After a failure no time passes any more.
-  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs && !hasFailed(); ) {
+  for (const endMs = timeline.nowMs + ms; timeline.nowMs < endMs && !hasFailed();) {
     for (let left = dice.between(1, 3); left > 0; left--) workload.startAny()
     await site.wait(dice.between(1, 800))
   }

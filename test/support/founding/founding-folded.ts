@@ -110,7 +110,7 @@ class FoldedWalk {
     if (first !== null) return this.#verdict(first, false)
     let before = new Uint32Array(0)
     let beforeFrom = 0
-    for (let from = 0; from < this.#states.count; ) {
+    for (let from = 0; from < this.#states.count;) {
       const to = this.#states.count
       const allowed = new Uint32Array((to - from) * this.#count)
       for (let at = from; at < to; at++) {

@@ -61,15 +61,13 @@ export interface Exit {
 
 /**
  * Most nodes of a test end so soon that optimising their code takes more time than it saves. With
- * these flags V8 does so only after many times the usual work. Their names changed in Node 22.
+ * these flags V8 does so only after many times the usual work.
  */
-const LATE_OPTIMISATION = process.versions.node.startsWith('20.')
-  ? ['--interrupt-budget=1000000']
-  : [
-      '--invocation-count-for-maglev=1000',
-      '--invocation-count-for-turbofan=30000',
-      '--minimum-invocations-after-ic-update=500',
-    ]
+const LATE_OPTIMISATION = [
+  '--invocation-count-for-maglev=1000',
+  '--invocation-count-for-turbofan=30000',
+  '--minimum-invocations-after-ic-update=500',
+]
 
 /**
  * The command line of Node for the product's processes. Under the test runner it makes their start

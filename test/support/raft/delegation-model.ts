@@ -267,7 +267,7 @@ export function search(
   const model = new Model(world, dropped)
   const seen = new Set([model.keyOf(model.start)])
   try {
-    for (let level = [model.start]; level.length > 0; ) {
+    for (let level = [model.start]; level.length > 0;) {
       const next: State[] = []
       for (const state of level) {
         for (const successor of model.next(state)) {

@@ -26,7 +26,7 @@ export async function listAll(client: {
   list(prefix: string, options: object): Promise<{ items: readonly Item[]; more: boolean }>
 }): Promise<string[]> {
   const lines: string[] = []
-  for (let options = {}; ; ) {
+  for (let options = {}; ;) {
     const { items, more } = await client.list('', options)
     lines.push(...items.map(lineOf))
     if (!more) return lines

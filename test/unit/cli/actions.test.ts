@@ -72,7 +72,8 @@ test('an unknown action gets a suggestion, unless that destroys something', asyn
 })
 
 test('an error does not repeat a secret that stands in the wrong place', async () => {
-  for (const line of ['alerts https://ntfy.example/sesame', 'functions secret f KEY sesame']) {
+  const lines = ['alerts https://ntfy.example/sesame', 'functions secret f KEY sesame']
+  for (const line of lines.flatMap((one) => [one, `${one} --json`])) {
     const { code, stderr } = await parsed(line)
     assert.is(code, 2)
     assert.not.match(stderr, 'sesame')

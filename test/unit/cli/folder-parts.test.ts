@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AtomicFile } from '../../../base/files/atomic-file.ts'
@@ -184,7 +184,7 @@ const paths = fc.uniqueArray(
 
 test('the skipping listing misses no look-alike, and never takes more pages than a whole one', () =>
   fc.assert(
-    fc.asyncProperty(paths, paths, async (keys, names) => {
+    fc.property(paths, paths, async (keys, names) => {
       const { found, pages } = await listed(keys, names, 2)
       const wanted = new Set(names.map((one) => one.normalize()))
       assert.equal(

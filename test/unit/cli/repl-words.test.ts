@@ -39,14 +39,14 @@ words('what cannot be meant is refused', () => {
   }
 })
 
-words('any bytes read back from how they are written', () => {
-  fc.assert(
+words('any bytes read back from how they are written', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const again = new LineReader(`${wordFor(bytes)} x`).word()
       assert.equal(again?.bytes, bytes)
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: codePoint, maxLength: 20 }), (text) => {
       const bytes = new TextEncoder().encode(text)
       for (const quotes of ['if needed', 'always'] as const) {

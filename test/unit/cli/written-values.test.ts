@@ -5,7 +5,7 @@
 import { X509Certificate } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
@@ -28,7 +28,7 @@ const space = fc.constantFrom('', ' ')
 const around = fc.constantFrom('', ' ', '\r', '\n')
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1')
 
-test('a duration is the sum of its parts', () => {
+test('a duration is the sum of its parts', async () => {
   const units = [
     [86_400_000, 'd', 'days'],
     [3_600_000, 'h', 'H', 'hours'],
@@ -51,10 +51,10 @@ test('a duration is the sum of its parts', () => {
     const text = end + given.map((one) => one.text).join('') + end
     assert.is(parseDurationMs(text), given.length === 0 ? null : sum)
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
-test('a size is its number times its unit', () => {
+test('a size is its number times its unit', async () => {
   const units = {
     B: 1,
     KiB: 2 ** 10,
@@ -76,12 +76,12 @@ test('a size is its number times its unit', () => {
       if (bytes > 1) assert.is(parseBytes(`${count}.5${name}`), count * bytes + bytes / 2)
     },
   )
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
   assert.equal(['1_048_576', '1.1KiB'].map(parseBytes), [2 ** 20, 1126])
   assert.equal(['10_000', '+5', ' 3\r', '007'].map(parseWholeNumber), [10_000, 5, 3, 7])
 })
 
-test('a number with two readings, or with anything left over, is refused', () => {
+test('a number with two readings, or with anything left over, is refused', async () => {
   for (const text of ['1,5s', '1h30', '30m1h', '1s1s', '1M', '1:30', '-1s', '1w', '', '1.s']) {
     assert.is(parseDurationMs(text), null, text)
   }
@@ -95,7 +95,7 @@ test('a number with two readings, or with anything left over, is refused', () =>
     assert.is(parseDurationMs(spoil(`${count}s`)), null)
     assert.is(parseBytes(spoil(`${count}MiB`)), null)
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
 test('a token loses its line end and what else surrounds it', () => {
@@ -117,16 +117,16 @@ test('a secret that is text is the same however it was saved', () => {
   for (const [bytes, text] of texts) assert.is(secretIn(bytes), text)
 })
 
-test('a random key reaches the function byte for byte', () => {
+test('a random key reaches the function byte for byte', async () => {
   const key = fc.noBias(fc.uint8Array({ minLength: 16, maxLength: 64 }))
   const property = fc.property(key, (bytes) => {
     const stored = JSON.parse(JSON.stringify(storedSecret(secretIn(bytes))))
     assert.equal([...Buffer.from(secretValue(stored))], [...bytes])
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
-test('any words, written as the shell prints them, are read back', () => {
+test('any words, written as the shell prints them, are read back', async () => {
   const word = fc.oneof(
     fc.uint8Array(),
     fc.string({ unit: 'binary' }).map((text) => new TextEncoder().encode(text)),
@@ -139,13 +139,13 @@ test('any words, written as the shell prints them, are read back', () => {
       words,
     )
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
 test('no indent changes what a line of the shell writes', async () => {
   const readers = await loadLineReaders()
   const indent = fc.string({ unit: fc.constantFrom(' ', '\t', '\ufeff', '\u00a0', '\u200b', '\f') })
-  const property = fc.asyncProperty(indent, async (before) => {
+  const property = fc.property(indent, async (before) => {
     const found = findCommand(`${before}PUT u 1`, readers, new Map())
     const written: string[] = []
     const put = async (...given: [Uint8Array, string]) => {

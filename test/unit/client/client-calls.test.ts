@@ -197,8 +197,9 @@ calls('a loop over a list takes all pages, also behind a key that is no text', (
 
 calls('await using closes a client', () =>
   using({}, async ({ db }) => {
-    // Node 20 has the symbol, and not the syntax.
-    await db[Symbol.asyncDispose]()
+    {
+      await using _ = db
+    }
     assert.is((await failure(db.get('k'))).code, 'aborted')
   }),
 )

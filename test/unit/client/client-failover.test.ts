@@ -2,7 +2,7 @@
  * The client library among faults: lost connections, elections, moving leaders, silent nodes,
  * forgotten sessions.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, type ConnectOptions, connect } from '../../../client/node.ts'
@@ -185,7 +185,7 @@ once('a random history of faults: every write succeeds, in order, and exactly on
     'timeout',
   )
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       // One entry for each request that meets a fault: how many are served before it, and what it
       // meets.
       fc.array(fc.tuple(fc.nat(12), verdicts), { minLength: 5, maxLength: 25 }),

@@ -131,7 +131,7 @@ watching('writes between two pages of `initial` are neither lost nor seen twice'
   }
   await writes
   const now = new Map<string, string>()
-  for (let after: Uint8Array | undefined, isMore = true; isMore; ) {
+  for (let after: Uint8Array | undefined, isMore = true; isMore;) {
     const { items, more } = await db.listBytes('k/', { after })
     for (const { key, value } of items) now.set(text(key), text(value))
     after = items.at(-1)?.key

@@ -1,6 +1,10 @@
-/** The store for Keyv: Keyv's own test suite, and the cases that it does not cover. */
+/**
+ * The store for Keyv: Keyv's own test suite, and the cases that it does not cover. That suite is
+ * written for Keyv 5, so Keyv 6 has cases of its own at the end.
+ */
 import { keyvIteratorTests, keyvNamespaceTest, default as keyvTestSuite } from '@keyv/test-suite'
-import Keyv, { type KeyvOptions } from 'keyv'
+import NewestKeyv from 'keyv'
+import Keyv, { type KeyvOptions } from 'keyv-5'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type KeyvStore, keyvStore } from '../../../client/keyv.ts'
@@ -166,6 +170,39 @@ own('clear deletes the keys of its namespace only', async () => {
   assert.is(await a?.get('key'), undefined)
   assert.is(await b?.get('key'), 'value')
   assert.is(await db.get('key'), 'of the app')
+})
+
+const newestKeyv = (prefix: string, namespace?: string) =>
+  new NewestKeyv({ store: keyvStore(db, { prefix }), ...(namespace && { namespace }) })
+
+own('Keyv 6 stores, lists, deletes and clears within its namespace', async () => {
+  const a = newestKeyv('six/', 'a')
+  const other = newestKeyv('six/', 'ab')
+  await other.set('x', 'other')
+  for (const key of ['x', 'y', 'a:z']) assert.ok(await a.set(key, { key }))
+  assert.equal(await a.getMany(['x', 'none']), [{ key: 'x' }, undefined])
+  assert.equal([await a.delete('y'), await a.delete('y'), await a.has('x')], [true, false, true])
+  assert.equal(await Array.fromAsync(a.iterator()), [
+    ['a:z', { key: 'a:z' }],
+    ['x', { key: 'x' }],
+  ])
+  await a.clear()
+  assert.equal([await a.get('x'), await other.get('x')], [undefined, 'other'])
+  assert.is((await db.list('six/')).items.length, 1)
+})
+
+own('a time to live of Keyv 6 makes a key that expires', async () => {
+  const keyv = newestKeyv('six-ttl/')
+  await keyv.set('day', 1, 86_400_000)
+  await keyv.set('ever', 1)
+  const { items } = await db.listBytes('six-ttl/')
+  assert.equal(
+    items.map(({ key, lease }) => [decodeUtf8(key), isSharedLease(lease)]),
+    [
+      ['six-ttl/day', true],
+      ['six-ttl/ever', false],
+    ],
+  )
 })
 
 own.run()

@@ -2,7 +2,7 @@
  * `pullLoop` against the engine's own async generators: any calls, overlapping or not, get the same
  * answers.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { pullLoop } from '../../../client/pull-loop.ts'
@@ -60,8 +60,8 @@ loops('answer as async generators do', async () => {
     fc.constantFrom('value', 'value', 'value', 'wait', 'wait', 'throw', 'fail'),
   )
   const calls = fc.array(fc.constantFrom('next', 'next', 'next', 'pause', 'return', 'throw'))
-  const property = fc.asyncProperty(script, calls, async (...given) => {
-    assert.equal(await outcome(pulled, ...given), await outcome(generated, ...given))
+  const property = fc.property(script, calls, async (steps, made) => {
+    assert.equal(await outcome(pulled, steps, made), await outcome(generated, steps, made))
   })
   await fc.assert(property, { numRuns: 500, seed: 1 })
 })

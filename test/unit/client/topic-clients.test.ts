@@ -1,6 +1,6 @@
 /** Clients that know the topic: the client protocol inside a node's link, without a token. */
 import { type AddressInfo, connect as connectSocket, createServer, type Socket } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { topicWebSocket } from '../../../client/connection/topic-web-socket.ts'
@@ -256,29 +256,32 @@ topics('a stopping node answers what is pending and says goodbye', async () => {
   assert.is(service.cancelled, 1)
 })
 
-topics('whatever comes through a channel, its socket ends at most once and throws nothing', () => {
-  fc.assert(
-    fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 9 }), (messages) => {
-      let events: ChannelEvents | null = null
-      const channel: Channel = {
-        start: (given) => {
-          events = given
-        },
-        write: () => true,
-        pendingBytes: 0,
-        receivedBytes: 0,
-        trust() {},
-        pause() {},
-        resume() {},
-        close() {},
-      }
-      const socket = new WebSocketOverChannel(channel, { messageBytesMax: 300 })
-      socket.on('message', (message: Buffer) => assert.ok(message.length <= 300))
-      for (const message of messages) (events as ChannelEvents | null)?.message(message)
-      socket.terminate()
-    }),
-  )
-})
+topics(
+  'whatever comes through a channel, its socket ends at most once and throws nothing',
+  async () => {
+    await fc.assert(
+      fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 9 }), (messages) => {
+        let events: ChannelEvents | null = null
+        const channel: Channel = {
+          start: (given) => {
+            events = given
+          },
+          write: () => true,
+          pendingBytes: 0,
+          receivedBytes: 0,
+          trust() {},
+          pause() {},
+          resume() {},
+          close() {},
+        }
+        const socket = new WebSocketOverChannel(channel, { messageBytesMax: 300 })
+        socket.on('message', (message: Buffer) => assert.ok(message.length <= 300))
+        for (const message of messages) (events as ChannelEvents | null)?.message(message)
+        socket.terminate()
+      }),
+    )
+  },
+)
 
 topics('there is a limit to such clients too', async () => {
   const { url } = await openNode(CAPABILITY, { clientsMax: 2 })

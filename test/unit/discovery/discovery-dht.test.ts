@@ -317,7 +317,7 @@ records('the second topic is another one, and the same everywhere', () => {
   )
 })
 
-records('an introduction survives the trip; anything else is refused', () => {
+records('an introduction survives the trip; anything else is refused', async () => {
   const said = { port: 7700, urls: ['ws://127.0.0.1:7700', 'wss://a.example/'] }
   assert.equal(parseIntroduction(encodeIntroduction(said).subarray(0, -1)), said)
   for (const bad of ['', 'null', '[]', '{}', '{"port":0,"urls":[]}', '{"port":1,"urls":{}}']) {
@@ -325,7 +325,7 @@ records('an introduction survives the trip; anything else is refused', () => {
   }
   const odd = { port: 1, urls: ['http://x', 7, null, `ws://${'x'.repeat(300)}`, 'ws://ok:1'] }
   assert.equal(parseIntroduction(Buffer.from(JSON.stringify(odd)))?.urls, ['ws://ok:1'])
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
       const found = parseIntroduction(Buffer.from(text))
       assert.ok(found === null || (found.port > 0 && found.urls.length <= 8))

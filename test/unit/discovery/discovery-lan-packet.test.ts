@@ -70,7 +70,7 @@ lan('questions are recognised', () => {
   assert.not(asksFor({}, service))
 })
 
-lan('no packet of any shape throws or yields much', () => {
+lan('no packet of any shape throws or yields much', async () => {
   const { answers, additionals } = answerOf(service, self)
   const good = [...answers, ...additionals]
   const record = fc.oneof(
@@ -87,7 +87,7 @@ lan('no packet of any shape throws or yields much', () => {
     answers: fc.array(record, { maxLength: 200 }),
     additionals: fc.array(record, { maxLength: 200 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(packet, (one) => {
       asksFor(one as LanPacket, service)
       const found = answersIn(one as LanPacket, service)

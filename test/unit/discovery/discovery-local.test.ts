@@ -177,8 +177,8 @@ local('a directory that cannot be made is a warning, and it sweeps all the same'
   assert.equal(one.warnings, ['local-failed', 'local-failed'], 'it tries to write, and to read')
 })
 
-local('no text makes the parser throw', () => {
-  fc.assert(
+local('no text makes the parser throw', async () => {
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
       const found = parseLiveRecord(Buffer.from(text))
       assert.ok(found === null || found.urls.length <= 16)

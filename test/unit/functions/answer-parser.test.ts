@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { Duplex } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AnswerParser } from '../../../functions/serving/answer-parser.ts'
@@ -55,7 +55,7 @@ test('any answer, cut anywhere, reads as in node:http, and is complete with its 
       minLength: 1,
     }),
   })
-  const agrees = fc.asyncProperty(
+  const agrees = fc.property(
     parts,
     async ({ before, status, reason, headers, pieces, isChunked, trailer, sizes }) => {
       const hasBody = status !== 204 && status !== 304

@@ -1,5 +1,5 @@
 /** Only what an administrator has signed for a name is run under that name. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decrypt, encrypt } from '../../../functions/store/cipher.ts'
@@ -53,17 +53,17 @@ records('a host of 0.1.0 sees a schedule only if it would run the version correc
   }
 })
 
-records('no changed byte and no other text is accepted', () => {
+records('no changed byte and no other text is accepted', async () => {
   const sealed = sealRecord(record, TOKEN)
   const position = fc.nat({ max: sealed.length - 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(position, fc.string({ minLength: 1, maxLength: 1 }), (at, char) => {
       fc.pre(sealed[at] !== char)
       const changed = sealed.slice(0, at) + char + sealed.slice(at + 1)
       assert.is(openRecord('hello', changed, TOKEN), null)
     }),
   )
-  fc.assert(fc.property(fc.string(), (text) => openRecord('hello', text, TOKEN) === null))
+  await fc.assert(fc.property(fc.string(), (text) => openRecord('hello', text, TOKEN) === null))
 })
 
 records('a key names a function only as a whole', () => {
@@ -73,17 +73,20 @@ records('a key names a function only as a whole', () => {
   }
 })
 
-records('a secret shows neither itself, nor its length, nor that it is the same as before', () => {
-  assert.not.match(sealRecord(record, TOKEN), 'sesame')
-  const hidden = encrypt('open sesame', 'here', TOKEN)
-  assert.not.ok(Buffer.from(hidden, 'base64').includes('sesame'))
-  assert.is.not(encrypt('open sesame', 'here', TOKEN), hidden)
-  assert.is(encrypt('x', 'here', TOKEN).length, hidden.length)
-  assert.is(decrypt(hidden, 'here', TOKEN), 'open sesame')
-  assert.is(decrypt(hidden, 'there', TOKEN), undefined)
-  assert.is(decrypt(hidden, 'here', 'the write token'), undefined)
-  const texts = fc.base64String({ maxLength: 400, size: 'max' })
-  fc.assert(fc.property(texts, (text) => decrypt(text, 'here', TOKEN) === undefined))
-})
+records(
+  'a secret shows neither itself, nor its length, nor that it is the same as before',
+  async () => {
+    assert.not.match(sealRecord(record, TOKEN), 'sesame')
+    const hidden = encrypt('open sesame', 'here', TOKEN)
+    assert.not.ok(Buffer.from(hidden, 'base64').includes('sesame'))
+    assert.is.not(encrypt('open sesame', 'here', TOKEN), hidden)
+    assert.is(encrypt('x', 'here', TOKEN).length, hidden.length)
+    assert.is(decrypt(hidden, 'here', TOKEN), 'open sesame')
+    assert.is(decrypt(hidden, 'there', TOKEN), undefined)
+    assert.is(decrypt(hidden, 'here', 'the write token'), undefined)
+    const texts = fc.base64String({ maxLength: 400, size: 'max' })
+    await fc.assert(fc.property(texts, (text) => decrypt(text, 'here', TOKEN) === undefined))
+  },
+)
 
 records.run()

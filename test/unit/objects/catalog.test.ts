@@ -161,7 +161,7 @@ function compareListing(
     ...{ delimiter: dice.pick(['', '/', '/', drawText(dice, 1, 2)]), limit: dice.between(1, 4) },
   }
   const left = listingOf(rows, request)
-  for (let from: Page<unknown>['next'] = { key: request.after, id: '' }; from !== null; ) {
+  for (let from: Page<unknown>['next'] = { key: request.after, id: '' }; from !== null;) {
     const { entries, prefixes, next } = list({ ...request, after: from.key }, from.id)
     const expected = left.splice(0, request.limit)
     assert.equal(

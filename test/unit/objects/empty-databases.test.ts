@@ -57,7 +57,7 @@ async function open() {
       limit: 1000,
     }).entries.map(({ key }) => key.slice(prefix.length))
   const sweep = async () => {
-    for (let after: string | null = ''; after !== null; )
+    for (let after: string | null = ''; after !== null;)
       after = (await new EmptyDatabases(store, caller, bucket).sweep(after))?.next ?? null
   }
   /** Holds the next write back until `meanwhile` has ended. */

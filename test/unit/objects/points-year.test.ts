@@ -326,7 +326,7 @@ for (let round = rounds('years of points', { short: 1, long: 2 }); round > 0; ro
     const year = new Year(SEED + round)
     const { dice } = year
     await year.request({ type: 'takePoint', reason: 'the first' })
-    for (const endMs = year.trueMs + 365 * DAY; year.trueMs < endMs; ) {
+    for (const endMs = year.trueMs + 365 * DAY; year.trueMs < endMs;) {
       const key = `${dice.below(8)}`
       if (dice.below(3) === 0) year.delete(key)
       else year.put(key)

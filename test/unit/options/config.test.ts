@@ -1,6 +1,6 @@
 /** Options of `join`: who wins, what each accepts, what is refused and how the refusal calls it. */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseDurationMs } from '../../../base/duration.ts'
@@ -313,8 +313,8 @@ test('durations, sizes and addresses', () => {
   assert.is(parseNodeUrl('https://a.example/p/'), 'wss://a.example/p')
 })
 
-test('no text makes a parser throw or return something out of range', () => {
-  fc.assert(
+test('no text makes a parser throw or return something out of range', async () => {
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       const ms = parseDurationMs(text)
       const bytes = parseBytes(text)

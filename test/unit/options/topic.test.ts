@@ -5,7 +5,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../directory/node-disk.ts'
@@ -107,8 +107,8 @@ test('a phrase has 1 to 128 bytes and is the same in both Unicode spellings', ()
   assert.is(parseTopic('cafe\u0301').text, parseTopic('caf\u00e9').text)
 })
 
-test('any text at all parses or is refused with a TopicError', () => {
-  fc.assert(
+test('any text at all parses or is refused with a TopicError', async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.string(),

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { type AddressInfo, Socket } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WebSocket, WebSocketServer } from 'ws'
@@ -104,7 +104,7 @@ async function readBy(path: 'ws' | 'messages' | 'stream', chunks: Buffer[], paus
 
 test('any frames in any chunks are read as ws reads them', async () => {
   const cuts = fc.array(mostly([1, 2, 3, 7, 40], [5000]), { maxLength: 30 })
-  const property = fc.asyncProperty(frames, cuts, fc.nat(60), async (all, sizes, pausesAt) => {
+  const property = fc.property(frames, cuts, fc.nat(60), async (all, sizes, pausesAt) => {
     let rest = Buffer.concat(all.map((one) => frameOf(...one)))
     const chunks = [...sizes, rest.length].flatMap((size) => {
       const chunk = rest.subarray(0, size)
@@ -161,7 +161,7 @@ test('a frame that waits in a full socket keeps its bytes while other sockets se
   const slow = await open()
   const other = await open()
   const sent: Buffer[] = []
-  for (let waiting = 0; waiting < 3; ) {
+  for (let waiting = 0; waiting < 3;) {
     sent.push(Buffer.alloc(9000, String(sent.length)))
     slow.near.send(sent.at(-1), {})
     if (slow.near.bufferedAmount > 0) waiting++

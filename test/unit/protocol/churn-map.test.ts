@@ -1,10 +1,10 @@
 /** A ChurnMap holds what a Map holds, however often it renews its table. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ChurnMap } from '../../../base/churn-map.ts'
 
-test('keeps values and their order like a Map', () => {
+test('keeps values and their order like a Map', async () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 200, maxLength: 400 })
   const property = fc.property(steps, (all) => {
     const passing = new ChurnMap<number, number>()
@@ -18,7 +18,7 @@ test('keeps values and their order like a Map', () => {
       assert.equal(passing.values(), [...plain.values()])
     }
   })
-  fc.assert(property, { numRuns: 20 })
+  await fc.assert(property, { numRuns: 20 })
 })
 
 test.run()

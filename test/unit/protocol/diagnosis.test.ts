@@ -771,13 +771,14 @@ diagnosis('doctor puts each finding in the place of its check', () => {
     'links failed',
     'timeouts warning',
   ])
-  const runtimes = ['node 20.20.0', 'node 20.9.0', 'node 18.30.0', 'bun 1.4.5']
+  const { engines } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const oldest = Number(/^>=(\d+)\.0\.0$/.exec(engines.node)?.[1])
+  const runtimes = [`node ${oldest}.0.0`, `node ${oldest - 1}.9.0`, 'node 9.0.0', 'bun 1.4.5']
   assert.equal(
     runtimes.map((one) => checkRuntime(one, 'linux').result),
     ['ok', 'warning', 'warning', 'ok'],
   )
-  assert.is(checkRuntime('node 22.1.0', 'linux').result, 'warning')
-  for (const version of ['22.2.0', '24.1.0', '26.3.0', '100.0.0']) {
+  for (const version of ['26.3.0', '100.0.0']) {
     assert.is(checkRuntime(`node ${version}`, 'linux').result, 'ok', version)
   }
 })

@@ -2,7 +2,7 @@
  * What follows from the table of operations: levels, growth, the generators of the tests, and the
  * simulator's workload.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
@@ -47,7 +47,7 @@ const operations = encodedOperations({
   condition: fc.constant<Condition>({ type: 'none' }),
   lease: fc.constant(1),
 })
-const SAMPLE = fc.sample(operations, { seed: 1, numRuns: 1000 })
+const SAMPLE = await fc.sample(operations, { seed: 1, numRuns: 1000 })
 
 function stepsOf(bytes: Uint8Array): string[] {
   const operation = decodeOperation(bytes)
@@ -175,7 +175,7 @@ for (const [name, all] of [
   })
 }
 
-table('no operation grows the state by more than the quota has counted for it', () => {
+table('no operation grows the state by more than the quota has counted for it', async () => {
   const history = fc.array(operations, { minLength: 20, maxLength: 40 })
   const grows = new Set<string>()
   const property = fc.property(history, (all) => {
@@ -193,7 +193,7 @@ table('no operation grows the state by more than the quota has counted for it', 
       if (grown > 0) grows.add(type)
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 200, includeErrorInReport: true })
+  await fc.assert(property, { seed: 1, numRuns: 200 })
   const mayGrow = Object.entries(OPERATIONS).filter(([, { growth }]) => growth !== 'none')
   assert.equal([...grows].sort(), mayGrow.map(([type]) => type).sort())
 })

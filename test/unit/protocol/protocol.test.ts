@@ -2,7 +2,7 @@
  * The client protocol: what is written is read back, and any other bytes give MalformedError and
  * nothing else.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -118,8 +118,8 @@ const roundTrips = suite('protocol round trips')
 const hostile = suite('protocol on hostile bytes')
 
 for (const { name, values, encode, decode } of CODECS) {
-  roundTrips(name, () => {
-    fc.assert(
+  roundTrips(name, async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         const encoded = encode(value as never)
         assert.equal(comparable(decode(encoded)), comparable(value))
@@ -134,16 +134,16 @@ for (const { name, values, encode, decode } of CODECS) {
     )
   })
 
-  hostile(`${name}: random bytes`, () => {
-    fc.assert(
+  hostile(`${name}: random bytes`, async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (input) => decodesOrRefuses(decode, input)),
       { numRuns: 500 },
     )
   })
 
-  hostile(`${name}: mutated, cut and extended bytes`, () => {
+  hostile(`${name}: mutated, cut and extended bytes`, async () => {
     const mutation = fc.record({ at: fc.nat(), to: fc.nat(255) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         values,
         fc.array(mutation, { maxLength: 4 }),
@@ -180,35 +180,38 @@ hostile('a keyed command has two whole hashes and an operation', () => {
 })
 
 /** One encoding for one value: what a decoder accepts, the encoder writes again, byte for byte. */
-hostile('a command, operation, query, result or list that is accepted has one encoding', () => {
-  const canonical: [string, (input: Uint8Array) => Uint8Array][] = [
-    ['command', (input) => encodeCommand(decodeCommand(input))],
-    ['outcome', (input) => encodeOutcome(decodeOutcome(input))],
-    ...KV_CODECS.map(({ name, encode, decode }): (typeof canonical)[number] => {
-      return [name, (input) => encode(decode(input))]
-    }),
-    ['requests', (input) => frameOf(readRequests(input), writeRequest)],
-    ['answers', (input) => frameOf(readAnswers(input), writeAnswer)],
-  ]
-  for (const [name, again] of canonical) {
-    const { values, encode } = CODECS.find((one) => one.name === name) as Codec
-    fc.assert(
-      fc.property(values, fc.nat(), fc.nat(255), (value, at, to) => {
-        const mutated = encode(value as never).slice()
-        if (mutated.length > 0) mutated[at % mutated.length] = to
-        let repeated: Uint8Array
-        try {
-          repeated = again(mutated)
-        } catch (error) {
-          if (!(error instanceof MalformedError)) throw error
-          return
-        }
-        assert.ok(equalBytes(repeated, mutated), `${name}: ${mutated} is read as ${repeated}`)
+hostile(
+  'a command, operation, query, result or list that is accepted has one encoding',
+  async () => {
+    const canonical: [string, (input: Uint8Array) => Uint8Array][] = [
+      ['command', (input) => encodeCommand(decodeCommand(input))],
+      ['outcome', (input) => encodeOutcome(decodeOutcome(input))],
+      ...KV_CODECS.map(({ name, encode, decode }): (typeof canonical)[number] => {
+        return [name, (input) => encode(decode(input))]
       }),
-      { numRuns: 500 },
-    )
-  }
-})
+      ['requests', (input) => frameOf(readRequests(input), writeRequest)],
+      ['answers', (input) => frameOf(readAnswers(input), writeAnswer)],
+    ]
+    for (const [name, again] of canonical) {
+      const { values, encode } = CODECS.find((one) => one.name === name) as Codec
+      await fc.assert(
+        fc.property(values, fc.nat(), fc.nat(255), (value, at, to) => {
+          const mutated = encode(value as never).slice()
+          if (mutated.length > 0) mutated[at % mutated.length] = to
+          let repeated: Uint8Array
+          try {
+            repeated = again(mutated)
+          } catch (error) {
+            if (!(error instanceof MalformedError)) throw error
+            return
+          }
+          assert.ok(equalBytes(repeated, mutated), `${name}: ${mutated} is read as ${repeated}`)
+        }),
+        { numRuns: 500 },
+      )
+    }
+  },
+)
 
 hostile('a length that promises more than there is allocates nothing', () => {
   const list = new ByteWriter().u8(0).u32(0xffff_ffff).finish()
@@ -258,8 +261,8 @@ numbers('integers at their borders', () => {
   assert.is(new ByteReader(new ByteWriter(0).u16(0xfffe).finish()).u16(), 0xfffe)
 })
 
-numbers('the order of bytes is that of Buffer.compare', () => {
-  fc.assert(
+numbers('the order of bytes is that of Buffer.compare', async () => {
+  await fc.assert(
     fc.property(bytes, bytes, (a, b) => {
       assert.is(Math.sign(compareBytes(a, b)), Buffer.compare(a, b))
       assert.is(equalBytes(a, b), Buffer.compare(a, b) === 0)
@@ -267,8 +270,8 @@ numbers('the order of bytes is that of Buffer.compare', () => {
   )
 })
 
-numbers('a writer that grows keeps what it holds', () => {
-  fc.assert(
+numbers('a writer that grows keeps what it holds', async () => {
+  await fc.assert(
     fc.property(fc.array(bytes, { maxLength: 20 }), fc.nat(8), (parts, capacityBytes) => {
       const writer = new ByteWriter(capacityBytes)
       for (const part of parts) writer.bytes(part)

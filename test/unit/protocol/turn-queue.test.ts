@@ -3,7 +3,7 @@
  * messages in it.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TurnQueue } from '../../../base/turn-queue.ts'
@@ -54,7 +54,7 @@ test('each connection gets all its messages in their order', async () => {
     bytes: fc.constantFrom(0, 100, 40 * KIB, 300 * KIB, 20_000 * KIB),
     endsTurn: fc.boolean(),
   })
-  const property = fc.asyncProperty(fc.array(message, { minLength: 20 }), async (messages) => {
+  const property = fc.property(fc.array(message, { minLength: 20 }), async (messages) => {
     const { connect } = queued([])
     const all = [0, 1, 2].map(() => ({ take: connect(), sent: [0], got: [0] }))
     for (const [at, { from, bytes, endsTurn }] of messages.entries()) {

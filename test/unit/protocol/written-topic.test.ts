@@ -2,7 +2,7 @@
  * A topic as people write and paste it is the clean one or is refused. It is never another cluster.
  */
 import { createHash } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import z32 from 'z32'
@@ -61,7 +61,7 @@ const ENCODINGS: readonly ((text: string) => string | Uint8Array)[] = [
   (text) => Buffer.from(`\ufeff${text}`, 'utf16le'),
 ]
 
-test('a generated topic or invite is the same in every ordinary form', () => {
+test('a generated topic or invite is the same in every ordinary form', async () => {
   const ends = fc.constantFrom('', `.${ID}`, `.${ID}.i${ID}`)
   const property = fc.property(topics, ends, (topic, end) => {
     for (const wrap of WRAPS_OF_GENERATED) {
@@ -71,7 +71,7 @@ test('a generated topic or invite is the same in every ordinary form', () => {
       }
     }
   })
-  fc.assert(property, { ...SEEDED, numRuns: 20 })
+  await fc.assert(property, { ...SEEDED, numRuns: 20 })
 })
 
 test('so is a phrase', () => {
@@ -81,7 +81,7 @@ test('so is a phrase', () => {
   assert.is(read(Buffer.from('caf\xe9 prod\r\n', 'latin1')).text, 'café prod')
 })
 
-test('a generated topic with one edit anywhere, in any form, is never another topic', () => {
+test('a generated topic with one edit anywhere, in any form, is never another topic', async () => {
   const edits = fc.record({
     at: fc.oneof(fc.nat(3), fc.nat(61)),
     lost: fc.nat(8),
@@ -92,7 +92,7 @@ test('a generated topic with one edit anywhere, in any form, is never another to
     const { meant } = writtenTopic(wrap(topic.slice(0, at) + typed + topic.slice(at + lost)))
     if (typeof meant === 'string') assert.is(parseTopic(meant).text, topic)
   })
-  fc.assert(property, { ...SEEDED, numRuns: 1500 })
+  await fc.assert(property, { ...SEEDED, numRuns: 1500 })
 })
 
 test('what is damaged or ambiguous is refused with its cause, and is not quoted', () => {
@@ -138,7 +138,7 @@ test('the former reading is the phrase that the bare grammar gives', () => {
   assert.is(writtenTopic(Buffer.from(`\ufeff${T}\r\n`, 'utf16le')).former, null)
 })
 
-test('every phrase has a spelling that is read as exactly that phrase, also in an invite', () => {
+test('every phrase has a spelling that is read as exactly that phrase, also in an invite', async () => {
   const wrapped = fc.constantFrom(
     ...WRAPS.map((wrap) => wrap(T)).filter((text) => !text.startsWith('rp1')),
     T.slice(1),
@@ -149,7 +149,7 @@ test('every phrase has a spelling that is read as exactly that phrase, also in a
     const spelled = spelledTopic(phrase + end)
     assert.equal(read(spelled), parseTopic(phrase + end))
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
   assert.is(spelledTopic(`${T}.${ID}`), `${T}.${ID}`)
   assert.is(read('"rp1phrase:topic.txt"\n').text, 'topic.txt')
   assert.is(read(`"${T}".${ID}`).text, `"${T}"`, 'as `invite` of 0.1.0 prints it')

@@ -1,6 +1,6 @@
 /** A file of the local copy against a buffer, with short writes and with damage on the disk. */
 import fs from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Contents, DamagedCopy } from '../../../volumes/copy/contents.ts'
@@ -140,12 +140,12 @@ function run(steps: readonly Step[]): void {
   }
 }
 
-test('a file holds what was written to it, also after short writes and restarts', () => {
-  holds(fc.property(stepsOf('write', 'writeAll', 'resize', 'read', 'restart'), run), 1000)
+test('a file holds what was written to it, also after short writes and restarts', async () => {
+  await holds(fc.property(stepsOf('write', 'writeAll', 'resize', 'read', 'restart'), run), 1000)
 })
 
-test('a flipped byte is never returned, whatever is written or truncated around it', () => {
-  holds(fc.property(stepsOf('write', 'write', 'writeAll', 'resize', 'flip'), run), 1500)
+test('a flipped byte is never returned, whatever is written or truncated around it', async () => {
+  await holds(fc.property(stepsOf('write', 'write', 'writeAll', 'resize', 'flip'), run), 1500)
 })
 
 test('a short write does not give the damaged rest of its block a valid checksum', () => {

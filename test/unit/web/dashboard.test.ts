@@ -1,6 +1,6 @@
 /** The pure parts of the dashboard. test/process/web/dashboard.test.ts has the page. */
 import { Cron } from 'croner'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Histogram } from '../../../base/pure/histogram.ts'
@@ -65,7 +65,7 @@ dashboard('the page believes neither a deposed leader nor a node that is cut off
   assert.is.not(bestInformed([alone, status('follower', 3, null, 2)]), alone)
 })
 
-dashboard('text and hex give back the same bytes, and JSON the same document', () => {
+dashboard('text and hex give back the same bytes, and JSON the same document', async () => {
   const property = fc.property(fc.uint8Array(), fc.json(), (bytes, json) => {
     for (const format of ['Text', 'Hex'] as const) {
       const text = formatValue(bytes, format)
@@ -73,7 +73,7 @@ dashboard('text and hex give back the same bytes, and JSON the same document', (
     }
     assert.is(JSON.stringify(JSON.parse(formatValue(toBytes(json), 'JSON') ?? '')), json)
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
   assert.is(formatValue(toBytes('[9007199254740993]'), 'JSON'), '[\n  9007199254740993\n]')
   assert.is(bestFormat(toBytes('a\r\nb')), 'Hex')
   assert.equal([parseValue('0', 'Hex'), parseValue('{', 'JSON')], [null, null])

@@ -131,7 +131,7 @@ class Batches {
     const paused = new Promise<null>((resolve) => {
       timer = setTimeout(() => resolve(null))
     })
-    for (let size = 0; size < BATCH_BYTES; ) {
+    for (let size = 0; size < BATCH_BYTES;) {
       this.#read ??= this.#reader.read()
       const result = await Promise.race([this.#read, paused])
       if (result === null) break

@@ -44,7 +44,7 @@ export async function storeStream(
     })
     signal.throwIfAborted()
     if (done) break
-    for (let at = 0; at < value.length; ) {
+    for (let at = 0; at < value.length;) {
       const piece = value.subarray(at, at + CHUNK_BYTES - filled)
       buffer.set(piece, filled)
       at += piece.length

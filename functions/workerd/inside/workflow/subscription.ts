@@ -11,7 +11,7 @@ export async function* entriesOf(
   history: History,
   { cursor = 0, filter }: SubscriptionOptions,
 ): AsyncGenerator<object, undefined> {
-  for (let last = cursor; history.meta !== undefined; ) {
+  for (let last = cursor; history.meta !== undefined;) {
     const entry = history.entryAfter(last)
     if (entry === undefined) {
       if (history.meta.expires !== undefined) return

@@ -142,7 +142,7 @@ async function openRange(
   ask: ReturnType<typeof sessionOf>['ask'],
   exchange: Exchange,
 ): Promise<FileRequests['open'][1] & { readonly range: Range | null }> {
-  for (let start = 0; ; ) {
+  for (let start = 0; ;) {
     const { head } = await ask('open', { ...objectInQuery(exchange), ...FALLBACK, start })
     const file = head as FileRequests['open'][1]
     const etag = `"${file.etag}"`

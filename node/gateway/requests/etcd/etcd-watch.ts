@@ -162,7 +162,7 @@ export class EtcdWatch {
 
   *#chunksOf(revision: number): Generator<WatchEvent[]> {
     const { service, scope } = this.#parts
-    for (let position = { from: revision, skip: 0 }; position.from === revision; ) {
+    for (let position = { from: revision, skip: 0 }; position.from === revision;) {
       const given = service.readChanges(cursorAt(this.#cursor, position), scope)
       if ('code' in given) throw new Refusal(given)
       const changes = decodeChanges(given.body)

@@ -88,7 +88,7 @@ export class Deletions {
       if (isInTime && span.high >= low && (end === null || span.low < end)) return true
     }
     for (const chunk of [...this.#chunks, this.#open.since(0)]) {
-      for (const reader = new ByteReader(chunk); reader.remaining > 0; ) {
+      for (const reader = new ByteReader(chunk); reader.remaining > 0;) {
         const revision = reader.u64()
         const length = reader.u8()
         const at = reader.at
@@ -139,7 +139,7 @@ export class Deletions {
 
 function spansIn(chunk: Uint8Array): Span[] {
   const spans: Span[] = []
-  for (const reader = new ByteReader(chunk); reader.remaining > 0; ) {
+  for (const reader = new ByteReader(chunk); reader.remaining > 0;) {
     const revision = reader.u64()
     const key = packBytes(reader.raw(reader.u8()))
     spans.push({ low: key, high: key, first: revision, last: revision })

@@ -295,7 +295,7 @@ export class History implements KnownEvents {
           continue
         }
       }
-      for (const events = new EventCursor(block.bytes); events.nextIn(range, from); ) {
+      for (const events = new EventCursor(block.bytes); events.nextIn(range, from);) {
         const { revision } = events
         block.readMs = this.#retention.nowMs
         if (revision === from && left > 0) left--

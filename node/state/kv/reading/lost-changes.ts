@@ -27,7 +27,7 @@ export function* hasLostChanges(
   for (const block of history.blocksFrom(last + 1)) {
     yield
     if (!block.mayTouch(range)) continue
-    for (const events = new EventCursor(block.bytes); events.nextIn(range, last + 1); ) {
+    for (const events = new EventCursor(block.bytes); events.nextIn(range, last + 1);) {
       if (isLost(events.previousRevision)) return true
     }
   }

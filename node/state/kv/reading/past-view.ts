@@ -43,10 +43,7 @@ export class PastView implements Items {
     for (const block of this.#source.history.blocksFrom(this.#revision + 1)) {
       yield
       if (!block.mayTouch(range)) continue
-      for (
-        const events = new EventCursor(block.bytes);
-        events.nextIn(range, this.#revision + 1);
-      ) {
+      for (const events = new EventCursor(block.bytes); events.nextIn(range, this.#revision + 1);) {
         const { previousRevision } = events
         if (previousRevision === 0 || previousRevision > this.#revision) continue
         replaced.push(block.large?.previous ?? pastItemAt(events.bytes, events.previousAt))
@@ -66,13 +63,10 @@ export class PastView implements Items {
   *chargeAsLogged(): Sliced {
     const keys = new Set<string>()
     for (const { bytes } of this.#source.history.blocksFrom(this.#revision + 1)) {
-      for (const events = new EventCursor(bytes); events.next(); ) {
+      for (const events = new EventCursor(bytes); events.next();) {
         if (events.revision > this.#revision) this.#spend(1)
       }
-      for (
-        const events = new EventCursor(bytes);
-        events.nextIn(this.#range, this.#revision + 1);
-      ) {
+      for (const events = new EventCursor(bytes); events.nextIn(this.#range, this.#revision + 1);) {
         keys.add(packBytes(events.key))
       }
       yield

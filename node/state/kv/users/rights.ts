@@ -65,7 +65,7 @@ export class KeySet {
   }
 
   #rangeAround(key: Uint8Array): GrantedRange | null {
-    for (let low = 0, high = this.#ranges.length; low < high; ) {
+    for (let low = 0, high = this.#ranges.length; low < high;) {
       const middle = (low + high) >>> 1
       const range = this.#ranges[middle] as GrantedRange
       if (compareBytes(key, range.from) < 0) high = middle

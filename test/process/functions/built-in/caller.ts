@@ -100,7 +100,7 @@ export class Caller {
     const messages = on(socket, 'message')
     const [[response]] = await Promise.all([once(socket, 'upgrade'), once(socket, 'open')])
     const next = async (): Promise<string | number[]> => {
-      const [data, isBinary] = (await messages.next()).value
+      const [data, isBinary] = (await messages.next()).value ?? []
       return isBinary ? [...data] : `${data}`
     }
     return { socket, next, headers: (response as IncomingMessage).headers }

@@ -127,29 +127,26 @@ confined('SQL that names a file is told from SQL that does not', () => {
   }
 })
 
-// Node 20 has no SQLite.
-if (isBuiltin('node:sqlite')) {
-  confined('SQLite opens no file, and works in memory', async () => {
-    for (const route of ROUTES) {
-      const code = `const name = 'node:sqlite'; new (${route}).DatabaseSync(file)`
-      assert.is(await evaluate(code), DENIED, route)
-    }
-    const open = "const sqlite = require('node:sqlite'), db = new sqlite.DatabaseSync(':memory:');"
-    for (const code of [
-      'new db.constructor(Buffer.from(file))',
-      "new (class extends sqlite.DatabaseSync {})(new URL('file://' + file))",
-      "db.exec(`attach '` + file + `' as a; create table a.t (a)`)",
-      "db.prepare('vacuum into ?').run(file)",
-      'await sqlite.backup(db, file)',
-      `(db.createTagStore?.() ?? { run: () => db.exec('vacuum into 1') }).run\`vacuum into \${file}\``,
-    ]) {
-      assert.is(await evaluate(`${open} ${code}`), DENIED, code)
-    }
-    const sum = `db.exec("attach ':memory:' as a; create table a.t (n); insert into t values (1), (2); vacuum")
+confined('SQLite opens no file, and works in memory', async () => {
+  for (const route of ROUTES) {
+    const code = `const name = 'node:sqlite'; new (${route}).DatabaseSync(file)`
+    assert.is(await evaluate(code), DENIED, route)
+  }
+  const open = "const sqlite = require('node:sqlite'), db = new sqlite.DatabaseSync(':memory:');"
+  for (const code of [
+    'new db.constructor(Buffer.from(file))',
+    "new (class extends sqlite.DatabaseSync {})(new URL('file://' + file))",
+    "db.exec(`attach '` + file + `' as a; create table a.t (a)`)",
+    "db.prepare('vacuum into ?').run(file)",
+    'await sqlite.backup(db, file)',
+    `(db.createTagStore?.() ?? { run: () => db.exec('vacuum into 1') }).run\`vacuum into \${file}\``,
+  ]) {
+    assert.is(await evaluate(`${open} ${code}`), DENIED, code)
+  }
+  const sum = `db.exec("attach ':memory:' as a; create table a.t (n); insert into t values (1), (2); vacuum")
       return db instanceof sqlite.DatabaseSync && db.prepare('select sum(n) as n from t').get().n`
-    assert.is(await evaluate(`${open} ${sum}`), '3')
-  })
-}
+  assert.is(await evaluate(`${open} ${sum}`), '3')
+})
 
 confined('on Deno there is no localStorage, and SQLite opens no file', async () => {
   const deno = await start('deno')

@@ -29,7 +29,7 @@ test('no write fails or runs twice while its owner stops, and no read after a ki
   const stop = async (): Promise<void> => {
     while (count < 10) await sleep(50)
     await first.node.stop()
-    for (const enough = count + 10; count < enough && !isOver; ) await sleep(50)
+    for (const enough = count + 10; count < enough && !isOver;) await sleep(50)
   }
   const end = (): void => {
     isOver = true
@@ -60,7 +60,7 @@ test('no call to a Durable Object fails or runs twice while its owner stops', as
   const stop = async (): Promise<void> => {
     while (count < 10 && !isOver) await sleep(50)
     await first.node.stop()
-    for (const enough = count + 10; count < enough && !isOver; ) await sleep(50)
+    for (const enough = count + 10; count < enough && !isOver;) await sleep(50)
   }
   const end = (): void => {
     isOver = true

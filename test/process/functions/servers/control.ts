@@ -69,7 +69,7 @@ export async function chat(first: string, second = first): Promise<string[]> {
     const socket = new WebSocket(`${url}/chat`, 'chat')
     const messages = on(socket, 'message', { signal: AbortSignal.timeout(30_000) })
     const hear = async (): Promise<void> => {
-      const [bytes, isBinary] = (await messages.next()).value
+      const [bytes, isBinary] = (await messages.next()).value ?? []
       heard.push(`${isBinary} ${bytes.length} ${bytes.subarray(-30)}`)
     }
     await hear()

@@ -117,7 +117,7 @@ for (const engine of ['workerd', 'built-in']) {
       )
       const pieces: Buffer[] = []
       await once(
-        socket.on('data', (piece) => pieces.push(piece)),
+        socket.on('data', (piece: Buffer) => pieces.push(piece)),
         'data',
       )
       socket.write(smuggled)

@@ -22,8 +22,6 @@ import {
 import { NPM_QUIETLY, npm, REGISTRY_TRUST, succeed } from '../../../support/process/installed.ts'
 import { FunctionNode } from '../function-node.ts'
 
-/** Astro has the highest requirement of the three. */
-const NODE_MIN = '22.23.4'
 /** pnpm installs these apps several times faster than npm. */
 const PNPM = 'pnpm@12.30.1'
 const NO_TELEMETRY = {
@@ -43,10 +41,6 @@ let host: FunctionNode
 
 /** Where the apps cannot be installed, this prints the reason to skip. */
 async function installApps(): Promise<boolean> {
-  if (process.versions.node.localeCompare(NODE_MIN, 'en', { numeric: true }) < 0) {
-    console.log('SKIP the frameworks need a newer Node')
-    return false
-  }
   cpSync(join(ROOT, 'test/fixtures/frameworks'), project, { recursive: true })
   try {
     const tools = temporaryDirectory()

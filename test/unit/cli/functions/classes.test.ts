@@ -1,5 +1,5 @@
 /** Durable Object classes keep their data through migrations and `exports`. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Migration } from '../../../../functions/build/project/class-config.ts'
@@ -38,7 +38,7 @@ classes('a key survives a rename, and a reused name gets one that never changes'
   ])
 })
 
-classes('step by step, pruned or replayed in full, migrations give the same keys', () => {
+classes('step by step, pruned or replayed in full, migrations give the same keys', async () => {
   const name = fc.constantFrom('A', 'B', 'C')
   const next = (from: Classes, migrations: Migration[]): Classes =>
     nextClasses(from, { migrations, classExports: [] }, [], [])
@@ -68,7 +68,7 @@ classes('step by step, pruned or replayed in full, migrations give the same keys
       }
     },
   )
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 classes('a deploy that would cut a class off from its data is refused', async () => {

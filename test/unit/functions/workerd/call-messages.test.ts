@@ -1,11 +1,11 @@
 /** The encoding of the calls of `env.kv` between workerd and its node. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { lineOf, messageIn } from '../../../../functions/workerd/bindings/call-messages.ts'
 import { times } from '../../../fuzz/runs.ts'
 
-test('a message of env.kv comes back as it was, and is one line', () => {
+test('a message of env.kv comes back as it was, and is one line', async () => {
   const special = fc.constantFrom(undefined, Number.POSITIVE_INFINITY, 'bytes', '\n', null)
   const values = [
     special,
@@ -21,7 +21,7 @@ test('a message of env.kv comes back as it was, and is one line', () => {
       assert.equal(messageIn(line), { type: 'result', value })
     },
   )
-  fc.assert(roundTrip, { numRuns: times(100) })
+  await fc.assert(roundTrip, { numRuns: times(100) })
 })
 
 test.run()

@@ -1,5 +1,5 @@
 /** The lease of a stateful function's host, on a fake clock. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HostLease } from '../../../../functions/workerd/cluster/lease.ts'
@@ -12,7 +12,7 @@ test('the gate is never open after the lease has expired, however its renewals a
   const calls = fc.array(fc.tuple(delay, delay, fc.constantFrom(false, false, false, true)), {
     minLength: 8,
   })
-  const isSafe = fc.asyncProperty(calls, async (fates) => {
+  const isSafe = fc.property(calls, async (fates) => {
     let nowMs = 0
     let expiresMs = ttlMs
     const timers = new Map<() => void, number>()

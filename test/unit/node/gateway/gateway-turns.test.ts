@@ -4,7 +4,7 @@
  * answers stay what they are. Time is virtual: only the bytes that the state machine answers, and
  * the JSON that is made or parsed, move the clock.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { keyListPieces } from '../../../../node/gateway/http/routes/list-json.ts'
@@ -226,7 +226,7 @@ turns('watches that replay, also through one large revision', async () => {
   }
 })
 
-turns('the pieces of a list are the JSON of the whole', () => {
+turns('the pieces of a list are the JSON of the whole', async () => {
   const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
   const field = (name: string, given: Uint8Array): object => {
     try {
@@ -257,7 +257,7 @@ turns('the pieces of a list are the JSON of the whole', () => {
       JSON.stringify({ items, revision: 9, more })
     )
   })
-  fc.assert(property, { seed: 1, numRuns: 100 })
+  await fc.assert(property, { seed: 1, numRuns: 100 })
 })
 
 turns.run()

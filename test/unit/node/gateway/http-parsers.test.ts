@@ -2,7 +2,7 @@
  * Seeded properties of the parsers of request targets and conditions, against the URL standard and
  * the rules of RFC 9110, 13.2.2.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { readStatus, writeCondition } from '../../../../node/gateway/http/routes/conditions.ts'
@@ -13,7 +13,7 @@ const RUNS = { seed: 24, numRuns: 500 }
 
 const properties = suite('parsers of HTTP')
 
-properties('a target in either form means what it means to a URL parser', () => {
+properties('a target in either form means what it means to a URL parser', async () => {
   const name = fc.string({ unit: 'binary-ascii', minLength: 1, maxLength: 5 })
   const urls = fc.record({
     origin: fc.constantFrom('http://localhost:7700', 'https://[::1]:1', 'http://10.0.0.1'),
@@ -31,10 +31,10 @@ properties('a target in either form means what it means to a URL parser', () => 
     assert.equal([authority, target.path, read], [url.host, url.pathname, query])
     assert.is(splitAuthority(rest), null)
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
-properties('an authority that is accepted is the one that a URL parser sees', () => {
+properties('an authority that is accepted is the one that a URL parser sees', async () => {
   const parts = fc.constantFrom('localhost', 'other', '@', ':', '7', '/', '?', '#', '.')
   const property = fc.property(fc.array(parts, { maxLength: 6 }), (all) => {
     const url = `http://${all.join('')}`
@@ -43,7 +43,7 @@ properties('an authority that is accepted is the one that a URL parser sees', ()
     assert.is(new URL(`http://${split.authority}`).href, `${new URL(url).origin}/`)
     assert.match(split.rest, /^\//)
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
 interface Tag {
@@ -80,7 +80,7 @@ function holds(condition: ReturnType<typeof writeCondition>, revision: number): 
   return condition.type === 'none' || revision > 0 === (condition.type === 'exists')
 }
 
-properties('conditions hold exactly when RFC 9110 says so', () => {
+properties('conditions hold exactly when RFC 9110 says so', async () => {
   const comma = fc.constantFrom(',', ', ', ' ,\t', ', ,')
   const property = fc.property(field, field, comma, (match, none, between) => {
     const headers = { 'if-match': textOf(match, between), 'if-none-match': textOf(none, between) }
@@ -91,10 +91,10 @@ properties('conditions hold exactly when RFC 9110 says so', () => {
       if (revision > 0) assert.is(readStatus(headers, revision), status)
     }
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
-properties('a write takes a condition exactly when it has the grammar of RFC 9110', () => {
+properties('a write takes a condition exactly when it has the grammar of RFC 9110', async () => {
   const grammar = /^ *\* *$|^[ ,]*(W\/)?"[^" ]*"( *,[ ,]*(W\/)?"[^" ]*")*[ ,]*$/
   const parts = fc.constantFrom('"', '"1"', '"2"', 'W/', ',', ' ', '*', '1', 'w/')
   const property = fc.property(fc.array(parts, { maxLength: 6 }), (all) => {
@@ -102,7 +102,7 @@ properties('a write takes a condition exactly when it has the grammar of RFC 911
     if (grammar.test(all.join(''))) parse()
     else assert.throws(parse, (error: unknown) => error instanceof Refusal)
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
 properties.run()

@@ -2,7 +2,7 @@
  * The autopilot's rules as a table: a situation, what is proposed in it, and why. Then what must
  * hold in any situation: quorum safety, odd targets, the limit, and termination.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type AutopilotInput, decide } from '../../../../node/members/autopilot.ts'
@@ -370,9 +370,9 @@ function proceed(input: AutopilotInput, changes: readonly ConfChange[]): Autopil
 
 autopilot(
   'any situation: each proposal can be carried, is odd, within the limit, and there is an end',
-  () => {
+  async () => {
     let proposals = 0
-    fc.assert(
+    await fc.assert(
       fc.property(anyCluster, (cluster) => {
         let input = situation(textOf(cluster), { settings: { maxVoters: cluster.maxVoters } })
         for (let step = 0; step < 40; step++) {
@@ -393,13 +393,13 @@ autopilot(
 
 autopilot(
   'random sequences: members die, come back and leave, others come; every proposal can be carried',
-  () => {
+  async () => {
     const event = fc.record({
       what: fc.constantFrom('die', 'overdue', 'lose', 'revive', 'come', 'limit', 'nothing'),
       whom: fc.nat(30),
     })
     let proposals = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(event, { minLength: 5, maxLength: 40 }), (events) => {
         let input = situation('1* 2 3')
         let next = 0

@@ -41,7 +41,7 @@ function rounds(voters: number): number {
   raft.linkClosed(leader)
   let count = 0
   let wakeAt = Number.POSITIVE_INFINITY
-  for (let now = 0, tickAt = TICK_MS; now < ELECTION_TICKS * TICK_MS; ) {
+  for (let now = 0, tickAt = TICK_MS; now < ELECTION_TICKS * TICK_MS;) {
     const { save, events, wakeInMs } = raft.ready()
     if (save !== null) raft.saved()
     if (wakeInMs !== null) wakeAt = now + wakeInMs

@@ -95,7 +95,7 @@ budget('a restarted node applies slow commands a few at a time', async () => {
   let applied = 0
   const slow = (): void => {
     applied++
-    for (const untilMs = performance.now() + commandMs; performance.now() < untilMs; );
+    for (const untilMs = performance.now() + commandMs; performance.now() < untilMs;);
   }
   const machine = defineMachine({ name: 'slow', initial: {}, commands: { slow } })
   const alone = { dht: 'off', lan: false, local: false, listen: '127.0.0.1:0' } as const

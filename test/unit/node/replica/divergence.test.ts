@@ -3,7 +3,7 @@
  * in quarantine.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { plain } from '../../../../base/pure/advice.ts'
@@ -71,7 +71,7 @@ for (const [reports, voters, verdict] of TABLE) {
   })
 }
 
-rule('whatever is reported: a quorum agrees, and no voter of it is odd', () => {
+rule('whatever is reported: a quorum agrees, and no voter of it is odd', async () => {
   const voters = fc.subarray([...'abcdefg'], { minLength: 1 })
   const hash = fc.record({ hash: fc.constantFrom('X', 'Y'), hashVersion: fc.constantFrom(1, 2) })
   const reports = fc.dictionary(fc.constantFrom(...'abcdefgl'), hash)
@@ -79,7 +79,7 @@ rule('whatever is reported: a quorum agrees, and no voter of it is odd', () => {
     incoming: voters,
     outgoing: fc.oneof(voters, fc.constant<string[]>([])),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(reports, halves, (given, quorum) => {
       const all = Object.entries(given).map(
         ([peer, one]) => [peer, { index: INDEX, ...one }] as const,

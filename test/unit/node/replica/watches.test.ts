@@ -1,5 +1,5 @@
 /** Cursors into the history of changes, and what wakes the watches that wait. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Watches } from '../../../../node/replica/watch-history.ts'
@@ -177,7 +177,7 @@ waiting('a state from a snapshot with a shorter history does not hide what was m
   assert.is(watches.read(later, cursorAt('a', wokenAt)), null)
 })
 
-waiting('whatever changes, watches that wait and read see each change once', () => {
+waiting('whatever changes, watches that wait and read see each change once', async () => {
   const key = fc.constantFrom('a', 'ab', 'abc', 'b', 'ba')
   const turns = fc.array(fc.array(key, { maxLength: 5 }), { maxLength: 30 })
   const target = fc.record({
@@ -187,7 +187,7 @@ waiting('whatever changes, watches that wait and read see each change once', () 
     // A client may read in a later turn than the one that woke it.
     isLate: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(turns, fc.array(target, { maxLength: 5 }), (all, targets) => {
       const machine = new KvMachine()
       const watches = new Watches()

@@ -16,7 +16,7 @@ test('a node that replays its log says only that, ends no alert, and logs no old
   let applied = 0
   const slow = (): void => {
     applied++
-    for (const untilMs = performance.now() + 5; performance.now() < untilMs; );
+    for (const untilMs = performance.now() + 5; performance.now() < untilMs;);
   }
   const machine = defineMachine({ name: 'slow', initial: {}, commands: { slow } })
   const alone = { dht: 'off', lan: false, local: false, listen: '127.0.0.1:0' } as const

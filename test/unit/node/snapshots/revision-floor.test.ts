@@ -1,5 +1,5 @@
 /** Revisions, lease ids and session ids rise with every restore, whichever backup it reads. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { REVISION_GAP } from '../../../../node/snapshots/reseed.ts'
@@ -63,7 +63,7 @@ function replay(history: History): { numbers: number[]; isAtFloor: boolean } {
 
 const floors = suite('numbers after a restore')
 
-floors('they are above all that any earlier restore has issued', () => {
+floors('they are above all that any earlier restore has issued', async () => {
   const restore = fc.record({
     backup: fc.nat(),
     pauseMs: fc.integer({ min: 1, max: 1e9 }),
@@ -87,7 +87,7 @@ floors('they are above all that any earlier restore has issued', () => {
       issued = replay(used).numbers
     }
   })
-  fc.assert(property, { seed: 25, numRuns: 30 })
+  await fc.assert(property, { seed: 25, numRuns: 30 })
 })
 
 floors('with a wrong clock they rise by the gap, and the caller is told', () => {

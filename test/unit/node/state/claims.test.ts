@@ -2,7 +2,7 @@
  * Claims in the key-value machine, and the callers that wait for a permit: against the model, and
  * by example.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClaimWaiters } from '../../../../node/replica/claim-waiters.ts'
@@ -50,7 +50,7 @@ function restored(machine: KvMachine): KvMachine {
 
 const test = suite('claims')
 
-test('any operations on claims and their neighbours, at both levels and across snapshots', () => {
+test('any operations on claims and their neighbours, at both levels and across snapshots', async () => {
   const ends = ['', '1', '2', '3', '01', '2/2', 'state']
   const key = fc
     .constantFrom('lo', ...QUEUES.flatMap((queue) => ends.map((end) => queue + end)))
@@ -94,7 +94,7 @@ test('any operations on claims and their neighbours, at both levels and across s
       }
     }
   })
-  fc.assert(property, { seed: 23, numRuns: 300 })
+  await fc.assert(property, { seed: 23, numRuns: 300 })
 })
 
 test('from level 2 only the end of its lease changes a claim', () => {

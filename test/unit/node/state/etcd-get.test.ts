@@ -3,7 +3,7 @@
  * Both must agree.
  */
 import { deepStrictEqual, ok } from 'node:assert'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -14,7 +14,7 @@ import { put, range, span, txn } from '../../../support/etcd-requests.ts'
 /** The sizes lie around the limits of a pooled writer, of a shared block and of a brief answer. */
 const SIZES = [0, 1, 300, 950, 1100, 4000, 4100, 17_000, 70_000, 300_000]
 
-test('a get answers as it does in a transaction, and later answers leave it unchanged', () => {
+test('a get answers as it does in a transaction, and later answers leave it unchanged', async () => {
   const machine = new KvMachine()
   machine.useLevel(3)
   machine.apply(encodeEtcdRequest({ type: 'grant', id: -7n, ttl: 60 }))
@@ -46,7 +46,7 @@ test('a get answers as it does in a transaction, and later answers leave it unch
       deepStrictEqual(decodeEtcdResult(answers[at] as Uint8Array), general.responses[0])
     }
   })
-  fc.assert(property, { seed: 38 })
+  await fc.assert(property, { seed: 38 })
 })
 
 test.run()

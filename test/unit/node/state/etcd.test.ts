@@ -3,7 +3,7 @@
  * etcd's requests in the key-value machine: against the model among native operations and
  * snapshots, and by example.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runWhole } from '../../../../base/pure/slices.ts'
@@ -107,8 +107,8 @@ function checkReads(machine: KvMachine, model: KvModel, request: KvRequest, past
 
 const test = suite('etcd in the state machine')
 
-test('answers as the model does, among native operations, expiry, snapshots and a short history', () => {
-  const natives = fc.sample(
+test('answers as the model does, among native operations, expiry, snapshots and a short history', async () => {
+  const natives = await fc.sample(
     encodedOperations({
       key: fc.constantFrom(...KEYS).map(latin1),
       value: fc.constantFrom('1', 'x'.repeat(9000)).map(latin1),

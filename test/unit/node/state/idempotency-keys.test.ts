@@ -3,7 +3,7 @@
  * cluster.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AppliedState } from '../../../../node/state/applied-state.ts'
@@ -120,8 +120,8 @@ const step = fc.record({
   request: fc.nat(1),
 })
 
-table('any life: against a plain map, with clones and restores', () => {
-  fc.assert(
+table('any life: against a plain map, with clones and restores', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
       const lab = new Lab()
       let model = new Map<number, { request: number; reply: string; lastMs: number | null }>()

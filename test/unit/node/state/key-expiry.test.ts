@@ -1,5 +1,5 @@
 /** Keys with a time to live of their own, in the key-value machine. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KvMachine } from '../../../../node/state/kv/kv.ts'
@@ -34,9 +34,9 @@ function get(machine: KvMachine, key: string): KvItem | null {
 
 const test = suite('keys that expire')
 
-test('a key is deleted after its time, and less than a second later', () => {
+test('a key is deleted after its time, and less than a second later', async () => {
   const ttlMs = fc.oneof(fc.integer({ min: 1, max: 3000 }), fc.constant(KEY_TTL_MS_MAX))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: YEAR_MS }), ttlMs, (nowMs, ttlMs) => {
       const machine = new KvMachine()
       machine.advance(nowMs)
@@ -125,13 +125,13 @@ test('a time that is none, or one beside a lease, is refused by the caller and b
   }
 })
 
-test('it needs level 2 and the present time, wherever it stands in a transaction', () => {
+test('it needs level 2 and the present time, wherever it stands in a transaction', async () => {
   const machine = new KvMachine()
   const needs = (bytes: Uint8Array) => [machine.levelOf(bytes), machine.needsLogTime(bytes)]
   assert.equal(needs(encodeKvOperation(toPut('a', '', { ttlMs: 5 }))), [2, true])
   assert.equal(needs(encodeKvOperation(toPut('a', '', { lease: 5 }))), [1, false])
   const bytes = fc.uint8Array({ maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(wideOperations({ key: bytes, value: bytes, keyTtlMs: fc.constant(5) }), (one) => {
       if (one.type !== 'transaction') return
       const has = [...one.do, ...one.else].some((step) => 'ttlMs' in step)

@@ -2,7 +2,7 @@
  * The key-value machine against its reference model, over random histories: answers, items, pages,
  * events, leases, size, clones and snapshots.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runWhole } from '../../../../base/pure/slices.ts'
@@ -85,8 +85,8 @@ function check({ machine, model }: { machine: KvMachine; model: KvModel }): void
 
 const models = suite('kv machine against a model')
 
-models('any operations in any order, on the origin and on its copies', () => {
-  fc.assert(
+models('any operations in any order, on the origin and on its copies', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const machines = [{ machine: new KvMachine(), model: new KvModel() }]
       for (const { operation: bytes, passMs, on, copy } of steps) {
@@ -114,10 +114,10 @@ models('any operations in any order, on the origin and on its copies', () => {
   )
 })
 
-models('a list goes on exactly behind any key, page by page', () => {
+models('a list goes on exactly behind any key, page by page', async () => {
   const puts = fc.array(kvOperations({ ...parts, condition }), { maxLength: 60 })
   const limit = fc.integer({ min: 1, max: 8 })
-  fc.assert(
+  await fc.assert(
     fc.property(puts, key, fc.option(key), limit, (operations, prefix, start, count) => {
       const machine = new KvMachine()
       const model = new KvModel()
@@ -125,7 +125,7 @@ models('a list goes on exactly behind any key, page by page', () => {
         machine.apply(encodeKvOperation(one))
         model.apply(encodeKvOperation(one))
       }
-      for (let after: Uint8Array | null = start; ; ) {
+      for (let after: Uint8Array | null = start; ;) {
         const query: ItemQuery = { type: 'list', prefix, after, limit: count, keysOnly: false }
         const page = machine.query(encodeKvQuery(query))
         assert.equal(page, model.answer(query))
@@ -140,7 +140,7 @@ models('a list goes on exactly behind any key, page by page', () => {
 
 models(
   'a damaged transaction does the same whole and in slices, and its estimates do not throw',
-  () => {
+  async () => {
     const transaction = wideOperations(parts).filter(({ type }) => type === 'transaction')
     const damaged = fc
       .tuple(transaction, fc.nat(), fc.nat(4), fc.boolean())
@@ -159,7 +159,7 @@ models(
       }
       assert.is(whole.hash(), sliced.hash())
     })
-    fc.assert(property, { seed: 38, numRuns: 300 })
+    await fc.assert(property, { seed: 38, numRuns: 300 })
   },
 )
 

@@ -3,7 +3,7 @@
  * early.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry, EntryKind } from '../../../../node/raft/types.ts'
@@ -117,10 +117,10 @@ expiry('a clone is not aged by its origin', () => {
   assert.is(lab.use(id), 'expired')
 })
 
-expiry('lives at least the TTL after its last use, at most twice that and a moment', () => {
+expiry('lives at least the TTL after its last use, at most twice that and a moment', async () => {
   const MOMENT = 100
   const what = fc.record({ waitMs: fc.nat(700), session: fc.nat(3), open: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(what, { maxLength: 60, size: 'max' }), (steps) => {
       const lab = new Lab()
       const lastUse = new Map<number, number>()

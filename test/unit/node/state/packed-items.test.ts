@@ -2,7 +2,7 @@
  * The packed map against a plain one: any sizes, any order, clones in both directions, sums, and
  * memory that comes back.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'
@@ -116,8 +116,8 @@ function perform({ items, model }: Pair, { key: number, size: bytes, to }: Step,
 
 const packed = suite('packed items')
 
-packed('any changes, on the origin and on its clones', () => {
-  fc.assert(
+packed('any changes, on the origin and on its clones', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 250, size: 'max' }), fc.nat(120), (steps, from) => {
       const pairs: Pair[] = [{ items: new PackedItems(), model: new Map() }]
       for (const [at, one] of steps.entries()) {
@@ -188,7 +188,7 @@ packed('a large value that is replaced by a small one gives its room back', () =
   assert.ok(items.roomBytes < 10_000)
 })
 
-packed('every number comes back, whichever of its words are zero', () => {
+packed('every number comes back, whichever of its words are zero', async () => {
   const number = fc.oneof(
     fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1),
     fc.maxSafeNat(),
@@ -202,7 +202,7 @@ packed('every number comes back, whichever of its words are zero', () => {
     version: number,
     lease: number,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(item, (given) => {
       const wanted = new ByteWriter()
       const written = new ByteWriter()

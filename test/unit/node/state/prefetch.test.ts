@@ -2,7 +2,7 @@
  * Prefetching reads the memory of a large state by hints that may be out of date, for requests that
  * nobody has checked.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hashBytes } from '../../../../node/state/hash.ts'
@@ -26,7 +26,7 @@ function putOf(number: number): Uint8Array {
   return encodeKvOperation({ type: 'put', key: keyOf(number), value, condition: { type: 'none' } })
 }
 
-test('it changes nothing, with any bytes, in removed blocks, and in a clone whose original has changed', () => {
+test('it changes nothing, with any bytes, in removed blocks, and in a clone whose original has changed', async () => {
   const machine = new KvMachine()
   for (let number = 0; number < KEYS; number++) machine.apply(putOf(number))
   machine.apply(
@@ -48,7 +48,7 @@ test('it changes nothing, with any bytes, in removed blocks, and in a clone whos
         before,
       )
     })
-    fc.assert(property, { seed: 29 })
+    await fc.assert(property, { seed: 29 })
     assert.is(one.hash(), hash)
   }
 })

@@ -4,7 +4,7 @@
  * Whatever this build lets into a log of a released level, that release applies alike: the same
  * result, and the same state hash.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { runWhole } from '../../../../base/pure/slices.ts'
@@ -100,7 +100,7 @@ for (const [release, path, whole] of [
         assert.is(present.hash(), old.hash())
       }
     })
-    fc.assert(property, { seed: 1, numRuns: roundsWith(release, 'histories', 500) })
+    await fc.assert(property, { seed: 1, numRuns: roundsWith(release, 'histories', 500) })
   })
 }
 

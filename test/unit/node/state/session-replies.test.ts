@@ -1,5 +1,5 @@
 /** The replies of one session, against a plain list. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { bytesOfReply } from '../../../../node/state/sessions/kept-reply.ts'
@@ -7,7 +7,7 @@ import { SessionReplies } from '../../../../node/state/sessions/session-replies.
 
 const replyOf = (sequence: number) => new Uint8Array(sequence % 7).fill(sequence)
 
-test('they are kept in order through adds, drops, packing and copies', () => {
+test('they are kept in order through adds, drops, packing and copies', async () => {
   const steps = fc.array(fc.constantFrom('add', 'add', 'add', 'drop', 'drop', 'pack', 'copy'), {
     minLength: 300,
   })
@@ -45,7 +45,7 @@ test('they are kept in order through adds, drops, packing and copies', () => {
       kept.map((sequence) => [sequence, replyOf(sequence)]),
     )
   })
-  fc.assert(property, { seed: 38, numRuns: 30 })
+  await fc.assert(property, { seed: 38, numRuns: 30 })
 })
 
 test.run()

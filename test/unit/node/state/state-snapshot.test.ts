@@ -3,7 +3,7 @@
  * be asked, or refused.
  */
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Random } from '../../../../node/raft/random.ts'
@@ -106,33 +106,36 @@ function restored(pieces: Iterable<Uint8Array>, machine = new KvMachine()): Appl
 
 const snapshots = suite('state in snapshots')
 
-snapshots('what is captured stays as it was, however much is applied while it is written', () => {
-  fc.assert(
-    fc.property(fc.nat(), fc.nat(100), (seed, at) => {
-      const entries = life(seed, 160)
-      const state = fresh()
-      for (const entry of entries.slice(0, at)) state.apply(entry)
-      const before = shown(state)
-      const captured = state.capture()
-      assert.is(captured.index, at)
-      const pieces: Uint8Array[] = []
-      const source = captured.pieces()[Symbol.iterator]()
-      for (const entry of entries.slice(at)) {
-        state.apply(entry)
-        const next = source.next()
-        if (next.done !== true) pieces.push(next.value.slice())
-      }
-      for (let next = source.next(); next.done !== true; next = source.next()) {
-        pieces.push(next.value.slice())
-      }
-      assert.equal(shown(restored(pieces)), before)
-    }),
-    { numRuns: times(150) },
-  )
-})
+snapshots(
+  'what is captured stays as it was, however much is applied while it is written',
+  async () => {
+    await fc.assert(
+      fc.property(fc.nat(), fc.nat(100), (seed, at) => {
+        const entries = life(seed, 160)
+        const state = fresh()
+        for (const entry of entries.slice(0, at)) state.apply(entry)
+        const before = shown(state)
+        const captured = state.capture()
+        assert.is(captured.index, at)
+        const pieces: Uint8Array[] = []
+        const source = captured.pieces()[Symbol.iterator]()
+        for (const entry of entries.slice(at)) {
+          state.apply(entry)
+          const next = source.next()
+          if (next.done !== true) pieces.push(next.value.slice())
+        }
+        for (let next = source.next(); next.done !== true; next = source.next()) {
+          pieces.push(next.value.slice())
+        }
+        assert.equal(shown(restored(pieces)), before)
+      }),
+      { numRuns: times(150) },
+    )
+  },
+)
 
-snapshots('and who was restored answers every later entry as who never stopped', () => {
-  fc.assert(
+snapshots('and who was restored answers every later entry as who never stopped', async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.nat(120), (seed, at) => {
       const entries = life(seed, 160)
       const state = fresh()

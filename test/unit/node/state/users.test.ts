@@ -1,5 +1,5 @@
 /** The table of users caches the rights of recent envelopes. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KeySet } from '../../../../node/state/kv/users/rights.ts'
@@ -23,7 +23,7 @@ test('each of more users than the cache has slots gets its own rights, and none 
   assert.is(users.rightsIn(last), null)
 })
 
-test('a set of ranges has exactly their keys, whichever key was asked before', () => {
+test('a set of ranges has exactly their keys, whichever key was asked before', async () => {
   const key = fc
     .array(fc.constantFrom(0, 1, 2, 255), { maxLength: 3 })
     .map((bytes) => Buffer.from(bytes))
@@ -38,7 +38,7 @@ test('a set of ranges has exactly their keys, whichever key was asked before', (
         ),
     )
   })
-  fc.assert(agrees, { seed: 1, numRuns: 500 })
+  await fc.assert(agrees, { seed: 1, numRuns: 500 })
 })
 
 test.run()

@@ -210,7 +210,7 @@ for (const [what, segmentBytes] of [
       await close(made.log)
       const { directory } = made
       const log = open(directory, { disk, segmentBytes })
-      for (let left = codes.length; left > 1; ) {
+      for (let left = codes.length; left > 1;) {
         log.compact(4)
         while (codes.length === left) await new Promise((settle) => setImmediate(settle))
         left = codes.length

@@ -5,7 +5,7 @@
 
 import fs from 'node:fs'
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
@@ -126,7 +126,7 @@ torn('is cut whichever of its bytes did not reach the disk', async () => {
   if (last === undefined) throw new Error('no record')
   const { offset, bytes: size } = last
   await fc.assert(
-    fc.asyncProperty(fc.subarray([...Array(size).keys()], { minLength: 1 }), async (lost) => {
+    fc.property(fc.subarray([...Array(size).keys()], { minLength: 1 }), async (lost) => {
       const bytes = Buffer.from(whole)
       for (const at of lost) bytes[offset + at] = 0
       if (bytes.equals(whole)) return
@@ -361,9 +361,9 @@ hostile('a value that is itself a piece of a log is never taken for a record', a
   assert.is((await openedContents(directory)).length, 6)
 })
 
-hostile('any bytes are decoded or refused, and nothing else', () => {
+hostile('any bytes are decoded or refused, and nothing else', async () => {
   const seed = storageSeed(STORAGE_ID)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       decodeSegmentHeader(bytes)
       assert.is(decodeRecord(bytes, 0, seed).ok, false)
@@ -395,7 +395,7 @@ hostile(
       how: fc.constantFrom('overwrite', 'move', 'cut', 'add'),
     })
     await fc.assert(
-      fc.asyncProperty(fc.array(mutation, { minLength: 1, maxLength: 4 }), async (mutations) => {
+      fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), async (mutations) => {
         for (const [name, bytes] of whole) fs.writeFileSync(`${directory}/${name}`, bytes)
         for (const name of fs.readdirSync(directory)) {
           if (!whole.has(name)) fs.unlinkSync(`${directory}/${name}`)
@@ -422,8 +422,8 @@ hostile(
   },
 )
 
-hostile('the checksum is CRC-32, in one piece or in two', () => {
-  fc.assert(
+hostile('the checksum is CRC-32, in one piece or in two', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(100), (bytes, cut) => {
       assert.is(crc32(bytes.subarray(cut), crc32(bytes.subarray(0, cut))), crc32(bytes))
     }),

@@ -1,6 +1,6 @@
 // long
 /** Links of the simulator's page, the runs that they make, and the checks that judge those runs. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { UsageError } from '../../../../base/command-error.ts'
@@ -39,13 +39,13 @@ function journalOf(link: string): string {
 
 const links = suite('links')
 
-links('a scenario comes back from its link', () => {
+links('a scenario comes back from its link', async () => {
   const atMs = fc.nat(RUN_MS_MAX)
   const action = fc.record(
     { verb: fc.constantFrom(...VERBS), target: fc.constantFrom(...TARGETS), atMs },
     { noNullPrototype: true },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action), atMs, (actions, atMs) => {
       const scenario = {
         ...PLAIN,

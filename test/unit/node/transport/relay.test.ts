@@ -1,5 +1,5 @@
 /** The limits of a relay and of a circuit's end, against peers that ignore them. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TRANSPORT_LIMITS, type TransportLimits } from '../../../../node/transport/limits.ts'
@@ -85,7 +85,7 @@ relays('new circuits are no way around the rate', () => {
 
 relays(
   'whatever neighbours say, it invents no credit, and forgets their circuits with them',
-  () => {
+  async () => {
     const node = fc.constantFrom('m1', 'm2', 's1', 'far')
     const frame = fc.record({
       isOpener: fc.boolean(),
@@ -105,7 +105,7 @@ relays(
       for (const nodeKey of ['m1', 'm2', 's1']) relay.linkLost(nodeKey, true)
       assert.is(relay.load.circuits, 0)
     })
-    fc.assert(property, { seed: 1, numRuns: 40 })
+    await fc.assert(property, { seed: 1, numRuns: 40 })
   },
 )
 

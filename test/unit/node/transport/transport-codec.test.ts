@@ -2,7 +2,7 @@
  * The bytes between nodes: every frame survives the trip, and nothing a peer can send does worse
  * than a MalformedFrame.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -49,9 +49,9 @@ function tryDecode(bytes: Uint8Array): ReturnType<typeof decodeBatch> | null {
   }
 }
 
-codec('a batch comes back as it was', () => {
+codec('a batch comes back as it was', async () => {
   const seen = new Set<string>()
-  fc.assert(
+  await fc.assert(
     fc.property(batch, ({ clusterId, frames }) => {
       const bytes = encodeBatch(clusterId, frames)
       const size = frames.reduce((sum, frame) => sum + frameBytes(frame), BATCH_HEADER_BYTES)
@@ -66,8 +66,8 @@ codec('a batch comes back as it was', () => {
   assert.is(seen.size, 39, `every kind of frame was tried: ${[...seen]}`)
 })
 
-codec('a decoded batch stands at any offset of its buffer', () => {
-  fc.assert(
+codec('a decoded batch stands at any offset of its buffer', async () => {
+  await fc.assert(
     fc.property(batch, fc.nat(40), ({ clusterId, frames }, offset) => {
       const bytes = encodeBatch(clusterId, frames)
       const shifted = new Uint8Array(bytes.length + offset + 7).fill(255)
@@ -97,8 +97,8 @@ codec('a clusterId between two others', () => {
   }
 })
 
-codec('random bytes', () => {
-  fc.assert(
+codec('random bytes', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), fc.boolean(), (bytes, hasVersion) => {
       if (hasVersion && bytes.length > 0) bytes[0] = 1
       tryDecode(bytes)
@@ -107,9 +107,9 @@ codec('random bytes', () => {
   )
 })
 
-codec('mutated batches', () => {
+codec('mutated batches', async () => {
   const change = fc.record({ at: fc.nat(), byte: fc.nat(255) })
-  fc.assert(
+  await fc.assert(
     fc.property(
       batch,
       fc.array(change, { minLength: 1, maxLength: 4 }),
@@ -130,8 +130,8 @@ codec('mutated batches', () => {
   )
 })
 
-codec('every truncation of a frame is malformed', () => {
-  fc.assert(
+codec('every truncation of a frame is malformed', async () => {
+  await fc.assert(
     fc.property(clusterId, wireFrame, (id, one) => {
       const bytes = encodeBatch(id, [one])
       for (let length = BATCH_HEADER_BYTES + 1; length < bytes.length; length++) {

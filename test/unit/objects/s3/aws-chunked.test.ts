@@ -1,6 +1,6 @@
 /** The `aws-chunked` framing under random cuts and damage. */
 import { crc32 } from 'node:zlib'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ObjectError } from '../../../../objects/errors.ts'
@@ -38,7 +38,7 @@ function decode(bytes: Uint8Array, size: number): Promise<Buffer> {
 
 test('a body yields its data however it is cut', () =>
   fc.assert(
-    fc.asyncProperty(chunks, pieceBytes, async (parts, size) => {
+    fc.property(chunks, pieceBytes, async (parts, size) => {
       assert.equal(await decode(framed(parts), size), Buffer.concat(parts))
     }),
     SETTINGS,
@@ -46,7 +46,7 @@ test('a body yields its data however it is cut', () =>
 
 test('a damaged body gets an error of S3, or still yields its data', () =>
   fc.assert(
-    fc.asyncProperty(chunks, pieceBytes, damages, (parts, size, all) =>
+    fc.property(chunks, pieceBytes, damages, (parts, size, all) =>
       decode(damaged(framed(parts), all), size).then(
         (data) => assert.equal(data, Buffer.concat(parts)),
         (error) => assert.instance(error, ObjectError),

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decodeText } from '../../../../base/text/decode.ts'
@@ -13,7 +13,7 @@ const SEEDED = { seed: 24, numRuns: 300 }
 const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1')
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
 
-test('every Unicode encoding of a text gives that text', () => {
+test('every Unicode encoding of a text gives that text', async () => {
   const texts = fc.string({ unit: 'grapheme' }).map((text) => `a${text}`)
   const property = fc.property(texts, (text) => {
     const forms = [text, `\ufeff${text}`].flatMap((one) => [
@@ -23,7 +23,7 @@ test('every Unicode encoding of a text gives that text', () => {
     ])
     for (const bytes of forms) assert.is(decodeText(bytes, 'f'), text)
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
 test('invalid UTF-8 is read as Windows-1252', () => {
@@ -72,11 +72,11 @@ test('~ is the home folder only as a whole first part', () => {
   assert.equal(expanded, [homedir(), join(homedir(), 'd'), '~d', 'a/~/d'])
 })
 
-test('plain JSON reads as JSON.parse reads it', () => {
+test('plain JSON reads as JSON.parse reads it', async () => {
   const texts = fc.json({ maxDepth: 4, stringUnit: 'grapheme' })
   const same = (text: string) =>
     assert.is(JSON.stringify(parseJsonText(text, 'f')), JSON.stringify(JSON.parse(text)))
-  fc.assert(fc.property(texts, same), SEEDED)
+  await fc.assert(fc.property(texts, same), SEEDED)
   same('{"__proto__":{"a":1}}')
 })
 

@@ -5,7 +5,7 @@
  */
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { encodeEtcdRequest } from '../../../../../protocol/etcd/requests.ts'
@@ -92,7 +92,7 @@ bad('damaged requests get a status, and none is a failure of the node', async ()
   const json = b(JSON.stringify(txn))
   await lab.client.ask('Lease/LeaseGrant', { ID: 1, TTL: 60 })
   const codes = new Set<number>()
-  for (const damage of fc.sample(damages, { seed: 1, numRuns: 300 })) {
+  for (const damage of await fc.sample(damages, { seed: 1, numRuns: 300 })) {
     codes.add((await lab.client.call('KV/Txn', damaged(binary, damage))).code)
     codes.add((await lab.client.call('KV/Txn', framed(damaged(binary.subarray(5), damage)))).code)
     const { status } = await http(lab, '/v3/kv/txn', {

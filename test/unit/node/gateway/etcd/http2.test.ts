@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { connect } from 'node:http2'
 import { createServer, type Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PREFACE } from '../../../../../node/gateway/etcd/http2/frames.ts'
@@ -167,7 +167,7 @@ http2('frames may be padded, continued, unknown and cut anywhere', async () => {
 
 http2('damaged frames are no failure of the node', async () => {
   const errors = new Set<string>()
-  for (const damage of fc.sample(damages, { seed: 1, numRuns: 1000 })) {
+  for (const damage of await fc.sample(damages, { seed: 1, numRuns: 1000 })) {
     const peer = await new Peer().send(Buffer.from(damaged(WHOLE, damage)))
     assert.equal(peer.bugs, [])
     errors.add(peer.errors)

@@ -1,7 +1,7 @@
 /**
  * The checker remembers a connection's last headers, but each request is still judged by its own.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RequestHeaderChecker } from '../../../../../node/gateway/etcd/http2/request-headers.ts'
@@ -22,7 +22,7 @@ test('repeated headers give the same map, and another token gives another', () =
   assert.is(first?.get('token'), 'one')
 })
 
-test('the result never depends on earlier requests', () => {
+test('the result never depends on earlier requests', async () => {
   const name = fc.constantFrom('token', 'te', 'Upper', ':path')
   const field = fc.tuple(name, fc.constantFrom('trailers', 'one', 'line\n'))
   const request = fc.tuple(fc.boolean(), fc.array(field, { maxLength: 2 }))
@@ -33,7 +33,7 @@ test('the result never depends on earlier requests', () => {
       assert.equal(checker.check(fields), new RequestHeaderChecker().check(fields))
     }
   })
-  fc.assert(property, { seed: 38 })
+  await fc.assert(property, { seed: 38 })
 })
 
 test.run()

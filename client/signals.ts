@@ -1,5 +1,5 @@
 /**
- * Helpers that combine abort signals. They replace `AbortSignal.any`, which on Node 20 retains
+ * Helpers that combine abort signals. They replace `AbortSignal.any`, which on Node retains
  * memory for as long as a source signal lives. That is a leak, because an application's own signal
  * may live as long as the process.
  */

@@ -22,7 +22,7 @@ const entries = [...new Set([...required].map(([, path]) => path as string))]
  * These packages are only ES modules. Where `require` cannot load them, Node's own loader must, and
  * under Jest a plain `import()` does not reach that.
  */
-const ES_ONLY = /\bimport\(['"](unenv|@cloudflare\/unenv-preset)['"]\)/g
+const ES_ONLY = /\bimport\(['"](unenv|@cloudflare\/unenv-preset|https-proxy-agent)['"]\)/g
 const OR_NATIVELY = `$&.catch(() => require('node:vm').runInThisContext('import("$1")', {
   filename: __filename,
   importModuleDynamically: require('node:vm').constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,

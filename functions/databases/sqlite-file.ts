@@ -1,6 +1,6 @@
 /**
- * Works on a database as a local file, with SQLite in WebAssembly, because Node 20 has none.
- * workerd's own SQLite refuses VACUUM, and holds a transaction in memory.
+ * Works on a database as a local file, with SQLite in WebAssembly, which is the same on every
+ * runtime. workerd's own SQLite refuses VACUUM, and holds a transaction in memory.
  */
 import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import type { Database } from 'node-sqlite3-wasm'

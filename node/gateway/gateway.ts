@@ -504,7 +504,7 @@ export class Gateway {
       connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, limits.headerTimeoutMs),
       maxHeaderSize: headBytesMaxFor(limits.keyBytesMax),
       noDelay: true,
-      // From Node 24.12 on, this option lets a request without a body skip the events of a stream,
+      // This option lets a request without a body skip the events of a stream,
       // which saves CPU time.
       optimizeEmptyRequests: true,
       ...UPGRADE_SETTINGS,

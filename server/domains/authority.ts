@@ -1,15 +1,13 @@
 /** Requests to an ACME server (RFC 8555, 6): signatures, nonces, errors and short retries. */
 import { createHash, createPublicKey, sign } from 'node:crypto'
-import { once } from 'node:events'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Agent, request } from 'node:https'
-import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { HttpsProxyAgent } from 'https-proxy-agent'
 import { getProxyForUrl } from 'proxy-from-env'
 import { decodeJson } from '../../base/json.ts'
 import { type Checked, objectOf, optional, type Shape, text } from '../../base/pure/shapes.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
+import { proxyAgent } from './proxy-agent.ts'
 
 const ANSWER_MS_MAX = 30_000
 const ANSWER_BYTES_MAX = 256 * 1024
@@ -210,46 +208,21 @@ function isInExemptRange(url: string): boolean {
   })
 }
 
-/**
- * Finishes the TLS handshake before a request gets the socket. Node 24.24 closes a socket that has
- * unread bytes, even if they are the server's part of the handshake.
- */
-class ProxyAgent extends HttpsProxyAgent<string> {
-  override async connect(...args: Parameters<HttpsProxyAgent<string>['connect']>): Promise<Socket> {
-    let status = 0
-    this.once('proxyConnect', ({ statusCode }: { statusCode: number }) => {
-      status = statusCode
-    })
-    const socket = await super.connect(...args)
-    // The library would pass the proxy's refusal on as the CA's answer, which discards an order.
-    if (status !== 200)
-      throw new Error(
-        `the proxy at ${this.proxy.host} must open a tunnel, but has answered ${status}`,
-      )
-    socket.setTimeout(ANSWER_MS_MAX, () => socket.destroy())
-    await once(socket, 'secureConnect')
-    return socket
-  }
-}
-
-/**
- * Sends one HTTP request, through a proxy if one is set. On Node 20, neither `fetch` nor the
- * built-in agent follows HTTPS_PROXY.
- */
-function exchange(
+/** Sends one HTTP request, through a proxy if one is set. */
+async function exchange(
   method: string,
   url: string,
   content: string | undefined,
   signal: AbortSignal,
 ): Promise<[IncomingMessage, Buffer]> {
+  const proxy: string = isInExemptRange(url) ? '' : getProxyForUrl(url)
+  const agent = proxy ? await proxyAgent(proxy, signal, ANSWER_MS_MAX) : new Agent()
   let late: NodeJS.Timeout | undefined
   return new Promise<[IncomingMessage, Buffer]>((resolve, reject) => {
     const headers = {
       'user-agent': 'raft-p2p',
       ...(content && { 'content-type': 'application/jose+json', 'content-length': content.length }),
     }
-    const proxy: string = isInExemptRange(url) ? '' : getProxyForUrl(url)
-    const agent = proxy ? new ProxyAgent(proxy, { signal }) : new Agent()
     const sent = request(url, { method, headers, agent, signal }, (answer) => {
       let body = Buffer.alloc(0)
       answer.on('error', reject).on('end', () => resolve([answer, body]))

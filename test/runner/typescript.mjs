@@ -20,7 +20,7 @@ if (isMainThread) {
   if (!process.argv[1]?.endsWith('.mjs')) registerQuietly()
 }
 
-/** Node 26 warns of `register` on stderr, which tests compare. Node 20 lacks its successor. */
+/** Node warns of `register` on stderr, which tests compare. */
 function registerQuietly() {
   if (process.noDeprecation) return register(import.meta.url)
   process.noDeprecation = true

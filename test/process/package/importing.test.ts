@@ -20,7 +20,7 @@ import {
 } from '../../support/process/harness.ts'
 import { install, registryAnswers, succeed } from '../../support/process/installed.ts'
 
-const TOOLS = ['jest@30.5.2', 'typescript@5.9.3', '@types/node@20.19.43', 'keyv@5.6.0']
+const TOOLS = ['jest@30.5.2', 'typescript@5.9.3', '@types/node@26.6.13', 'keyv@6.3.0']
 const ENTRIES = ['', '/client', '/cron', '/keyv', '/unstorage', '/chunks', '/testing']
 const NO_REQUIRE_OF_ES_MODULES = '--no-experimental-require-module'
 
@@ -83,6 +83,18 @@ test('`require` and `import` give one copy on Node; of two copies, errors are in
   )
   assert.is(await node(program), 'one true')
   assert.is(await node(NO_REQUIRE_OF_ES_MODULES, program), 'two true')
+})
+
+test('every CommonJS file, and the agent for a proxy, loads without `require` of ES modules', async () => {
+  const program = write(
+    'every.cjs',
+    `const root = __dirname + '/node_modules/raft-p2p/dist/cjs/'
+    for (const file of require('node:fs').globSync('**/*.js', { cwd: root })) require(root + file)
+    require(root + 'server/domains/proxy-agent.js')
+      .proxyAgent('http://127.0.0.1:1', new AbortController().signal, 1000)
+      .then((agent) => console.log(agent.proxy.host))`,
+  )
+  assert.is(await node(NO_REQUIRE_OF_ES_MODULES, program), '127.0.0.1:1')
 })
 
 test('Jest with its defaults runs a client, an adapter and an embedded node', async () => {

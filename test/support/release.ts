@@ -8,6 +8,7 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -63,6 +64,7 @@ export function haveRelease(release: Release): boolean {
   const staged = `${folder}.${process.pid}`
   try {
     build(commit, work)
+    if (release === '0.1.0') allowNetwork(work)
     mkdirSync(dirname(folder), { recursive: true })
     for (const name of ['package.json', 'dist', 'node_modules']) {
       cpSync(join(work, name), join(staged, name), { recursive: true, verbatimSymlinks: true })
@@ -84,6 +86,20 @@ function build(commit: string, work: string): void {
   npm('ci', ...quietly)
   npm('run', 'build')
   npm('prune', '--omit=dev', ...quietly)
+}
+
+/**
+ * The functions of 0.1.0 have no network from Node 25 on, which requires a permission for it. This
+ * adds the flag, so that the release behaves as on the versions of Node that it was made for.
+ */
+function allowNetwork(work: string): void {
+  for (const file of ['cli.cjs', 'functions/function-process.js']) {
+    const path = join(work, 'dist/node', file)
+    const code = readFileSync(path, 'utf8')
+    const allowed = code.replace(/['"]--experimental-permission['"],/, '$& "--allow-net",')
+    if (allowed === code) throw new Error(`${path} must name the flags of a function, but does not`)
+    writeFileSync(path, allowed)
+  }
 }
 
 /** A module of the release, by its path below dist/. */

@@ -50,7 +50,7 @@ export const HONO_APP: ProjectFiles = {
     </html>
   )`,
   'src/index.tsx': `import { Hono } from 'hono'
-  import { upgradeWebSocket } from 'hono/cloudflare-workers'
+  import { upgradeWebSocket } from 'hono-4/cloudflare-workers'
   import { getSignedCookie, setSignedCookie } from 'hono/cookie'
   import { streamSSE } from 'hono/streaming'
   import { Home, Login } from '@/pages'

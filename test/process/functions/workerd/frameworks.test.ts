@@ -23,7 +23,7 @@ import { NPM_QUIETLY, npm, REGISTRY_TRUST, succeed } from '../../../support/proc
 import { FunctionNode } from '../function-node.ts'
 
 /** pnpm installs these apps several times faster than npm. */
-const PNPM = 'pnpm@12.30.1'
+const PNPM = 'pnpm@12.31.0'
 const NO_TELEMETRY = {
   ASTRO_DISABLE_UPDATE_CHECK: 'true',
   ASTRO_TELEMETRY_DISABLED: '1',

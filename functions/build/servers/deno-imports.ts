@@ -97,8 +97,12 @@ function vendoredUrl(vendor: string, url: string): Found {
   const manifest = join(vendor, 'manifest.json')
   const modules = Object(isFile(manifest) && tableOf(manifest).values.modules)
   const { protocol, host, pathname, search } = new URL(modules[url]?.headers?.location ?? url, url)
-  const folder = `${protocol === 'http:' ? 'http_' : ''}${host.replace(':', '_')}`
-  return vendored(join(vendor, folder), pathname + search)
+  const inFolder = (beforePort: string): Found => {
+    const folder = `${protocol === 'http:' ? 'http_' : ''}${host.replace(':', beforePort)}`
+    return vendored(join(vendor, folder), pathname + search)
+  }
+  // Deno 2.9.10 writes `_port_` before a host's port, where 2.9.5 writes only `_`.
+  return inFolder('_port_') ?? inFolder('_')
 }
 
 /** Deno stores a name that is not portable, such as one with capitals, as `#name_HASH`. */

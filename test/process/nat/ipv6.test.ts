@@ -3,7 +3,7 @@
 /** Machines that have only IPv6, and what IPv6 must not open. No packet leaves the lab. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { agreed, eventually, http, TOPIC } from '../../support/process/harness.ts'
+import { eventually, http, TOPIC } from '../../support/process/harness.ts'
 import { type NatMachine, natLabAllowed } from '../../support/process/nat-lab.ts'
 import { fileWith } from '../etcd/programs.ts'
 import { STATEFUL_APP } from '../functions/workerd/app-cluster.ts'
@@ -79,7 +79,8 @@ inLab('--peer by address and by name; S3 and apps are on IPv6 only where asked',
   // `ip netns exec` gives each command its own mounts.
   const hosts = `mount --bind ${fileWith(`${PUBLIC}::1 first.test\n`)} /etc/hosts && exec "$@"`
   const prefix = [...three.prefix, 'sh', '-c', hosts, 'sh']
-  await agreed([n1, start(three, '--no-lan --peer ws://first.test:7700', { topic, prefix })])
+  const n3 = start(three, '--no-lan --peer ws://first.test:7700', { topic, prefix })
+  await Promise.all([n1.ready(), n3.ready()])
   await paste(two, 'raft-p2p bucket create pics')
   assert.match(await paste(two, 'raft-p2p bucket access pics'), `http://[${PUBLIC}::2]:7780`)
   assert.match(await paste(two, `raft-p2p deploy ${STATEFUL_APP}`), 'http://127.0.0.1:7790/fn/')

@@ -3,6 +3,7 @@
 /** Servers for Node, Deno and Bun answer as on their own runtimes, and say what cannot work. */
 
 import { hash } from 'node:crypto'
+import { renameSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'uvu'
@@ -142,6 +143,10 @@ test('the advised command installs what jsr: and a URL name', async () => {
   assert.is((await install.ended()).code, 0, stderr + install.stderr)
   await app.raft('deploy', folder)
   assert.is(await app.ask('', 'my-app'), 'jsrjsr')
+  // Earlier versions of Deno gave the host's folder another name.
+  const vendored = join(folder, `vendor/http_127.0.0.1_port_${new URL(JSR_URL).port}`)
+  renameSync(vendored, vendored.replace('_port_', '_'))
+  await app.raft('deploy', folder)
 })
 
 test('what cannot work is named at the deploy, with the alternative', async () => {

@@ -42,6 +42,18 @@ test('an interval stays even while an hour repeats', async () => {
   assert.equal(eachSecond.nextRun(new Date('2025-10-26T00:59:59Z')), new Date('2025-10-26T01:00Z'))
 })
 
+// Every release has accepted these, and stored schedules may have them. croner 11.2 refuses them.
+test('a range may end beyond its field if no step gets there', async () => {
+  assert.is(
+    await next('0 1-24/12 * * *', '2026-01-01T00:00Z', 2),
+    '2026-01-01T01:00 2026-01-01T13:00',
+  )
+  assert.is(
+    await next('1-60/30 * * * *', '2026-01-01T00:00Z', 2),
+    '2026-01-01T00:01 2026-01-01T00:31',
+  )
+})
+
 const CHANGES = [
   ['America/New_York', '2026-03-08T07:00Z', '2026-11-01T06:00Z'],
   // At midnight; by half an hour; by two hours; by a whole day.

@@ -74,13 +74,7 @@ class LocalWebSocket implements Socket {
       void this.#showPass({ message: 'no node of this user listens there' })
       return
     }
-    const socket = this.#use(open(url, protocols))
-    socket.onerror = (event) => {
-      if (!isRefusal(event)) return this.onerror?.(event)
-      socket.onclose = null
-      this.#socket = null
-      void this.#showPass(event)
-    }
+    this.#use(open(url, protocols), null)
   }
 
   get bufferedAmount(): number {
@@ -106,30 +100,42 @@ class LocalWebSocket implements Socket {
   }
 
   /**
-   * Looks up the pass and dials with it. If there is none, it reports `failure` through `onerror`.
+   * Looks up the pass and dials with it. If there is none, or it still has the token that was
+   * `refused`, it reports `failure` through `onerror`.
    */
-  async #showPass(failure: ErrorEvent): Promise<void> {
+  async #showPass(failure: ErrorEvent, refused: string | null = null): Promise<void> {
     const { url, protocols, open, access } = this.#dial
     const pass = await access.passAt(url)
-    if (pass !== null && !this.#isClosed) {
+    if (pass !== null && pass.token !== refused && !this.#isClosed) {
       const others = protocols.filter((one) => !one.startsWith(TOKEN_SUBPROTOCOL_PREFIX))
       const isStillThere = async () => (await access.passAt(url))?.token === pass.token
       const shown = { fingerprint: pass.fingerprint, isStillThere }
-      this.#use(open(pass.url, [...others, TOKEN_SUBPROTOCOL_PREFIX + pass.token], shown))
+      this.#use(
+        open(pass.url, [...others, TOKEN_SUBPROTOCOL_PREFIX + pass.token], shown),
+        pass.token,
+      )
       return
     }
     this.onerror?.(failure)
     this.onclose?.({ code: CLOSE_ABNORMAL, reason: '' })
   }
 
-  #use(socket: Socket): Socket {
+  /**
+   * `token` is that of the pass, if one was shown. After a refusal the pass is looked up again,
+   * because a renewal of the cluster's secret may have replaced it during the handshake.
+   */
+  #use(socket: Socket, token: string | null): void {
     this.#socket = socket
     socket.binaryType = 'arraybuffer'
     socket.onopen = () => this.onopen?.()
     socket.onmessage = (event) => this.onmessage?.(event)
-    socket.onerror = (event) => this.onerror?.(event)
+    socket.onerror = (event) => {
+      if (!isRefusal(event)) return this.onerror?.(event)
+      socket.onclose = null
+      this.#socket = null
+      void this.#showPass(event, token)
+    }
     socket.onclose = (event) => this.onclose?.(event)
-    return socket
   }
 }
 

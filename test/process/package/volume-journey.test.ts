@@ -180,6 +180,9 @@ step('the cluster backs up to a bucket on a server', async () => {
 step('after a reboot, a machine is a replica again', async () => {
   const { machine } = await primary()
   await machine.shutDown()
+  // A machine that is back before a replica has taken over may become the primary again.
+  const other = sites.find((one) => one.machine !== machine) as Site
+  await other.machine.until('raft-p2p volumes', new RegExp(`primary (?!${machine.name})\\w+`))
   await machine.boot()
   assert.is.not((await primary()).machine, machine)
   await hasAllFlows()

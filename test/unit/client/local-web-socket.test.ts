@@ -27,7 +27,7 @@ async function dial(...stored: string[]): Promise<{ sent: string[]; events: stri
     const token = (stored.length > 1 ? stored.shift() : stored[0]) as string
     return { url, token, fingerprint: undefined }
   }
-  const socket = new (localWebSocket(open, { passAt, onlyWithPass: [url] }))(url, [])
+  const socket = new (localWebSocket(open, { passAt, onlyWithPass: [url] }))(url, []) as Socket
   socket.onerror = ({ message }) => void events.push(`${message}`)
   await new Promise<void>((resolve) => {
     socket.onopen = () => resolve(void events.push('open'))

@@ -180,11 +180,12 @@ step('the cluster backs up to a bucket on a server', async () => {
 step('after a reboot, a machine is a replica again', async () => {
   const { machine } = await primary()
   await machine.shutDown()
-  // A machine that is back before a replica has taken over may become the primary again.
+  // Another machine is asked, because one that has just booted shows what it last knew.
   const other = sites.find((one) => one.machine !== machine) as Site
   await other.machine.until('raft-p2p volumes', new RegExp(`primary (?!${machine.name})\\w+`))
   await machine.boot()
-  assert.is.not((await primary()).machine, machine)
+  const seen = await other.machine.until('raft-p2p volumes', ALL_RUN)
+  assert.not.match(seen, `primary ${machine.name}`, seen)
   await hasAllFlows()
 })
 

@@ -6,7 +6,7 @@ export interface Part {
   /** What the page shows of the commands' output. It may be empty. */
   output: string
   /** Whether the page says that this output takes a moment. */
-  readonly isLater?: boolean
+  isLater?: boolean
 }
 
 /** Each block, with the paragraph before it. */
@@ -26,7 +26,7 @@ export function partsOf(page: string): Part[] {
         parts.push({ commands: [command], output, isLater: / later\b/.test(lead) })
       }
     } else if (last && previous === 'sh' && /^(text)?$/.test(language) && /^$|print:\n$/.test(lead))
-      last.output = text
+      Object.assign(last, { output: text, isLater: / later\b/.test(lead) })
     previous = name ? '' : language
   }
   return parts

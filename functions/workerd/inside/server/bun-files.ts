@@ -86,7 +86,9 @@ export function withRange({ method, headers: asked }: Request, response: Respons
   const known = asked.get('if-range') ?? undefined
   const validator = headers.get(known?.startsWith('"') ? 'etag' : 'last-modified') ?? ''
   const wanted = { range: asked.get('range') ?? '', 'if-range': known }
-  const range = rangeOf({ method, headers: wanted }, validator, file.size)
+  // Bun applies a range to HEAD too, although HTTP defines ranges only for GET.
+  const asGet = { method: method === 'HEAD' ? 'GET' : method, headers: wanted }
+  const range = rangeOf(asGet, validator, file.size)
   if (range === null) return response
   const [start, end] = range
   if (start >= file.size) return partial(416, `*/${file.size}`, null)

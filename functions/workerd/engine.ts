@@ -13,8 +13,8 @@ import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
 import { serveBucket } from './cluster/bucket-proxy.ts'
 import { Membership } from './cluster/membership.ts'
-import { Peers } from './cluster/peers.ts'
 import { Registry } from './cluster/registry.ts'
+import { SharedPeers } from './cluster/shared-peers.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
 import { Sweeper } from './cluster/sweeper.ts'
 import { assetBytesOf, writeAssets } from './config/assets.ts'
@@ -37,7 +37,7 @@ export class WorkerdEngine {
   readonly #functions: Functions
   readonly #folders: Folders
   readonly #mend: (name: string, id: string) => void
-  #peers: Promise<Peers> | null = null
+  readonly #peers: SharedPeers
 
   /** `admin` returns the host's current connection. */
   constructor(
@@ -49,6 +49,7 @@ export class WorkerdEngine {
     this.#mend = mend
     this.#folders = new Folders(spareFolder)
     this.#link = new NodeLink(admin)
+    this.#peers = new SharedPeers(this.#link)
     this.#functions = functions
   }
 
@@ -133,11 +134,8 @@ export class WorkerdEngine {
   }
 
   /** Lets the other hosts take over at once. */
-  async close(): Promise<void> {
-    await this.#peers?.then(
-      ({ lease }) => lease.release(),
-      () => {},
-    )
+  close(): Promise<void> {
+    return this.#peers.close()
   }
 
   async #membershipOf(
@@ -145,14 +143,7 @@ export class WorkerdEngine {
     child: WorkerdChild,
     output: Output,
   ): Promise<Membership> {
-    const forget = (): void => {
-      this.#peers = null
-    }
-    if (this.#peers === null) {
-      this.#peers = Peers.open(this.#link)
-      this.#peers.then(({ lease }) => onAbort(lease.ended, forget), forget)
-    }
-    const membership = new Membership(await this.#peers, record, child.failed)
+    const membership = await this.#peers.use((peers) => new Membership(peers, record, child.failed))
     const cancel = onAbort(membership.lease.ended, () => child.kill(LEASE_ENDED))
     const ended = new AbortController()
     const log = (line: string): void => output.printed(line)

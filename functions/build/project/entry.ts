@@ -11,7 +11,7 @@ import type { Server } from '../servers/server.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
 import { sourceText } from './project-text.ts'
 import { type FolderRequest, recogniseFolder } from './recognise.ts'
-import { pagesProjectAt, projectAround } from './site/find-site.ts'
+import { pagesProjectAt, projectAround, UnbuiltError } from './site/find-site.ts'
 import { nameOfFolder, type Site, type Translation } from './translation.ts'
 import {
   hasWranglerFile,
@@ -53,6 +53,9 @@ export interface Entry {
 const USUAL_MAINS = ['src/index', 'src/worker', 'worker/index', 'index', 'worker'].flatMap((stem) =>
   ['ts', 'tsx', 'js', 'mjs'].map((extension) => `${stem}.${extension}`),
 )
+/** Cloudflare's newer tools take this program in place of a wrangler file. It is never run here. */
+const UNREAD_CONFIG = 'cloudflare.config.ts'
+const ADD_A_WRANGLER_FILE = `Put the name, the main module and the bindings into a wrangler.jsonc. A project that uses Cloudflare's Vite plugin needs version 1 of it`
 const ENV_NEEDS_A_FILE = '--env is for a project with a wrangler file'
 const NAME_THE_MODULE = advice`Set "main", or name the module: ${onCluster('deploy <name> <file>')}`
 
@@ -68,12 +71,41 @@ export async function entryOf(request: EntryRequest): Promise<Entry> {
   if (namesModule(path)) {
     const entry = moduleEntry(request)
     const translation = entry.config === null ? await serverInModule(path, touch, mode) : null
-    return translation === null ? entry : translatedEntry(request, translation)
+    const found = translation === null ? entry : translatedEntry(request, translation)
+    const unread = entry.config === null ? fileAbove(path, [UNREAD_CONFIG], touch) : null
+    return unread ? { ...found, warnings: [unreadWarning(unread), ...found.warnings] } : found
   }
-  const around = isBare && kind !== 'server' ? await pagesEntryAround(request) : null
+  if (!isBare) return projectEntry(request)
+  const around = kind === 'server' ? null : await pagesEntryAround(request)
   if (around !== null) return around
-  const translation = isBare ? await recogniseFolder(request) : null
+  const unread = join(path, UNREAD_CONFIG)
+  touch(unread)
+  if (existsSync(unread)) return entryBeside(unread, request)
+  const translation = await recogniseFolder(request)
   return translation === null ? projectEntry(request) : translatedEntry(request, translation)
+}
+
+/**
+ * A folder with an unread configuration is still deployed if it is a site or a server by itself.
+ * Unbuilt sources get no advice to build them, because that configuration decides the result.
+ */
+async function entryBeside(unread: string, request: EntryRequest): Promise<Entry> {
+  const translation = await recogniseFolder(request).catch((error) => {
+    if (error instanceof UnbuiltError) return null
+    throw error
+  })
+  if (translation === null) {
+    throw new UsageError(
+      `${request.path} needs a wrangler file, but has only ${UNREAD_CONFIG}, which raft-p2p does not read`,
+      ADD_A_WRANGLER_FILE,
+    )
+  }
+  const entry = translatedEntry(request, translation)
+  return { ...entry, warnings: [unreadWarning(unread), ...entry.warnings] }
+}
+
+function unreadWarning(file: string): string {
+  return `the app gets no bindings or settings from ${file}, because raft-p2p reads only wrangler files`
 }
 
 /**
@@ -137,7 +169,7 @@ async function projectEntry(request: EntryRequest): Promise<Entry> {
  * file.
  */
 function moduleEntry({ path: main, name, environment, touch }: EntryRequest): Entry {
-  const file = wranglerFileAbove(main, touch)
+  const file = fileAbove(main, WRANGLER_NAMES, touch)
   if (file === null) {
     if (environment !== null) throw new UsageError(ENV_NEEDS_A_FILE)
     return { config: null, main, warnings: [] }
@@ -159,13 +191,13 @@ function moduleEntry({ path: main, name, environment, touch }: EntryRequest): En
 }
 
 /** Searches from the module's folder up to the root of its package or repository. */
-function wranglerFileAbove(main: string, touch: Touch): string | null {
+function fileAbove(main: string, names: readonly string[], touch: Touch): string | null {
   if (/^\/(dev\/(stdin|fd)|proc)\b/.test(main)) return null
   // A wrangler file can run a build command, so another user's file in a shared folder such as /tmp
   // is ignored.
   const owners = [process.getuid?.(), ownerOf(main)]
   for (let folder = dirname(resolve(main)); ; folder = dirname(folder)) {
-    const paths = WRANGLER_NAMES.map((name) => join(folder, name))
+    const paths = names.map((name) => join(folder, name))
     for (const path of paths) touch(path)
     const found = paths.find((path) => existsSync(path) && owners.includes(ownerOf(path)))
     if (found !== undefined) return relative('', found)

@@ -223,6 +223,26 @@ test('sources are refused with the command that builds them', async () => {
   assert.is(await refusalOf(styled), 'accepted')
 })
 
+test('a cloudflare.config.ts is named as unread, unless a wrangler file stands for it', async () => {
+  const worker = {
+    'cloudflare.config.ts': 'export default {}',
+    'src/index.ts': 'export default {}',
+  }
+  const vite = { 'index.html': '', 'package.json': { scripts: { build: 'vite build' } } }
+  for (const files of [worker, { ...worker, ...vite }]) {
+    const refusal = await refusalOf(files)
+    assert.match(refusal, /has only cloudflare\.config\.ts.*into a wrangler\.jsonc/s)
+    assert.not.match(refusal, 'npm run build')
+  }
+  const warningsOf = async (files: ProjectFiles, path = '') =>
+    (await plan(join(folderOf({ ...worker, ...files }), path), { name: 'app' })).warnings.join()
+  const unread = /no bindings or settings from .*cloudflare\.config\.ts/
+  assert.match(await warningsOf({ 'index.html': '' }), unread)
+  assert.match(await warningsOf({}, 'src/index.ts'), unread)
+  for (const path of ['', 'src/index.ts'])
+    assert.is(await warningsOf({ 'wrangler.jsonc': { main: 'src/index.ts' } }, path), '')
+})
+
 test('a Pages project is found from its folder or its output, with any wrangler file', async () => {
   const kv = { kv_namespaces: [{ binding: 'KV' }] }
   for (const more of [

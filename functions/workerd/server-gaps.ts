@@ -39,6 +39,8 @@ export const FROM_NPM = 'use a package from npm'
 const FIGURES = 'the figures are 0'
 const HTTP = 'serve HTTP or WebSockets'
 const MAIN_THREAD = 'do that work in the main thread'
+const ON_UNCAUGHT = "use process.on('uncaughtException')"
+const PROFILE = 'profile the program on Node'
 const SIGNALS = 'no signal arrives, and the program ends without notice'
 const AS_NODE = 'it formats as Node does'
 
@@ -82,7 +84,7 @@ export const GAPS: readonly Gap[] = [
     "every query goes to Cloudflare's public resolver, which knows no local names",
   ),
   missing('dns', 'resolveTlsa', FROM_NPM),
-  missing('domain', 'create', "use process.on('uncaughtException')"),
+  missing('domain', 'create', ON_UNCAUGHT),
   differs('fs', 'statfs statfsSync', FIGURES),
   missing('fs', 'Utf8Stream mkstemp mkstempSync openAsBlobSync', FROM_NPM),
   differs(
@@ -128,7 +130,7 @@ export const GAPS: readonly Gap[] = [
     FROM_NPM,
   ),
   missing('http2', 'createServer createSecureServer connect', 'use node:http or fetch()'),
-  missing('inspector', 'Session', 'profile the program on Node'),
+  missing('inspector', 'Session', PROFILE),
   missing('module', 'register registerHooks', 'build the program before the deploy'),
   differs('net', 'createServer', `it opens no port, so ${HTTP}`),
   differs(
@@ -151,7 +153,7 @@ export const GAPS: readonly Gap[] = [
   missing('perf_hooks', 'createSlidingWindowHistogram', FROM_NPM),
   differs('process', 'cpuUsage memoryUsage resourceUsage availableMemory', FIGURES),
   differs('process', 'getActiveResourcesInfo', 'the list is empty'),
-  missing('process', 'addUncaughtExceptionCaptureCallback', FROM_NPM),
+  missing('process', 'addUncaughtExceptionCaptureCallback', ON_UNCAUGHT),
   missing('process', 'kill', 'use process.exit()'),
   differs('process', 'send', 'it exists, but no parent process listens'),
   differs('process', 'on', SIGNALS, /\bprocess\.(on|once)\(['"]SIG/g),
@@ -170,7 +172,7 @@ export const GAPS: readonly Gap[] = [
   missing('util', 'isPartialDeepStrictEqual markPromiseAsHandled debounce throttle', FROM_NPM),
   missing('v8', 'serialize deserialize', 'use structuredClone or JSON'),
   differs('v8', 'getHeapStatistics getHeapSpaceStatistics', FIGURES),
-  missing('v8', 'startCpuProfile startHeapProfile setHeapProfileNearHeapLimit', FROM_NPM),
+  missing('v8', 'startCpuProfile startHeapProfile setHeapProfileNearHeapLimit', PROFILE),
   missing('vm', 'runInContext runInNewContext', 'use new Function() for code that you trust'),
   missing('worker_threads', 'Worker', MAIN_THREAD),
   differs('worker_threads', 'MessageChannel', 'its ports have addEventListener(), but not on()'),

@@ -13,6 +13,9 @@
  *   under way at once, so nobody can tell that from a PUT that was applied and replaced at once.
  * - If no request arrived later, none was made after the caller gave up, and n1 repeats its PUT. It
  *   must not drop it, because n2's may have been acknowledged before n1's began.
+ *
+ * Clocks alone never justify dropping a write, because after a pause of its virtual machine n2
+ * takes an old request for a recent one. The order must also follow from attempt-counts.ts.
  */
 import { mark } from '../base/pure/marks.ts'
 import {
@@ -25,6 +28,7 @@ import {
 import { failureOf } from '../node/state/catalog/conditions.ts'
 import { type FencedChange, isFenced, replacesWhole, rowsOf } from '../node/state/catalog/fences.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
+import { COUNT_AFTER_MS, type Counts } from './attempt-counts.ts'
 import type { Copies } from './chunks/copies.ts'
 import type { Caller, ClusterView, Host, Moment } from './host.ts'
 import { longestSince, momentOn } from './moment.ts'
@@ -40,9 +44,11 @@ const PROMPT_MS = 2000
 const DRIFT = 1.002
 /**
  * A member's report cannot tell the order of two writes that arrived within the report's round
- * trip. Such writes count as simultaneous, unless the uncertainty exceeds `max`.
+ * trip. Such writes count as simultaneous, unless the uncertainty exceeds `max`. Nor can a count
+ * tell the order of a replacement that began before the question came, for which `uncounted`
+ * allows.
  */
-const DOUBT_MS = { min: 5, max: 250 }
+const DOUBT_MS = { min: 5, uncounted: COUNT_AFTER_MS + 30, max: 250 }
 /**
  * How long to wait for the members' reports. On a saturated link they queue behind other traffic.
  */
@@ -85,12 +91,14 @@ export async function writeFenced(
     // versions, so the fence protects them.
     if (hasGivenUp?.()) return ['overtaken']
     if (host.settings().featureLevel < FENCES_LEVEL) return send(change)
-    const outcomes = await write(attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version)
+    const writing = write(attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version)
+    const counts = since && replacesWhole(change) ? copies.counts.during(writing) : new Map()
+    const outcomes = await writing
     if (outcomes[0] !== 'overtaken') return outcomes
     if (hasGivenUp === undefined) await host.catchUp()
     else if (!(await catchesUpBy(host, startMs + PROMPT_MS)))
       return since
-        ? finishSlowWrite(parts, { change, since, departures, hasGivenUp, write })
+        ? finishSlowWrite(parts, { change, since, departures, counts, hasGivenUp, write })
         : outcomes
   }
 }
@@ -108,6 +116,7 @@ interface SlowWrite {
   readonly since: Moment
   /** The count from before the slow attempt. */
   readonly departures: ClusterView['departures']
+  readonly counts: Counts
   readonly hasGivenUp: () => boolean
   readonly write: (seen: number) => Promise<Outcome[]>
 }
@@ -144,7 +153,7 @@ type Verdict = 'replaced' | { readonly seen: number } | null
 
 async function verdictOf(
   { host, copies }: FenceParts,
-  { change, since, departures }: SlowWrite,
+  { change, since, departures, counts }: SlowWrite,
 ): Promise<Verdict> {
   const { self, leader = self, members } = host.view()
   // This node may lag, so the version and the members are the leader's. They are read first, so
@@ -157,12 +166,17 @@ async function verdictOf(
   let isQuiet = true
   return new Promise((resolve) => {
     const reports = writers.map(async (memberId) => {
+      // A restart resets the numbers, so the report must not be older than the count.
+      const count = (await counts.get(memberId)) ?? Number.POSITIVE_INFINITY
       const report = await copies.writesOn(memberId, rowsOf(change))
       // The member made its report at some time between the request and the answer. Each comparison
       // assumes the end of that interval that is safe for it.
-      const { quietMs = 0, replacedAgoMs = Number.POSITIVE_INFINITY } = report ?? {}
-      if (replacedAgoMs * DRIFT < waitedMs.min && replacesWhole(change)) resolve('replaced')
-      const isLater = quietMs * DRIFT + DOUBT_MS.min < waitedMs.max
+      const { quietMs = 0, replaced } = report ?? {}
+      const { agoMs = Number.POSITIVE_INFINITY, attempt = 0 } = replaced ?? {}
+      const seemsReplaced = agoMs * DRIFT < waitedMs.min && replacesWhole(change)
+      if (seemsReplaced && attempt > count) resolve('replaced')
+      const doubtMs = seemsReplaced ? DOUBT_MS.uncounted : DOUBT_MS.min
+      const isLater = quietMs * DRIFT + doubtMs < waitedMs.max
       if (isLater || quietMs + DOUBT_MS.max < longestSince(host, since)) isQuiet = false
     })
     void Promise.all(reports).then(() => resolve(isQuiet && seen !== undefined ? { seen } : null))

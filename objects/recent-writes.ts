@@ -27,20 +27,22 @@ export interface WriteReport {
   /** Each write of these rows that it has begun arrived at least this long ago. */
   readonly quietMs: number
   /**
-   * It has replaced the first row that was asked about, for a request that arrived at most this
-   * long ago.
+   * It has replaced the first row that was asked about, for a request that arrived at most `agoMs`
+   * ago by its own clocks. `attempt` is the number of the attempt that did it.
    */
-  readonly replacedAgoMs?: number
+  readonly replaced?: { readonly agoMs: number; readonly attempt: number }
 }
 
 interface Row {
   arrivedMs: number
   /** It resolves when the latest attempt to replace the row has its outcome. */
   settled?: Promise<unknown>
-  replaced?: Moment
+  replaced?: { readonly arrived: Moment; readonly attempt: number }
 }
 
 export class RecentWrites {
+  /** How many attempts to replace a row this process has begun. It numbers them from 1. */
+  attempts = 0
   readonly #host: Host
   /** The rows are in the order in which their latest writes began. */
   readonly #rows = new Map<string, Row>()
@@ -68,13 +70,15 @@ export class RecentWrites {
   }
 
   /** Runs an attempt to replace the row, and notes its request's arrival if it succeeds. */
-  replace(key: string, arrived: Moment, attempt: () => Promise<Outcome[]>): Promise<Outcome[]> {
-    const result = attempt()
+  replace(key: string, arrived: Moment, send: () => Promise<Outcome[]>): Promise<Outcome[]> {
+    const attempt = ++this.attempts
+    const result = send()
     const row = this.#rows.get(key)
     if (row === undefined) return result
     row.settled = result.then(
       ([outcome]) => {
-        if (outcome === 'done' && arrived.ms >= (row.replaced ?? arrived).ms) row.replaced = arrived
+        if (outcome === 'done' && arrived.ms >= (row.replaced?.arrived ?? arrived).ms)
+          row.replaced = { arrived, attempt }
       },
       () => {},
     )
@@ -96,7 +100,9 @@ export class RecentWrites {
       members: members.map(({ memberId }) => memberId),
       departures,
       quietMs: host.nowMs() - arrivedMs,
-      ...(replaced && { replacedAgoMs: longestSince(host, replaced) }),
+      ...(replaced && {
+        replaced: { agoMs: longestSince(host, replaced.arrived), attempt: replaced.attempt },
+      }),
     }
   }
 }

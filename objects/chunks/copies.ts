@@ -19,6 +19,7 @@ import { isRetained } from '../../node/state/catalog/fallbacks.ts'
 import { blobOf, CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX, isChunkName, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
+import { AttemptCounts } from '../attempt-counts.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
@@ -83,6 +84,7 @@ export class Copies {
   readonly own: OwnCopies
   readonly pins = new Pins()
   readonly recent: RecentWrites
+  readonly counts: AttemptCounts
   /**
    * When the leader last asked which garbage blobs are *pinned*, that is, still read by a download
    * (pins.ts). It frees the others right after.
@@ -97,6 +99,10 @@ export class Copies {
     this.#host = host
     this.own = new OwnCopies(host)
     this.recent = new RecentWrites(host)
+    // A member of 0.6.0 refuses the question.
+    this.counts = new AttemptCounts(host, (member) =>
+      this.#query<number>(member, { type: 'attempts' }).catch(() => null),
+    )
   }
 
   /** Returns those of the garbage blobs that the member reads, or may still begin to read. */
@@ -280,6 +286,7 @@ export class Copies {
     if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)
     const type = isObject(head) && head.type
     if (type === 'confirm') return this.own.disk.examineAnew().then(() => this.own.isConfirmed)
+    if (type === 'attempts') return this.recent.attempts
     if (type === 'room') return this.own.room()
     if (type === 'sync') return host.catchUpDurably()
     if (type === 'accept') return this.own.disk.accept()

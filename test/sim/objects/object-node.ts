@@ -62,6 +62,8 @@ class SimHost extends NodeHost {
   aheadMs = 0
   /** The next write of each of these objects waits for the promise of its function. */
   readonly holds = new Map<string, () => Promise<void>>()
+  /** Both clocks stand still during this time, as in a virtual machine that is paused. */
+  #standing = { fromMs: 0, forMs: 0, earlierMs: 0 }
   readonly #world: BusyWorld
   readonly #runtime: Runtime
   readonly #app: App
@@ -80,11 +82,20 @@ class SimHost extends NodeHost {
 
   /** The store reads this clock when it is made, and so before its process has the globals. */
   override nowMs(): number {
-    return this.#app.steadyMs()
+    return this.#app.steadyMs() - this.#stoodMs
   }
 
   override wallClockMs(): number {
-    return super.wallClockMs() + this.aheadMs
+    return super.wallClockMs() + this.aheadMs - this.#stoodMs
+  }
+
+  stopClocks(forMs: number): void {
+    this.#standing = { fromMs: this.#app.steadyMs(), forMs, earlierMs: this.#stoodMs }
+  }
+
+  get #stoodMs(): number {
+    const { fromMs, forMs, earlierMs } = this.#standing
+    return earlierMs + Math.min(forMs, this.#app.steadyMs() - fromMs)
   }
 
   /** No run lasts for a week, so the keeper may remove a stored point only to free files. */

@@ -40,6 +40,7 @@ export async function writeSlowly(site: Site, { node: slow }: Server): Promise<v
 
 /**
  * The other write is acknowledged before the slow one begins, at a node that has not heard of it.
+ * The clocks of the other node may then stand still, so that its write seems to be the later one.
  */
 async function lagging(round: Round): Promise<void> {
   const { site, slow, other, key } = round
@@ -47,6 +48,7 @@ async function lagging(round: Round): Promise<void> {
   if (!leader || leader.node === slow) return
   network.clog(leader.machine.index, slow.process.machine.index, 1000 * slowMs(round))
   if ((await put(round, other, 'earlier')) === null) return
+  other.host.stopClocks(world.dice.pick([0, 0, 100, 1500]))
   if ((await put(round, slow, 'slow')) === null) return
   const found = await etagOf(round)
   if (found === 'slow') world.count('a slow write at a lagging node is stored')

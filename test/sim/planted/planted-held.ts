@@ -30,6 +30,14 @@ export const HELD_BUGS: readonly PlantedBug[] = [
     heldBy: ['test/process/data/successor.test.ts', '--test=a recovered copy'],
   },
   {
+    name: 'fence: a slow write counts as replaced by one that arrived earlier',
+    file: 'objects/fenced-write.ts',
+    find: 'agoMs * DRIFT < waitedMs.min',
+    replace: 'Number.isFinite(agoMs)',
+    breaks: 'rule 65',
+    heldBy: ['test/unit/objects/slow-writes.test.ts'],
+  },
+  {
     name: 'fence: a write goes on although its caller has gone',
     file: 'objects/fenced-write.ts',
     find: "    if (hasGivenUp?.()) return ['overtaken']\n",

@@ -60,10 +60,10 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
     seed: 1,
   },
   {
-    name: 'fence: a slow write counts as replaced by an earlier one',
+    name: 'fence: a slow write counts as replaced by the word of a clock',
     file: 'objects/fenced-write.ts',
-    find: 'replacedAgoMs * DRIFT < waitedMs.min',
-    replace: 'Number.isFinite(replacedAgoMs)',
+    find: 'seemsReplaced && attempt > count',
+    replace: 'seemsReplaced',
     ...FENCE,
     seed: 1,
   },

@@ -23,11 +23,18 @@ class TestNode {
   delaysMs: number[] = []
   /** Its next write has not seen the object. */
   isLagging = false
+  questions = 0
+  /** Both of its clocks stand still during this time, and it answers nothing. */
+  paused = { fromMs: 0, forMs: 0 }
   readonly store: ObjectStore
   readonly #shared: FakeHost
 
   constructor(shared: FakeHost, self: number, nodes: readonly TestNode[]) {
+    const pausedMs = (): number =>
+      Math.min(this.paused.forMs, Math.max(0, shared.nowMs() - this.paused.fromMs))
     const own: Partial<Host> = {
+      nowMs: () => shared.nowMs() - pausedMs(),
+      wallClockMs: () => shared.wallClockMs() - pausedMs(),
       view: () => ({
         self,
         leader: 3,
@@ -37,7 +44,10 @@ class TestNode {
       }),
       ask: async (member, question) => {
         const node = nodes[member - 1]
+        this.questions++
         if (!node?.isUp) throw new Error('the member is down')
+        const leftMs = node.paused.fromMs + node.paused.forMs - shared.nowMs()
+        if (leftMs > 0) await shared.sleep(leftMs)
         return node.store.copies.answer(question)
       },
       write: async (operation) => {
@@ -57,7 +67,7 @@ class TestNode {
   }
 
   async put(etag: string, uploadMs = 0): Promise<string> {
-    const caller = { ...ROOT, since: momentOn(this.#shared), hasGivenUp: () => false }
+    const caller = { ...ROOT, since: momentOn(this.store.host), hasGivenUp: () => false }
     await this.#shared.sleep(uploadMs)
     const request = { bucket, key, attributes: { headers: [] }, condition: {} }
     const payload = { size: 1, bytes: [Buffer.of(1)], digest: () => ({ size: 1, etag }) }
@@ -111,6 +121,52 @@ test('a slow write counts as replaced, although an older upload ends after the l
   await shared.run(1000)
   const later = other.put('later')
   assert.equal(await outcomeOf(upload, waiting, later), ['done', 'done', 'done', 'upload'])
+})
+
+test('a slow write stays, although an older upload ends while it waits', async () => {
+  const { shared, slow, other, outcomeOf } = await open()
+  const abandoned = other.put('abandoned', 2000)
+  await shared.run(1000)
+  slow.delaysMs = [2500]
+  assert.equal(await outcomeOf(abandoned, slow.put('later')), ['done', 'done', 'later'])
+})
+
+test('a slow write is never dropped for an earlier one at a node whose clocks stood still', async () => {
+  const outcomes = new Set<string>()
+  for (const forMs of [0, 300, 600, 700, 1000, 4000, 30_000]) {
+    const { shared, slow, other, outcomeOf } = await open()
+    const earlier = other.put('earlier')
+    await shared.run(50)
+    assert.is(await earlier, 'done')
+    other.paused = { fromMs: shared.nowMs(), forMs }
+    await shared.run(500)
+    slow.isLagging = true
+    slow.delaysMs = [2500]
+    outcomes.add((await outcomeOf(slow.put('slow'))).join())
+  }
+  assert.equal([...outcomes], ['done,slow', 'ServiceUnavailable,earlier'])
+})
+
+test('two slow writes at different nodes both succeed, however far apart they arrive', async () => {
+  for (const afterMs of [0, 3, 10, 19, 21, 49, 51, 240, 260, 1000]) {
+    const { shared, slow, other, outcomeOf } = await open()
+    slow.delaysMs = [2600]
+    const first = slow.put('first')
+    await shared.run(afterMs)
+    other.delaysMs = [2500 - afterMs]
+    const [one, two, stayed] = await outcomeOf(first, other.put('second'))
+    assert.equal([one, two], ['done', 'done'], `${afterMs} ms`)
+    if (afterMs > 20) assert.is(stayed, 'second')
+  }
+})
+
+test('prompt writes ask no member, and those that wait together ask each once', async () => {
+  const { slow, outcomeOf } = await open()
+  await outcomeOf(slow.put('prompt'))
+  assert.is(slow.questions, 0)
+  slow.delaysMs = [500, 500, 500]
+  await outcomeOf(slow.put('a'), slow.put('b'), slow.put('c'))
+  assert.is(slow.questions, 2)
 })
 
 type Cluster = Awaited<ReturnType<typeof open>>

@@ -25,7 +25,7 @@ const SCRIPT = /\.m?js$/i
 /** These files are left out by convention, so they cause no warning. */
 const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
-  /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?))$|^(package(-lock)?\.json|netlify)$/i
+  /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?)|cloudflare\.config\.ts)$|^(package(-lock)?\.json|netlify)$/i
 /** Only a statement at the start of a line counts, because a bundle may hold such text too. */
 const OF_A_SERVER =
   /^(\w.{0,80})?((require\(|from )["'](node:)?(https?|express|koa|fastify)["']|\b(Deno|Bun)\.serve\()/m

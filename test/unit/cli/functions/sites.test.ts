@@ -239,6 +239,8 @@ test('a cloudflare.config.ts is named as unread, unless a wrangler file stands f
   const unread = /no bindings or settings from .*cloudflare\.config\.ts/
   assert.match(await warningsOf({ 'index.html': '' }), unread)
   assert.match(await warningsOf({}, 'src/index.ts'), unread)
+  const { files } = await plan(folderOf({ ...worker, 'index.html': '' }))
+  assert.equal(files, ['/index.html', '/src/index.ts'])
   for (const path of ['', 'src/index.ts'])
     assert.is(await warningsOf({ 'wrangler.jsonc': { main: 'src/index.ts' } }, path), '')
 })

@@ -10,7 +10,7 @@ import { covers } from '../node/state/catalog/grants.ts'
 import { appPartOf } from '../node/state/catalog/public.ts'
 import { appPartAt } from '../protocol/app-storage.ts'
 import type { BucketInfo } from '../protocol/objects.ts'
-import { VOLUME_BUCKET_PREFIX } from '../protocol/volumes.ts'
+import { guardedVolumeText, VOLUME_BUCKET_PREFIX } from '../protocol/volumes.ts'
 import { ObjectError } from './errors.ts'
 import type { Caller, Host } from './host.ts'
 
@@ -28,8 +28,9 @@ export function bucketsOf(catalog: Catalog, prefix = ''): BucketInfo[] {
 export async function guardAppStorage(host: Host, caller: Caller, change: Change): Promise<void> {
   if (!host.settings().isStrict || !('bucket' in change) || caller.isAdmin?.()) return
   const { bucket } = change
+  const isVolume = bucket.startsWith(VOLUME_BUCKET_PREFIX)
   // A `run` must go on writing through the grace period of a rotation.
-  if (caller.wasAdmin && bucket.startsWith(VOLUME_BUCKET_PREFIX)) return
+  if (caller.wasAdmin && isVolume) return
   const named = caller.rights().write.filter((prefix) => prefix.startsWith(`${bucket}/`))
   const paths = [
     ...(change.type === 'delete' ? change.objects : []),
@@ -41,6 +42,8 @@ export async function guardAppStorage(host: Host, caller: Caller, change: Change
   if (await host.read((catalog) => paths.some(({ key }) => appPartOf(catalog, { bucket, key }))))
     throw new ObjectError(
       'AccessDenied',
-      advice`with strict access, a change of what apps keep in ${bucket} needs the admin token: ${onMachine('a member', 'token --role admin')}`,
+      isVolume
+        ? guardedVolumeText(bucket.slice(VOLUME_BUCKET_PREFIX.length))
+        : advice`with strict access, a change of what apps keep in ${bucket} needs the admin token: ${onMachine('a member', 'token --role admin')}`,
     )
 }

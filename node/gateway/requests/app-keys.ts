@@ -22,7 +22,7 @@ import {
   type Operation,
   rangeOf,
 } from '../../../protocol/protocol.ts'
-import { VOLUMES_PREFIX, volumeGrantsOf, volumeRangeOf } from '../../../protocol/volumes.ts'
+import { guardedVolumeText, VOLUMES_PREFIX, volumeRangeOf } from '../../../protocol/volumes.ts'
 
 const APP_KEYS = rangeOf(Buffer.from(FUNCTIONS_PREFIX))
 const REFUSAL = errorBody(
@@ -47,10 +47,7 @@ export function refusalOfAppKeys(
   if (touches(APP_KEYS)) return REFUSAL
   const volume = touches(VOLUME_KEYS) && volumes().find((one) => touches(volumeRangeOf(one)))
   if (!volume) return null
-  return errorBody(
-    'unauthorised',
-    `with strict access, a change of the volume ${volume} needs the admin token, or a user with only the grants ${volumeGrantsOf(volume)}`,
-  )
+  return errorBody('unauthorised', guardedVolumeText(volume))
 }
 
 function changes(request: Operation | KvQuery, keys: KeyRange): boolean {

@@ -378,7 +378,10 @@ mounted('once access is strict, a write token can neither change nor run the vol
   await first.sh('echo kept > value')
   await ok(first, 'config set access=strict --yes')
   for (const line of ['del volumes/notes/base', 'files rm vol-notes --recursive --without-point'])
-    assert.match((await raft([...line.split(' '), ...away], { env })).stderr, 'with strict access')
+    assert.match(
+      (await raft([...line.split(' '), ...away], { env })).stderr,
+      /with strict access.* the grants --write volumes\/notes\/ --write-bucket vol-notes/,
+    )
   assert.is((await raft(['put', 'volumes/other/base', 'mine', ...away], { env })).code, 0)
   assert.is(await first.sh('touch refused').catch(() => 'no answer'), 'no answer')
   assert.is((await first.run.ended()).code, 5)

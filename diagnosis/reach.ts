@@ -177,7 +177,7 @@ export function unheardSteps({ name, network }: NodeStatus): Step[] {
   return network?.lan === undefined
     ? [
         step(
-          'If they run, add the address of this one to their start or join line',
+          'If they run, add the address of this one to their start or join line, with wss:// if it uses TLS',
           `--peer ws://<host>:${network?.port ?? '<port>'}`,
         ),
       ]

@@ -48,7 +48,7 @@ const NODE_MAJOR_MIN = 26
 const ECHO_MS_MAX = 2000
 const FSYNCS = { count: 200, msMax: 3000, bytes: 4096 }
 const NAME_A_PEER = step(
-  'Nodes may not find each other by themselves. Name one of them in the start or join line',
+  'Nodes may not find each other by themselves. Name one of them in the start or join line, with its own port, and with wss:// if it uses TLS',
   '--peer ws://<host>:7700',
 )
 

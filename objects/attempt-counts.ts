@@ -17,9 +17,16 @@ interface Round {
   waiting: number
 }
 
+interface Question {
+  isSent: boolean
+  readonly count: Promise<number | null>
+}
+
 export class AttemptCounts {
   readonly #host: Host
   readonly #ask: (member: number) => Promise<number | null>
+  /** The latest question to each member. */
+  readonly #questions = new Map<number, Question>()
   #next: Round | null = null
 
   constructor(host: Host, ask: (member: number) => Promise<number | null>) {
@@ -43,9 +50,25 @@ export class AttemptCounts {
       this.#next = null
       if (round.waiting === 0) return
       for (const { memberId } of this.#host.view().members)
-        round.counts.set(memberId, this.#ask(memberId))
+        round.counts.set(memberId, this.#countOf(memberId))
     }
     this.#host.sleep(COUNT_AFTER_MS).then(ask, () => {})
     return round
+  }
+
+  /**
+   * A member gets one question at a time, because each takes one of the streams that reads need.
+   * An open question may be older than the request, so the round shares the one after it.
+   */
+  #countOf(member: number): Promise<number | null> {
+    const last = this.#questions.get(member)
+    if (last?.isSent === false) return last.count
+    const send = (): Promise<number | null> => {
+      question.isSent = true
+      return this.#ask(member)
+    }
+    const question: Question = { isSent: false, count: Promise.resolve(last?.count).then(send) }
+    this.#questions.set(member, question)
+    return question.count
   }
 }

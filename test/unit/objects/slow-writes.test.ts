@@ -160,13 +160,26 @@ test('two slow writes at different nodes both succeed, however far apart they ar
   }
 })
 
-test('prompt writes ask no member, and those that wait together ask each once', async () => {
+test('a prompt write asks no member, and writes that wait together ask each once', async () => {
   const { slow, outcomeOf } = await open()
   await outcomeOf(slow.put('prompt'))
   assert.is(slow.questions, 0)
   slow.delaysMs = [500, 500, 500]
   await outcomeOf(slow.put('a'), slow.put('b'), slow.put('c'))
   assert.is(slow.questions, 2)
+})
+
+test('a member that does not answer has one open question, and gets one more afterwards', async () => {
+  const { shared, slow, other, leader } = await open()
+  for (const node of [other, leader]) node.paused = { fromMs: shared.nowMs(), forMs: 10_000 }
+  for (let at = 0; at < 30; at++) {
+    slow.delaysMs = [50]
+    void slow.put(`${at}`)
+    await shared.run(100)
+  }
+  assert.is(slow.questions, 2)
+  await shared.run(10_000)
+  assert.is(slow.questions, 4)
 })
 
 type Cluster = Awaited<ReturnType<typeof open>>

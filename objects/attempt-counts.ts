@@ -5,8 +5,11 @@
  */
 import type { Host } from './host.ts'
 
-/** The writes that begin within this time share one round of questions, which saves traffic. */
-export const COUNT_AFTER_MS = 20
+/**
+ * The members are asked only when none of the waiting writes has ended for this time. Questions
+ * beside a steady flow of writes would take a quarter of its throughput.
+ */
+export const STALL_MS = 40
 
 /** The answers by member id. It is empty until the members are asked, and null is no answer. */
 export type Counts = ReadonlyMap<number, Promise<number | null>>
@@ -15,6 +18,8 @@ interface Round {
   readonly counts: Map<number, Promise<number | null>>
   /** How many of its writes have no outcome yet. */
   waiting: number
+  /** When the round began, or when the latest of its writes ended. */
+  progressMs: number
 }
 
 interface Question {
@@ -34,26 +39,31 @@ export class AttemptCounts {
     this.#ask = ask
   }
 
-  /** Returns the counts of the next round. No member is asked if all of its writes end before. */
+  /** Returns the counts of the next round of questions, which all waiting writes share. */
   during(writing: Promise<unknown>): Counts {
-    this.#next ??= this.#plan()
-    const round = this.#next
-    const ended = (): void => void round.waiting--
+    const round = this.#next ?? { counts: new Map(), waiting: 0, progressMs: this.#host.nowMs() }
+    const ended = (): void => {
+      round.waiting--
+      round.progressMs = this.#host.nowMs()
+    }
     round.waiting++
     writing.then(ended, ended)
+    if (this.#next === null) this.#askAtStall(round).catch(() => {})
     return round.counts
   }
 
-  #plan(): Round {
-    const round: Round = { counts: new Map(), waiting: 0 }
-    const ask = (): void => {
-      this.#next = null
-      if (round.waiting === 0) return
-      for (const { memberId } of this.#host.view().members)
-        round.counts.set(memberId, this.#countOf(memberId))
+  /** Rejects when the node stops. */
+  async #askAtStall(round: Round): Promise<void> {
+    const host = this.#host
+    this.#next = round
+    for (let sinceMs = Number.NaN; round.waiting > 0 && sinceMs !== round.progressMs;) {
+      sinceMs = round.progressMs
+      await host.sleep(Math.ceil(Math.max(0, sinceMs + STALL_MS - host.nowMs())))
     }
-    this.#host.sleep(COUNT_AFTER_MS).then(ask, () => {})
-    return round
+    this.#next = null
+    if (round.waiting === 0) return
+    for (const { memberId } of host.view().members)
+      round.counts.set(memberId, this.#countOf(memberId))
   }
 
   /**

@@ -28,7 +28,7 @@ import {
 import { failureOf } from '../node/state/catalog/conditions.ts'
 import { type FencedChange, isFenced, replacesWhole, rowsOf } from '../node/state/catalog/fences.ts'
 import { KEYS } from '../node/state/catalog/records.ts'
-import { COUNT_AFTER_MS, type Counts } from './attempt-counts.ts'
+import { type Counts, STALL_MS } from './attempt-counts.ts'
 import type { Copies } from './chunks/copies.ts'
 import type { Caller, ClusterView, Host, Moment } from './host.ts'
 import { longestSince, momentOn } from './moment.ts'
@@ -48,7 +48,7 @@ const DRIFT = 1.002
  * tell the order of a replacement that began before the question came, for which `uncounted`
  * allows.
  */
-const DOUBT_MS = { min: 5, uncounted: COUNT_AFTER_MS + 30, max: 250 }
+const DOUBT_MS = { min: 5, uncounted: STALL_MS + 30, max: 250 }
 /**
  * How long to wait for the members' reports. On a saturated link they queue behind other traffic.
  */

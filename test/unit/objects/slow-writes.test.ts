@@ -66,10 +66,10 @@ class TestNode {
     this.store = new ObjectStore(new Proxy({}, { get }) as Host)
   }
 
-  async put(etag: string, uploadMs = 0): Promise<string> {
+  async put(etag: string, uploadMs = 0, to = key): Promise<string> {
     const caller = { ...ROOT, since: momentOn(this.store.host), hasGivenUp: () => false }
     await this.#shared.sleep(uploadMs)
-    const request = { bucket, key, attributes: { headers: [] }, condition: {} }
+    const request = { bucket, key: to, attributes: { headers: [] }, condition: {} }
     const payload = { size: 1, bytes: [Buffer.of(1)], digest: () => ({ size: 1, etag }) }
     return this.store.put(caller, request, payload).then(
       () => 'done',
@@ -148,7 +148,7 @@ test('a slow write is never dropped for an earlier one at a node whose clocks st
 })
 
 test('two slow writes at different nodes both succeed, however far apart they arrive', async () => {
-  for (const afterMs of [0, 3, 10, 19, 21, 49, 51, 240, 260, 1000]) {
+  for (const afterMs of [0, 3, 10, 39, 41, 69, 71, 240, 260, 1000]) {
     const { shared, slow, other, outcomeOf } = await open()
     slow.delaysMs = [2600]
     const first = slow.put('first')
@@ -156,13 +156,18 @@ test('two slow writes at different nodes both succeed, however far apart they ar
     other.delaysMs = [2500 - afterMs]
     const [one, two, stayed] = await outcomeOf(first, other.put('second'))
     assert.equal([one, two], ['done', 'done'], `${afterMs} ms`)
-    if (afterMs > 20) assert.is(stayed, 'second')
+    if (afterMs > 40) assert.is(stayed, 'second')
   }
 })
 
-test('a prompt write asks no member, and writes that wait together ask each once', async () => {
-  const { slow, outcomeOf } = await open()
-  await outcomeOf(slow.put('prompt'))
+test('a steady flow of writes asks no member, and writes that stall together ask each once', async () => {
+  const { shared, slow, outcomeOf } = await open()
+  for (let at = 0; at < 50; at++) {
+    slow.delaysMs = [30]
+    void slow.put(`${at}`, 0, `key ${at}`)
+    await shared.run(10)
+  }
+  await outcomeOf()
   assert.is(slow.questions, 0)
   slow.delaysMs = [500, 500, 500]
   await outcomeOf(slow.put('a'), slow.put('b'), slow.put('c'))

@@ -7,7 +7,7 @@ import type { Host } from './host.ts'
 
 /**
  * The members are asked only when none of the waiting writes has ended for this time. Questions
- * beside a steady flow of writes would take a quarter of its throughput.
+ * beside a steady flow of writes would lower its throughput.
  */
 export const STALL_MS = 40
 

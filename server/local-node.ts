@@ -20,7 +20,6 @@ import {
   plainFields,
   type Text,
 } from '../base/pure/advice.ts'
-import { fromHex, toHex } from '../base/pure/hex.ts'
 import type { CallOptions, Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { discoveryOptions } from '../client/locate/discovery-options.ts'
@@ -165,7 +164,7 @@ export async function startNode(
   const directory = await takeDirectory(
     nodeDisk,
     options.data === null
-      ? { dataRoot: dataRoot(), discoveryKey: toHex(derived.discoveryKey) }
+      ? { dataRoot: dataRoot(), discoveryKey: derived.discoveryKey.toHex() }
       : { data: options.data },
     async (path) => {
       const refusal = await previewRefusal(nodeDisk, path)
@@ -301,9 +300,12 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       throw new StartError('removed', record.successor ? replacedText(record.successor) : REMOVED)
     this.#memory = memoryGauge(options.memoryBytes)
     checkStoredData(directory.path, record.featureLevel ?? 1, this.#memory(), log)
-    const bootId = toHex(randomBytes(8))
+    const bootId = randomBytes(8).toHex()
     this.#transport = createTransport({
-      keyPair: { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) },
+      keyPair: {
+        publicKey: Uint8Array.fromHex(record.publicKey),
+        secretKey: Uint8Array.fromHex(record.secretKey),
+      },
       storageId: record.storageId,
       bootId,
       bootCounter: record.bootCounter,
@@ -833,7 +835,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       nodeKey: this.#identity.record.publicKey,
       adminToken: this.#tokens().tokens.admin,
       writeToken: this.#tokens().tokens.write,
-      discoveryKey: toHex(this.#derived.discoveryKey),
+      discoveryKey: this.#derived.discoveryKey.toHex(),
       log: this.#log,
       sideFiles: this.#runtime.sideFiles,
     })
@@ -861,8 +863,11 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #startDiscovery(): void {
     const options = this.#options
     const { record } = this.#identity
-    const discoveryKey = toHex(this.#derived.discoveryKey)
-    const keyPair = { publicKey: fromHex(record.publicKey), secretKey: fromHex(record.secretKey) }
+    const discoveryKey = this.#derived.discoveryKey.toHex()
+    const keyPair = {
+      publicKey: Uint8Array.fromHex(record.publicKey),
+      secretKey: Uint8Array.fromHex(record.secretKey),
+    }
     const punched = mayPunch(options, this.#log)
       ? addPunchedCarrier(this.#transport, keyPair, (...dial) => discovery.punch(...dial))
       : undefined

@@ -3,7 +3,6 @@
  * field. Either the type is inferred from that table (`Checked`), or the table is written for an
  * existing type, and the compiler reports any field without a guard.
  */
-import { isHex } from './hex.ts'
 
 export type Shape<T> = (value: unknown) => value is T
 
@@ -90,3 +89,8 @@ export const flag: Shape<boolean> = (value) => typeof value === 'boolean'
 
 /** The maximum length of a node's address, both in a flag and in a cluster configuration. */
 export const URL_CHARS_MAX = 512
+
+/** Whether `value` has exactly this many lower-case hex digits, as keys, ids and checksums do. */
+export function isHex(value: unknown, digits: number): value is string {
+  return typeof value === 'string' && value.length === digits && /^[0-9a-f]*$/.test(value)
+}

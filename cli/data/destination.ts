@@ -3,7 +3,6 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { advice, afterSudo, locally, onMachine, type Text } from '../../base/pure/advice.ts'
-import { toHex } from '../../base/pure/hex.ts'
 import { derive, topicHere, topicNamed } from '../../client/locate/find-cluster.ts'
 import {
   clusterOfSettings,
@@ -100,7 +99,7 @@ export async function destinationOf(given: Invocation): Promise<Destination> {
       'name the directory with --data DIR, or the topic with --topic T',
     )
   return {
-    path: await freeSlot(toHex((await derive(topic, env)).discoveryKey)),
+    path: await freeSlot((await derive(topic, env)).discoveryKey.toHex()),
     isSlot: true,
     ...rest,
   }
@@ -225,7 +224,7 @@ export async function settle(
   }
   if (!invites || topic === null) return
   writeTopic(nodeDisk, path, topic)
-  const discoveryKey = toHex((await derive(topic, io.env)).discoveryKey)
+  const discoveryKey = (await derive(topic, io.env)).discoveryKey.toHex()
   try {
     if (!isDrill && !isSlot) recordDirectory(nodeDisk, dataRoot(), { path, discoveryKey })
   } catch {

@@ -5,7 +5,6 @@ import { type UserInfo, userInfo } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import type { Owner } from '../../base/files/owner.ts'
 import { advice, locally } from '../../base/pure/advice.ts'
-import { toHex } from '../../base/pure/hex.ts'
 import { pathsOf } from '../../client/locate/find-cluster.ts'
 import { clusterOfSettings, givenOptions, topicOfFlags } from '../../client/locate/named-cluster.ts'
 import { topicFrom } from '../../client/locate/named-topic.ts'
@@ -256,7 +255,7 @@ async function usualDirectory(
   [root, callersRoot]: readonly [string, string],
   topic: string | null,
 ): Promise<string | null> {
-  const key = topic === null ? undefined : toHex((await deriveTopic(topic)).discoveryKey)
+  const key = topic === null ? undefined : (await deriveTopic(topic)).discoveryKey.toHex()
   const all = (await listNodes(nodeDisk, root, key)).filter(
     ({ path, left }) => !left && holdsNode(nodeDisk, path),
   )

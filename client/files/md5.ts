@@ -2,7 +2,6 @@
  * The MD5 of a file, which is its ETag. Web Crypto has no MD5, and the browser build may load no
  * package, so this file has the algorithm of RFC 1321 for runtimes without `node:crypto`.
  */
-import { toHex } from '../../base/pure/hex.ts'
 
 export interface Md5 {
   update(bytes: Uint8Array): unknown
@@ -50,7 +49,7 @@ export class PortableMd5 implements Md5 {
     padding[0] = 0x80
     new DataView(padding.buffer).setBigUint64(padding.length - 8, BigInt(this.#length * 8), true)
     this.update(padding)
-    return toHex(new Uint8Array(this.#state.buffer))
+    return new Uint8Array(this.#state.buffer).toHex()
   }
 
   #compress(): void {

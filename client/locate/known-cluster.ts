@@ -7,7 +7,6 @@
 import { resolve } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 import { advice, joined, locally, onMachine, type Text } from '../../base/pure/advice.ts'
-import { toHex } from '../../base/pure/hex.ts'
 import { withLineFeeds } from '../../base/text/line-ends.ts'
 import { INPUT_BYTES_MAX, isMissing, readTextFile } from '../../base/text/read.ts'
 import { bareToken } from '../../base/text/token.ts'
@@ -133,7 +132,7 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
   const isOverruled = data !== null || (topicOfFlags(wanted) && textFlag(wanted, 'token') === null)
   const roaming = isOverruled ? null : roamingTokenOf(token)
   if (roaming !== null) {
-    const own = listening(await nodesOfUser(env, toHex(roaming.discoveryKey)))
+    const own = listening(await nodesOfUser(env, roaming.discoveryKey.toHex()))
     const found = own.length > 0 ? targetOf(own, token, env) : await search([roaming])
     if (found === null) throw noneFound('token', 'Check that a node runs')
     return { ...found, token, proof: proofOf(null, env) }
@@ -182,7 +181,7 @@ function givenToken(wanted: Wanted): string | null {
 export async function hasOnlyRoamingToken(wanted: Wanted): Promise<boolean> {
   const roaming = roamingTokenOf(givenToken(wanted))
   if (roaming === null || namesDirectory(wanted) || wantedTopic(wanted) !== null) return false
-  return (await nodesOfUser(wanted.io.env, toHex(roaming.discoveryKey))).length === 0
+  return (await nodesOfUser(wanted.io.env, roaming.discoveryKey.toHex())).length === 0
 }
 
 /**
@@ -285,7 +284,7 @@ export async function localNodes(wanted: Wanted): Promise<NodeDirectory[]> {
     return [node]
   }
   const topic = await topicHere(wanted)
-  const key = topic === null ? undefined : toHex((await derive(topic, wanted.io.env)).discoveryKey)
+  const key = topic === null ? undefined : (await derive(topic, wanted.io.env)).discoveryKey.toHex()
   return nodesOfUser(wanted.io.env, key)
 }
 

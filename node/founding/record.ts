@@ -4,12 +4,12 @@
  * its disk: the pair of nodeKey and storageId.
  */
 
-import { fromHex, isHex, toHex } from '../../base/pure/hex.ts'
 import {
   type Checked,
   flag,
   hex,
   integer,
+  isHex,
   listOf,
   objectOf,
   oneOf,
@@ -194,12 +194,12 @@ export function makeOffer(proposal: {
     proposer: encoded.proposer,
     round: proposal.round,
     clusterId: proposal.clusterId,
-    entry1: toHex(encoded.bytes),
+    entry1: encoded.bytes.toHex(),
   }
 }
 
 export function entry1Bytes(offer: Offer): Uint8Array {
-  return fromHex(offer.entry1)
+  return Uint8Array.fromHex(offer.entry1)
 }
 
 /** Caches the decoded founders of each offer, because the rules ask for them often. */
@@ -219,7 +219,7 @@ export function foundersOf(offer: Offer): readonly Member[] {
 function readFounders(offer: Offer): readonly Member[] | null {
   const { length } = offer.entry1
   if (length > ENTRY1_BYTES_MAX * 2 || length % 2 !== 0 || !isHex(offer.entry1, length)) return null
-  const record = decodeConfigurationRecord(fromHex(offer.entry1))
+  const record = decodeConfigurationRecord(Uint8Array.fromHex(offer.entry1))
   if (record === null || record.clusterId !== offer.clusterId) return null
   const { members, voters, votersOutgoing, learners, nextMemberId } = record.configuration
   const { foundingSet } = record

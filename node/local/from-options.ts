@@ -3,7 +3,6 @@
 import { randomBytes } from 'node:crypto'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
 import { plainFields } from '../../base/pure/advice.ts'
-import { toHex } from '../../base/pure/hex.ts'
 import { isLoopback } from '../../discovery/addresses.ts'
 import { type NodeOptions, seedSettings } from '../../options/config.ts'
 import { whyPhraseMayNotPunch } from '../../options/guessable.ts'
@@ -46,7 +45,7 @@ export function foundingOptions(
     inviteClusterId: invited,
     settings: { ...seedSettings(options), ...(machineName && { machine: machineName }) },
     random: (bound) => Math.floor(Math.random() * bound),
-    randomId: () => toHex(randomBytes(16)),
+    randomId: () => randomBytes(16).toHex(),
   }
 }
 

@@ -5,7 +5,6 @@
  * changes of node/state/. The module does no I/O.
  */
 
-import { toHex } from '../../base/pure/hex.ts'
 import { ByteReader, MalformedError } from '../../protocol/bytes.ts'
 
 const SESSIONS_MAX = 16_384
@@ -124,7 +123,7 @@ export class Deduplication {
    * skipped if its key is known, if log time has advanced twice since, or if the key table is full.
    */
   #keyed(reader: ByteReader, moves: number, run: RunOperation): void {
-    const name = toHex(reader.raw(HASH_BYTES))
+    const name = reader.raw(HASH_BYTES).toHex()
     reader.raw(HASH_BYTES)
     const isFull = this.#keys.size >= KEYS_MAX || this.#keyBytes >= KEY_REPLIES_BYTES_MAX
     if (this.#keys.has(name) || this.#moves >= moves + 2 || isFull) return
@@ -178,7 +177,7 @@ export class Deduplication {
     const reader = new ByteReader(record)
     const lastUsedMs = reader.flag() ? reader.u64() : null
     while (reader.remaining > 0) {
-      const name = toHex(reader.raw(HASH_BYTES))
+      const name = reader.raw(HASH_BYTES).toHex()
       reader.raw(HASH_BYTES)
       this.#keep(name, { lastUsedMs, replyBytes: reader.bytes().length })
     }

@@ -5,7 +5,6 @@
  * batch is skipped, not repaired.
  */
 import { crc32 } from 'node:zlib'
-import { toHex } from '../../base/pure/hex.ts'
 import type { Disk } from '../../directory/disk.ts'
 import { readU64 } from '../raft/entry-codec.ts'
 import type { Recovered } from '../storage/storage.ts'
@@ -77,5 +76,5 @@ function decodeHeader(bytes: Uint8Array): SegmentHeader | string {
   if (version !== VERSION || number === null || sizeBytes === null) {
     return 'it was written by a different version than the other segments'
   }
-  return { version, storageId: toHex(bytes.subarray(16, 32)), number, sizeBytes, isReused: false }
+  return { version, storageId: bytes.subarray(16, 32).toHex(), number, sizeBytes, isReused: false }
 }

@@ -4,7 +4,6 @@
  * slices, and throws only MalformedFrame, because a peer's bytes are untrusted.
  */
 
-import { toHex, writeHex } from '../../base/pure/hex.ts'
 import { readU64, writeU64 } from './entry-codec.ts'
 
 export class MalformedFrame extends Error {
@@ -94,8 +93,8 @@ export const flag: Field<boolean> = oneOf([false, true])
 export function hex(count: number): Field<string> {
   return {
     bytes: () => count,
-    write: (body, value) => writeHex(body.bytes, body.take(count), value),
-    read: (body) => toHex(body.raw(count)),
+    write: (body, value) => body.bytes.subarray(body.take(count)).setFromHex(value),
+    read: (body) => body.raw(count).toHex(),
   }
 }
 

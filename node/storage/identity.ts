@@ -8,7 +8,6 @@
 import { randomBytes } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onNode } from '../../base/pure/advice.ts'
-import { toHex } from '../../base/pure/hex.ts'
 import {
   type Checked,
   flag,
@@ -252,12 +251,12 @@ function blankIdentity(
 /** Returns a new identity without writing it to disk. */
 export function newIdentity(options: OpenIdentityOptions): IdentityRecord {
   const { publicKey, secretKey } = options.makeKeyPair()
-  const key = toHex(publicKey)
+  const key = publicKey.toHex()
   const [host] = /^[a-z0-9][\w-]{0,31}/i.exec(options.host ?? '') ?? []
   return {
     publicKey: key,
-    secretKey: toHex(secretKey),
-    storageId: toHex(options.makeStorageId?.() ?? randomBytes(16)),
+    secretKey: secretKey.toHex(),
+    storageId: (options.makeStorageId?.() ?? randomBytes(16)).toHex(),
     name: host ? `${host}-${key.slice(0, 4)}` : `n-${key.slice(0, 6)}`,
     bootCounter: 0,
     founding: blankRecord,

@@ -14,7 +14,6 @@
  * backup had are deleted with it, and nothing is ever repacked. In a restore point each segment is
  * a blob of one chunk.
  */
-import { fromHex, toHex } from '../../base/pure/hex.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../protocol/bytes.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Cutting } from '../../protocol/points.ts'
@@ -38,20 +37,20 @@ export interface SegmentIndex {
 }
 
 export function encodeIndex({ cutting, segments }: SegmentIndex): Uint8Array {
-  const writer = new ByteWriter().u32(cutting.unit).raw(fromHex(cutting.seed))
+  const writer = new ByteWriter().u32(cutting.unit).raw(Uint8Array.fromHex(cutting.seed))
   for (const { id, hash, size, framing } of segments)
-    writer.raw(fromHex(id)).raw(fromHex(hash)).u32(size).bytes(framing)
+    writer.raw(Uint8Array.fromHex(id)).raw(Uint8Array.fromHex(hash)).u32(size).bytes(framing)
   return writer.finish()
 }
 
 /** Throws MalformedError. */
 export function decodeIndex(bytes: Uint8Array): SegmentIndex {
   const reader = new ByteReader(bytes)
-  const cutting = { unit: reader.u32(), seed: toHex(reader.raw(ID_DIGITS / 2)) }
+  const cutting = { unit: reader.u32(), seed: reader.raw(ID_DIGITS / 2).toHex() }
   const segments: Segment[] = []
   while (reader.remaining > 0) {
-    const id = toHex(reader.raw(ID_DIGITS / 2))
-    const hash = toHex(reader.raw(HASH_BYTES))
+    const id = reader.raw(ID_DIGITS / 2).toHex()
+    const hash = reader.raw(HASH_BYTES).toHex()
     segments.push({ id, hash, size: reader.u32(), framing: reader.bytes() })
   }
   return { cutting, segments }

@@ -7,7 +7,6 @@
  * row. A *Message* is a JSON value followed by raw bytes (protocol/objects.ts).
  */
 
-import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { type Checked, flag, integer, type Shape, text } from '../../../base/pure/shapes.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
 import { ID_DIGITS, isId, isObjectKey } from '../../../protocol/object-names.ts'
@@ -278,14 +277,14 @@ export type Extent = Checked<typeof isExtent>
 
 export function encodeExtents(extents: readonly Extent[]): Uint8Array {
   const writer = new ByteWriter()
-  for (const { blob, size } of extents) writer.raw(fromHex(blob)).u64(size)
+  for (const { blob, size } of extents) writer.raw(Uint8Array.fromHex(blob)).u64(size)
   return writer.finish()
 }
 
 export function decodeExtents(bytes: Uint8Array): Extent[] {
   const extents: Extent[] = []
   for (const reader = new ByteReader(bytes); reader.remaining > 0;) {
-    extents.push({ blob: toHex(reader.raw(ID_DIGITS / 2)), size: reader.u64() })
+    extents.push({ blob: reader.raw(ID_DIGITS / 2).toHex(), size: reader.u64() })
   }
   return extents
 }

@@ -6,7 +6,6 @@
  * copies until the process ends. So the original changes its data in place, and the copies of the
  * old bytes go into a resizable buffer, whose pages return to the system when it shrinks.
  */
-/// <reference lib="es2024.arraybuffer" />
 
 /**
  * Until the copies total this size they are plain arrays, so that a small state does not reserve

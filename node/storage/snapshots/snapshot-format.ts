@@ -6,7 +6,6 @@
 
 import { crc32 } from 'node:zlib'
 import { viewOf } from '../../../base/pure/data-view.ts'
-import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { FEATURE_LEVEL } from '../../members/feature-level.ts'
 import { readU64, writeU64 } from '../../raft/entry-codec.ts'
 import { levelOfConfiguration, refuseNewerData } from '../data-level.ts'
@@ -45,7 +44,7 @@ export function encodeSnapshotHeader(meta: SnapshotMeta): { bytes: Uint8Array; c
   const view = viewOf(bytes)
   view.setBigUint64(0, MAGIC)
   view.setUint16(8, levelOfConfiguration(payload))
-  bytes.set(fromHex(meta.clusterId), 16)
+  bytes.set(Uint8Array.fromHex(meta.clusterId), 16)
   writeU64(view, 32, meta.index)
   writeU64(view, 40, meta.term)
   writeU64(view, 48, meta.configuration.index)
@@ -118,7 +117,7 @@ export function decodeSnapshotHeader(bytes: Uint8Array) {
   if (version > 1 && version !== levelOfConfiguration(payload)) {
     return 'its format version is not the feature level of its configuration'
   }
-  const clusterId = toHex(bytes.subarray(16, 32))
+  const clusterId = bytes.subarray(16, 32).toHex()
   const configuration = { index: configurationIndex, payload }
   // In the result, `end` is the offset of the first piece, and `checksum` the header's CRC, to
   // which that piece's CRC is chained.

@@ -6,7 +6,6 @@
 
 import { crc32 } from 'node:zlib'
 import { viewOf } from '../../../base/pure/data-view.ts'
-import { fromHex, toHex } from '../../../base/pure/hex.ts'
 import { StorageError } from '../../../directory/storage-error.ts'
 import {
   entryBytes,
@@ -86,7 +85,7 @@ export function segmentNumber(name: string): number | null {
 
 /** Returns the value that the first record of a log stores as the checksum of its predecessor. */
 export function storageSeed(storageId: string): number {
-  return crc32(fromHex(storageId))
+  return crc32(Uint8Array.fromHex(storageId))
 }
 
 /**
@@ -103,7 +102,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const view = new DataView(bytes.buffer)
   view.setBigUint64(0, SEGMENT_MAGIC)
   view.setUint16(8, header.version)
-  bytes.set(fromHex(header.storageId), 16)
+  bytes.set(Uint8Array.fromHex(header.storageId), 16)
   writeU64(view, 32, header.number)
   writeU64(view, 40, header.sizeBytes)
   view.setUint8(REUSED_AT, Number(header.isReused))
@@ -150,7 +149,7 @@ export function decodeSegmentHeader(bytes: Uint8Array) {
   if (number === null || sizeBytes === null) return 'its header holds an impossible number'
   return {
     version,
-    storageId: toHex(bytes.subarray(16, 32)),
+    storageId: bytes.subarray(16, 32).toHex(),
     number,
     /** The preallocated size of the file. A shorter file was truncated. */
     sizeBytes,

@@ -9,7 +9,6 @@
  * invalid input: a peer's bytes are untrusted.
  */
 
-import { toHex, writeHex } from '../../../base/pure/hex.ts'
 import type { Channel } from '../../../protocol/secure/channel.ts'
 import { PEER_FRAMES, type PeerFrame } from '../../frames.ts'
 import {
@@ -117,10 +116,8 @@ let knownBytes: Uint8Array = new Uint8Array(16)
 
 function clusterIdBytes(clusterId: string): Uint8Array {
   if (clusterId !== knownId) {
-    const bytes = new Uint8Array(16)
-    writeHex(bytes, 0, clusterId)
+    knownBytes = Uint8Array.fromHex(clusterId)
     knownId = clusterId
-    knownBytes = bytes
   }
   return knownBytes
 }
@@ -175,7 +172,7 @@ function readClusterId(bytes: Uint8Array): string | null {
   }
   if (any === 0) return null
   if (isKnown) return knownId
-  return toHex(bytes.subarray(1, BATCH_HEADER_BYTES))
+  return bytes.subarray(1, BATCH_HEADER_BYTES).toHex()
 }
 
 function readFrame(code: number, body: Body): WireFrame {

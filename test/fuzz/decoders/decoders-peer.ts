@@ -5,7 +5,7 @@
 import * as fc from 'fast-check'
 import * as assert from 'uvu/assert'
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
-import { isHex } from '../../../base/pure/hex.ts'
+import { isHex } from '../../../base/pure/shapes.ts'
 import {
   blankRecord,
   entry1Bytes,
@@ -175,7 +175,7 @@ const ENTRIES: readonly AnyRow[] = [
   }),
   row<unknown, unknown>({
     name: 'hex digits',
-    covers: ['base/pure/hex.ts#isHex'],
+    covers: ['base/pure/shapes.ts#isHex'],
     kind: 'json',
     values: hex(16),
     encode: (text) => text,

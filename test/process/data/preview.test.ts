@@ -16,7 +16,6 @@ import {
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { toHex } from '../../../base/pure/hex.ts'
 import { connect } from '../../../client/node.ts'
 import { deriveTopic } from '../../../options/topic.ts'
 import { createNode } from '../../../server/node.ts'
@@ -75,7 +74,7 @@ async function recovered(data: string, ...args: string[]): Promise<string> {
 
 preview('join and createNode change nothing, and name the command', async () => {
   const root = temporaryDirectory()
-  const discovery = toHex((await deriveTopic(PREVIEW_TOPIC)).discoveryKey).slice(0, 16)
+  const discovery = (await deriveTopic(PREVIEW_TOPIC)).discoveryKey.toHex().slice(0, 16)
   const data = previewDirectory('follower', `${root}/raft-p2p/${discovery}/1`)
   const before = stateOf(data)
   const command = `\`raft-p2p recover --data ${data}\``

@@ -6,7 +6,6 @@
  * The node retains more old events (retention.ts) after a pause in the writes, and drops them all
  * at once in the next burst. So the pool is large, and is emptied when the node is idle.
  */
-/// <reference lib="es2023.array" />
 
 import { SHARED_BYTES_MIN } from '../packed-item.ts'
 

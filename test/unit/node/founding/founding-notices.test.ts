@@ -3,7 +3,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { plain } from '../../../../base/pure/advice.ts'
-import { toHex } from '../../../../base/pure/hex.ts'
 import { hashFounders } from '../../../../node/founding/record.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import {
@@ -105,7 +104,7 @@ notices('different --founders is an alarm; the same ones found, in spite of othe
   bench.meet(a, [d])
   bench.founding.discoverySwept(0)
   const offered = bench.untilSave(10_000)
-  assert.match(offered?.save.pledge?.entry1 ?? '', new RegExp(toHex(Buffer.from(c.nodeKey))))
+  assert.match(offered?.save.pledge?.entry1 ?? '', new RegExp(Buffer.from(c.nodeKey).toHex()))
   assert.is(bench.said('founders-differ').length, 1)
 
   const without = new Bench(a)

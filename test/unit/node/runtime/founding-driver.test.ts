@@ -4,7 +4,6 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { toHex } from '../../../../base/pure/hex.ts'
 import { foundersOf } from '../../../../node/founding/record.ts'
 import { Bench } from '../../../support/founding/founding-bench.ts'
 import {
@@ -187,7 +186,7 @@ effects('founding: first the log, bound last, then everybody is told', () => {
   const found = bench.drain()
   assert.is(found.save, null)
   assert.is(found.outcome?.type, 'found')
-  assert.is(found.outcome?.type === 'found' && toHex(found.outcome.entry1), abc.entry1)
+  assert.is(found.outcome?.type === 'found' && found.outcome.entry1.toHex(), abc.entry1)
   bench.hear(b, { record: record({ seq: 3, pledge: abc }) })
   assert.is(bench.drain().outcome, null, 'the log is being written')
   assert.is(bench.founding.record.bound, null)

@@ -13,7 +13,7 @@ import { topicEnvironment } from './runner/lane-topic.ts'
 import { areCoresIdle, runOnLanes } from './runner/lanes.ts'
 import { type Options, ROOT, readOptions } from './runner/options.ts'
 import { type Plan, readPlan } from './runner/plan.ts'
-import { buildIfStale, buildReleases, installPackage } from './runner/prepare.ts'
+import { buildIfStale, buildRelease, installPackage } from './runner/prepare.ts'
 import { type Result, reportFile, reportRun } from './runner/report.ts'
 import { canIsolate, killAll, runFile } from './runner/run-file.ts'
 import { type Run, readTimes, recordTimes, TIMES } from './runner/times.ts'
@@ -52,7 +52,7 @@ async function runAll(
   const [bundleOf, installed] = await Promise.all([
     bundle(paths, { root: ROOT, directory: scratchIn(CACHE) }),
     isPacked ? installPackage(scratchIn(tmpdir())) : undefined,
-    jobs.some((job) => job.needsReleases) && buildReleases(),
+    jobs.some((job) => job.needsRelease) && buildRelease(),
   ])
   const isIsolated = !options['no-namespaces'] && canIsolate()
   if (!isIsolated) console.log('The files share one network and one process table.')

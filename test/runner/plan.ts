@@ -19,7 +19,7 @@ export interface Plan {
   readonly registry: boolean
   /** It runs once more with each of these seeds, which have shown a bug. */
   readonly seeds: readonly number[]
-  readonly needsReleases: boolean
+  readonly needsRelease: boolean
   /** Names of suites that are declared but never run: uvu passes them silently. */
   readonly forgottenSuites: readonly string[]
 }
@@ -38,7 +38,7 @@ export function parsePlan(source: string): Omit<Plan, 'path'> {
     packed: /^\/\/ packed$/m.test(head),
     registry: /^\/\/ registry$/m.test(head),
     seeds: /^\/\/ seeds: (.*)$/m.exec(head)?.[1]?.split(/[ ,]+/).map(Number) ?? [],
-    needsReleases: /\bhaveRelease\b/.test(source),
+    needsRelease: /\bhaveRelease\b/.test(source),
     forgottenSuites: forgottenSuites(source),
   }
 }

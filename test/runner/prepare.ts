@@ -38,15 +38,9 @@ export async function installPackage(scratch: string): Promise<{ folder: string;
   return { folder, file: await install(folder) }
 }
 
-/** A test file cannot build a release itself, because its network has no route to the registry. */
-export async function buildReleases(): Promise<void> {
-  const { RELEASES } = await import('../support/release.ts')
-  const build = 'import(process.argv[1]).then((module) => module.haveRelease(process.argv[2]))'
+/** A test file cannot build the release itself, because its network has no route to the registry. */
+export async function buildRelease(): Promise<void> {
+  const build = 'import(process.argv[1]).then((module) => module.haveRelease(module.LAST_RELEASE))'
   const module = new URL('../support/release.ts', import.meta.url).href
-  const args = ['--import', TYPESCRIPT, '--eval', build, module]
-  await Promise.all(
-    Object.keys(RELEASES).map((release) =>
-      promisify(execFile)(process.execPath, [...args, release]),
-    ),
-  )
+  await promisify(execFile)(process.execPath, ['--import', TYPESCRIPT, '--eval', build, module])
 }

@@ -219,7 +219,7 @@ parts('the head of a file gives its time limit and whether it runs alone', () =>
     packed: false,
     registry: false,
     seeds: [],
-    needsReleases: false,
+    needsRelease: false,
     forgottenSuites: [],
   })
   assert.is(parsePlan('const a = 1\n').timeoutMs, 180_000)

@@ -28,6 +28,7 @@ export const RELEASES = {
   '0.4.0': { commit: 'f320f972', featureLevel: 4 },
   '0.5.0': { commit: '34272f8a', featureLevel: 5 },
   '0.6.0': { commit: 'e9900c31', featureLevel: 6 },
+  '0.7.0': { commit: 'b098d4d6', featureLevel: 7 },
 } as const
 export type Release = keyof typeof RELEASES
 /** The highest feature level that a release has. It and all below it are frozen. */

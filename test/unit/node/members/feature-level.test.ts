@@ -164,7 +164,7 @@ levels('no frame joins a released level', () => {
   )
   const from = (first: number, count: number) =>
     Array.from({ length: count }, (_, at) => first + at)
-  assert.equal(released.sort(), [...from(16, 15), ...from(32, 12)])
+  assert.equal(released.sort(), [...from(16, 16), ...from(32, 15)])
 })
 
 levels.run()

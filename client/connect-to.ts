@@ -25,6 +25,7 @@ import {
 import type { Socket, WebSocketConstructor } from './connection/connection.ts'
 import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/local-web-socket.ts'
 import type { OpenFinder } from './connection/node-finder.ts'
+import { utcTicks } from './coordination/cron-expression.ts'
 import { CONNECT } from './options/methods.ts'
 
 /**
@@ -140,7 +141,7 @@ function callerName(): string {
 /** Parses a cron expression in UTC, because the ticks must be the same on all machines. */
 async function readCron(expression: string): Promise<Ticks> {
   const { Cron } = await import('croner')
-  return new Cron(expression, { timezone: 'UTC' })
+  return utcTicks(Cron, expression)
 }
 
 /**

@@ -3,6 +3,7 @@
 import { Cron } from 'croner'
 import type { CommandError } from '../../base/command-error.ts'
 import type { Client } from '../../client/client.ts'
+import { utcTicks } from '../../client/coordination/cron-expression.ts'
 import { isFolderLocation } from '../../protocol/backup-files.ts'
 import { exclusively, type Turn } from '../exclusive.ts'
 import { planPrune, prune } from '../prune.ts'
@@ -27,10 +28,7 @@ type Result = { -readonly [Name in keyof Outcome]: Outcome[Name] | undefined } &
  * malformed expression.
  */
 export function nextTickMs({ cron }: Pick<Schedule, 'cron'>, afterMs: number): number {
-  return (
-    new Cron(cron, { timezone: 'UTC' }).nextRun(new Date(afterMs))?.getTime() ??
-    Number.MAX_SAFE_INTEGER
-  )
+  return utcTicks(Cron, cron).nextRun(new Date(afterMs))?.getTime() ?? Number.MAX_SAFE_INTEGER
 }
 
 /**

@@ -5,6 +5,7 @@
  */
 import { Cron as Croner } from 'croner'
 import { UsageError } from '../../../base/command-error.ts'
+import { utcTicks } from '../../../client/coordination/cron-expression.ts'
 import { ticksOf } from '../../../client/coordination/ticks.ts'
 import type { Cron } from '../../store/record.ts'
 
@@ -42,7 +43,7 @@ export function cloudflareCron(text: string): Cron {
 /** Validates a cron expression. `source` is the flag or key to name in the error. */
 export async function checkCron({ text, expression }: Cron, source: string): Promise<void> {
   try {
-    await ticksOf(new Croner(expression, { timezone: 'UTC' }), undefined, undefined)
+    await ticksOf(utcTicks(Croner, expression), undefined, undefined)
   } catch (error) {
     throw new UsageError(`${source} "${text}": ${(error as Error).message}`)
   }

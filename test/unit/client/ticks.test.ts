@@ -5,13 +5,14 @@
 import { Cron } from 'croner'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { utcTicks } from '../../../client/coordination/cron-expression.ts'
 import { type Ticks, ticksOf } from '../../../client/coordination/ticks.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
 function read(given: string | Ticks, timezone?: string): Promise<Ticks> {
-  return ticksOf(given, async (expression) => new Cron(expression, { utcOffset: 0 }), timezone)
+  return ticksOf(given, async (expression) => utcTicks(Cron, expression), timezone)
 }
 
 async function next(expression: string, after: string, count: number, timezone?: string) {
@@ -42,16 +43,29 @@ test('an interval stays even while an hour repeats', async () => {
   assert.equal(eachSecond.nextRun(new Date('2025-10-26T00:59:59Z')), new Date('2025-10-26T01:00Z'))
 })
 
-// Every release has accepted these, and stored schedules may have them. croner 11.2 refuses them.
-test('a range may end beyond its field if no step gets there', async () => {
-  assert.is(
-    await next('0 1-24/12 * * *', '2026-01-01T00:00Z', 2),
-    '2026-01-01T01:00 2026-01-01T13:00',
-  )
-  assert.is(
-    await next('1-60/30 * * * *', '2026-01-01T00:00Z', 2),
-    '2026-01-01T00:01 2026-01-01T00:31',
-  )
+// Stored schedules may have these expressions, which croner refuses. The ticks are those of 0.7.0.
+for (const [expression, ticks] of Object.entries({
+  '0 1-24/12 * * *': '2026-01-01T01:00 2026-01-01T13:00 2026-01-02T01:00',
+  '1-60/30 * * * *': '2026-01-01T00:01 2026-01-01T00:31 2026-01-01T01:01',
+  '0 0 2,5-40/20 * *': '2026-01-02T00:00 2026-01-05T00:00 2026-01-25T00:00',
+  '0 0 1 feb-13/6 *': '2026-02-01T00:00 2026-08-01T00:00 2027-02-01T00:00',
+  '0 0 * * MON-8/3': '2026-01-04T00:00 2026-01-05T00:00 2026-01-08T00:00',
+  '0 0 * * sun-9/5#2': '2026-01-09T00:00 2026-01-11T00:00 2026-02-08T00:00',
+  '0 0 13 * +5-9/6': '2026-02-13T00:00 2026-03-13T00:00 2026-11-13T00:00',
+  '0 0 0 1 1 * 2027-10005/3000': '2027-01-01T00:00 5027-01-01T00:00 8027-01-01T00:00',
+  '0 0 0 1 1,2 * 2027-2030/10000': '2027-01-01T00:00 2027-02-01T00:00 ',
+  '2027-02-30T08:00': '2027-03-02T08:00  ',
+  '2027-04-31T08:00:00+02:00': '2027-05-01T06:00  ',
+})) {
+  test(`"${expression}" is accepted, although it goes beyond a field`, async () => {
+    assert.is(await next(expression, '2026-01-01T00:00Z', 3), ticks)
+  })
+}
+
+test('a range that is clamped keeps its pattern, and a step beyond its field is refused', async () => {
+  assert.is((await read('0 1-24/2 * * *')).getPattern?.(), '0 1-24/2 * * *')
+  for (const expression of ['0 0-24/2 * * *', '0 1-24 * * *', '0 1-24/0 * * *', '0 9-8/2 * * *'])
+    assert.throws(() => utcTicks(Cron, expression))
 })
 
 const CHANGES = [

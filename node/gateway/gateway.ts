@@ -38,8 +38,10 @@ import {
   createAccess,
   subprotocolsOf,
   whyExpired,
+  withoutAdmin,
 } from './access/access.ts'
 import type { TokenEpochs } from './access/client-tokens.ts'
+import { Epochs, type TopicCaller } from './access/epochs.ts'
 import { LeaseHolders } from './access/lease-holders.ts'
 import { createFindPeerSocket } from './access/peer-socket.ts'
 import { type Processes, SYSTEM_PROCESSES } from './access/processes.ts'
@@ -168,6 +170,7 @@ export class Gateway {
   #accessOptions: AccessOptions
   #access: Access
   readonly #userAccess: UserAccess
+  readonly #epochs: Epochs
   readonly #connections: Connections
   /** Clients that came over a link. The transport owns their sockets. */
   readonly #linked = new Set<WebSocketOverChannel>()
@@ -199,6 +202,7 @@ export class Gateway {
     })
     const { service, keyValue = true } = options
     this.#store = new Store(service, limits)
+    this.#epochs = new Epochs(service, () => this.#accessOptions)
     this.#userAccess = new UserAccess({
       service,
       store: this.#store,
@@ -239,6 +243,7 @@ export class Gateway {
       userAccess: this.#userAccess,
       tokens: () => this.#accessOptions,
       access: this.#userAccess.access,
+      confirmAdmin: this.#epochs.confirmAdmin,
       admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
       failed,
     })
@@ -346,6 +351,7 @@ export class Gateway {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
     this.#store.isStrict = this.#options.keyValue !== false && tokens.access === 'strict'
+    this.#epochs.renew()
     this.#clients.renew(tokens)
     this.#endExpired()
   }
@@ -374,20 +380,21 @@ export class Gateway {
       messageBytesMax: this.#limits.frameBytesMax,
     })
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
-    const byTopic =
+    // With the topic a client may choose any role, but a key of the previous epoch gives no admin.
+    const isEarlier = epoch !== undefined && epoch === this.#accessOptions.earlier?.epoch
+    const byTopic: TopicCaller | null =
       epoch === null
         ? null
-        : { role: hello.role, origin: null, ...(epoch !== undefined && { epoch }) }
-    const caller: Caller | null =
-      token === undefined ? byTopic : this.#userAccess.byRoamingToken(token)
+        : {
+            role: isEarlier ? withoutAdmin(hello.role) : hello.role,
+            origin: null,
+            ...(epoch !== undefined && { epoch }),
+          }
+    const caller = token === undefined ? byTopic : this.#userAccess.byRoamingToken(token)
     if (caller === null)
       return socket.close(4401, token === undefined ? plain(TOPIC_ALONE) : NO_SUCH_USER)
     const { role, user } = caller
-    // With the topic a client may choose any role. If its key is of the previous epoch, it is no
-    // admin, and so gets no reserved slot.
-    const mayBeAdmin = user
-      ? role === 'admin'
-      : epoch === undefined || epoch !== this.#accessOptions.earlier?.epoch
+    const mayBeAdmin = user ? role === 'admin' : !isEarlier
     const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
     const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
     if (leave === null) return socket.close(1013, TOO_MANY_CLIENTS)
@@ -396,8 +403,9 @@ export class Gateway {
       this.#linked.delete(socket)
       leave()
     })
+    if (caller.epoch !== undefined) void this.#epochs.bequeathTo(socket, caller)
     if (isProxy) this.#options.acceptProxy?.(socket, caller)
-    else this.#acceptClient(socket, { role, user, epoch: caller.epoch, origin: LINKED })
+    else this.#acceptClient(socket, { role, user, epoch: () => caller.epoch, origin: LINKED })
   }
 
   #acceptClient(socket: ClientSocket, admitted: AdmittedClient): void {
@@ -405,6 +413,7 @@ export class Gateway {
     const caller = { user: admitted.user, address: admitted.origin }
     this.#clients.accept(socket, {
       ...admitted,
+      confirmAdmin: this.#epochs.confirmAdmin,
       openFiles: this.#options.openFiles,
       guardsApps: () => store.isStrict,
       strictRefusal: (operation) =>
@@ -426,7 +435,7 @@ export class Gateway {
   acceptTrusted(socket: ClientSocket, user?: User): void {
     if (this.#closing !== null) return socket.close(1001, 'the node is stopping')
     const role = user ? 'write' : 'admin'
-    this.#acceptClient(socket, { role, user, epoch: undefined, origin: IN_PROCESS })
+    this.#acceptClient(socket, { role, user, origin: IN_PROCESS })
   }
 
   /**
@@ -540,6 +549,7 @@ export class Gateway {
       service: this.#options.service,
       limits: this.#limits,
       access: this.#userAccess.access,
+      confirmAdmin: this.#epochs.confirmAdmin,
       logIn: (name, password) => this.#userAccess.logIn(name, password),
       admit: (socket, { role }) => connections.admit(socket, role === 'admin' ? role : 'ordinary'),
       connections,
@@ -669,7 +679,8 @@ export class Gateway {
       const offered = request.headers['sec-websocket-protocol']?.split(/\s*,\s*/)
       if (offered?.includes(VOLUME_LINK_PROTOCOL))
         return this.#options.acceptVolumeLink?.(webSocket, admitted)
-      const { role, epoch, user, isSameUser } = admitted
+      const { role, user, isSameUser } = admitted
+      const epoch = () => admitted.epoch
       const origin = originOf(request.socket.remoteAddress ?? '')
       const leaseHolder = this.#isProxied(request.socket)
         ? undefined

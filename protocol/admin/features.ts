@@ -38,6 +38,7 @@ export const NODE_OPERATIONS = {
   },
   stop: {
     ...ADMIN_WRITE,
+    isLocal: true,
     summary: 'stop this node',
     command: null,
     args: {},
@@ -156,6 +157,7 @@ export const FUNCTION_OPERATIONS = {
   // The node ignores a report that it cannot read, because the host may be of a later version.
   'functions.report': {
     ...ADMIN_WRITE,
+    isLocal: true,
     summary: 'take the HostReport, which the host repeats every few seconds',
     command: null,
     args: { problem: unchecked<string | null>() },

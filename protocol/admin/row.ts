@@ -32,6 +32,8 @@ export interface Row {
    * the transfer has failed, or would skip a piece.
    */
   readonly effect: 'read' | 'write' | 'step'
+  /** Marks a `write` that changes only the node that is asked, and so needs no majority. */
+  readonly isLocal?: true
   readonly args: FieldTable
   readonly result: Field<unknown>
   /** The node refuses the operation below this feature level. */

@@ -51,7 +51,7 @@ interface NodeProxiesParts extends Omit<VolumeRoutesParts, 'links'> {
 interface Link extends VolumeLink {
   /** It is a plain WebSocket if the caller has proved neither the topic nor a roaming token. */
   readonly socket: WebSocketOverChannel | WebSocket
-  caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'>
+  readonly caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'>
   silentTicks: number
   /** The port at which the proxy serves S3, if it has told that. */
   s3Port?: number
@@ -124,10 +124,6 @@ export class NodeProxies implements Feature {
     }
   }
 
-  /**
-   * Runs at once when the tokens change, and not at the next tick, because a link that misses an
-   * epoch is refused.
-   */
   renewTokens(): void {
     const wasStrict = this.#isStrict
     this.#isStrict = this.#parts.tokens().access === 'strict'
@@ -157,15 +153,8 @@ export class NodeProxies implements Feature {
     tunnels.note({ nodeKey, name, sentMs, isReady: !this.#isDraining && isReady() })
   }
 
-  /** Like any client with the topic, a proxy gets the key of the next epoch. */
   #isStillAdmitted(link: Link): boolean {
-    const tokens = this.#parts.tokens()
-    const { epoch = 0, clientKey } = tokens
-    if (clientKey && link.caller.epoch === epoch - 1 && 'tellKey' in link.socket) {
-      link.socket.tellKey(clientKey)
-      link.caller = { ...link.caller, epoch }
-    }
-    const reason = whyExpired(link.caller, tokens)
+    const reason = whyExpired(link.caller, this.#parts.tokens())
     if (reason !== null) link.socket.close(CLOSE.unauthorised, reason)
     return reason === null
   }

@@ -69,7 +69,7 @@ streams('stay within their credit, and leave nothing behind', async () => {
     const reads = new ReadScheduler({ ...GATEWAY_LIMITS, turnBytesMax: Infinity }, () => 0)
     const clients = new Clients(service, GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
     const socket = new Socket()
-    const admitted = { role: 'read', epoch: undefined, origin: '127.0.0.1' } as const
+    const admitted = { role: 'read', origin: '127.0.0.1' } as const
     clients.accept(socket as unknown as ClientSocket, admitted)
     const open = new Map<number, { from: number; creditBytes: number }>()
     for (const step of all) {

@@ -132,12 +132,19 @@ export class GrpcConnection {
     this.#calls.set(call, null)
     const timeout = headers.get(TIMEOUT)
     if (timeout !== undefined) call.setDeadline(timeout)
-    const caller = method.role === null ? null : this.#callerOf(headers)
+    let caller = method.role === null ? null : this.#callerOf(headers)
+    if (caller !== null && method.role === 'admin') caller = this.#confirmed(caller)
     if (!(caller instanceof Promise)) return this.#start(call, caller)
     caller.then(
       (judged) => this.#start(call, judged),
       (error: unknown) => call.fail(error),
     )
+  }
+
+  async #confirmed(judged: Caller | Promise<Caller>): Promise<Caller> {
+    const caller = await judged
+    await this.#parts.confirmAdmin(caller)
+    return caller
   }
 
   #start(call: GrpcCall, caller: Caller | null): void {

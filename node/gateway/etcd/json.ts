@@ -53,6 +53,7 @@ async function serveMethod(parts: FrontParts, exchange: Exchange, path: string):
       throw TOO_MANY_REQUESTS
     }
     requireRole(caller.role, method.role)
+    if (method.role === 'admin') await parts.confirmAdmin(caller)
   }
   if (request.method !== 'POST') throw new Status('unimplemented', 'Method Not Allowed')
   const bytesMax = method.role === null ? requestBytesMax(method, limits) : limits.frameBytesMax

@@ -4,6 +4,7 @@ import type { Type } from 'protobufjs'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
 import type { Service, Traces } from '../../service.ts'
 import { type Access, type Caller, refusalWithout } from '../access/access.ts'
+import type { ConfirmAdmin } from '../access/epochs.ts'
 import type { Connections } from '../connections.ts'
 import type { GatewayLimits } from '../limits.ts'
 import type { Call } from '../requests/call.ts'
@@ -36,6 +37,7 @@ export interface FrontParts {
   readonly backend: Backend
   readonly limits: GatewayLimits
   readonly access: Access
+  readonly confirmAdmin: ConfirmAdmin
   /** Gives an authorised caller a client slot. Returns false when there are too many clients. */
   readonly admit: (socket: Socket, caller: Caller) => boolean
   readonly connections: Pick<Connections, 'asked' | 'rest'>

@@ -128,7 +128,10 @@ export function createDispatch(parts: RouteParts): Dispatch {
     const { leaderId, leaderUrl, term } = service.status()
     exchange.json({ leaderId, leaderUrl, term })
   })
-  show('/v1/snapshot', 'admin', (exchange) => sendBackup(serviceOf(exchange), exchange))
+  show('/v1/snapshot', 'admin', async (exchange) => {
+    await parts.confirmAdmin?.(exchange.caller as Caller)
+    await sendBackup(serviceOf(exchange), exchange)
+  })
   if (parts.keyValue) {
     for (const { method, hasHead, path, role, run } of Object.values<StoreRoute>(STORE_ROUTES)) {
       const route: Route = {

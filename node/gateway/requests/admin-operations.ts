@@ -6,6 +6,7 @@
 import { readSettings } from '../../../options/settings.ts'
 import { withDefaults } from '../../../protocol/admin/arguments.ts'
 import { type AskedNode, runWithPlan } from '../../../protocol/admin/plans.ts'
+import type { Row } from '../../../protocol/admin/row.ts'
 import { ADMIN_TABLE, type OperationName } from '../../../protocol/admin/table.ts'
 import { decodeMessage, encodeMessage } from '../../../protocol/objects.ts'
 import type { Service } from '../../service.ts'
@@ -28,6 +29,8 @@ export interface AdminCaller {
   readonly service: Service
   readonly manageUsers: ((name: UserOperation, args: object) => Promise<object>) | undefined
   readonly openFiles: () => FileSession | undefined
+  /** Rejects if a rotation that this node had not applied yet has ended the admin role. */
+  readonly confirm: () => Promise<void>
 }
 
 export interface RunningOperation {
@@ -39,16 +42,17 @@ export interface RunningOperation {
 }
 
 export function startOperation(
-  { service, manageUsers, openFiles }: AdminCaller,
+  { service, manageUsers, openFiles, confirm }: AdminCaller,
   name: OperationName,
   given: Record<string, unknown>,
 ): RunningOperation {
   let files: FileSession | undefined
   let isOver = false
   const send = async (one: OperationName, args: object): Promise<unknown> => {
+    const row = ADMIN_TABLE[one]
+    if (row.role === 'admin' && reachesLeader(row)) await confirm()
     if (isOver) throw refuse('timeout', 'the caller has stopped waiting')
     if (manageUsers && isUserOperation(one)) return manageUsers(one, args)
-    const row = ADMIN_TABLE[one]
     if (row.filesType === undefined) return service.admin(one, args)
     files ??= openFiles()
     if (files === undefined) throw refuse('bad-request', NO_FILES)
@@ -65,4 +69,9 @@ export function startOperation(
     files?.close()
   }
   return { result: runWithPlan(node, name, given).finally(cancel), cancel }
+}
+
+/** The other operations use only what this node has, and must work without a majority. */
+function reachesLeader({ effect, filesType, isLocal }: Row): boolean {
+  return filesType !== undefined || (effect !== 'read' && !isLocal)
 }

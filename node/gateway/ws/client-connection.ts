@@ -35,9 +35,15 @@ import {
   withoutAdmin,
 } from '../access/access.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
+import type { ConfirmAdmin } from '../access/epochs.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { NO_FILES, type RunningOperation, startOperation } from '../requests/admin-operations.ts'
+import {
+  type AdminCaller,
+  NO_FILES,
+  type RunningOperation,
+  startOperation,
+} from '../requests/admin-operations.ts'
 import { answerClaimPoll } from '../requests/claim-poll.ts'
 import { hasTooManyRequests } from '../requests/item-counts.ts'
 import { requireBoundedJson } from '../requests/json-bounds.ts'
@@ -102,8 +108,9 @@ export interface AdmittedClient {
   /** Whether only administrators may change apps at present. */
   readonly guardsApps?: () => boolean
   readonly strictRefusal?: (operation: Uint8Array) => ErrorBody | null
-  /** The epoch of the token or secret with which the client was admitted. */
-  readonly epoch: number | undefined
+  /** Returns the epoch of the client's token or key. A client with the topic may inherit keys. */
+  readonly epoch?: () => number | undefined
+  readonly confirmAdmin?: ConfirmAdmin
   /**
    * The client's address (`originOf`), or a placeholder. Session eviction counts the openings of
    * one origin together (session-openings.ts).
@@ -137,7 +144,6 @@ interface Pending extends Asked {
 export class ClientConnection {
   readonly #socket: ClientSocket
   #role: ClientRole
-  #epoch: number | undefined
   /** Why the client's credentials are not valid any more, or null while they are. */
   #expiry: string | null = null
   readonly #admitted: AdmittedClient
@@ -159,11 +165,10 @@ export class ClientConnection {
   #ended = false
 
   constructor(socket: ClientSocket, admitted: AdmittedClient, parts: ClientParts) {
-    const { role, epoch, origin, leaseHolder } = admitted
+    const { role, origin, leaseHolder } = admitted
     this.#socket = socket
     this.#role = role
     this.#admitted = admitted
-    this.#epoch = epoch
     this.#leaseHolder = leaseHolder
     this.#openings = new SessionOpenings(parts.service, origin, parts.limits)
     this.#parts = parts
@@ -196,18 +201,12 @@ export class ClientConnection {
     this.#writer.ping()
   }
 
-  renew({ epoch, earlier, clientKey = null, access }: TokenEpochs): void {
+  renew({ epoch, earlier, access }: TokenEpochs): void {
     if (this.#admitted.isSameUser && access === 'strict') return this.#expire(ACCESS_CLOSED)
-    if (this.#epoch === undefined || epoch === undefined || this.#epoch === epoch) return
-    // A client that connected with the topic gets the new epoch's key, but only if the client's own
-    // epoch is the one just before.
-    if (clientKey !== null && this.#epoch === epoch - 1 && this.#socket.tellKey !== undefined) {
-      this.#socket.tellKey(clientKey)
-      this.#epoch = epoch
-      return
-    }
+    const own = this.#admitted.epoch?.()
+    if (own === undefined || epoch === undefined || own === epoch) return
     this.#role = withoutAdmin(this.#role)
-    if (this.#epoch !== earlier?.epoch) this.#expire(TOKEN_EXPIRED)
+    if (own !== earlier?.epoch) this.#expire(TOKEN_EXPIRED)
   }
 
   checkUser(): void {
@@ -533,12 +532,17 @@ export class ClientConnection {
 
   #startOperation(wireName: string, given: unknown): RunningOperation {
     const { service } = this.#parts
-    const { manageUsers, openFiles, user } = this.#admitted
+    const { manageUsers, openFiles, user, epoch, confirmAdmin } = this.#admitted
     const name = rowNameOf(wireName)
     try {
       if (name === null) return { result: service.admin(wireName, given), cancel() {} }
       const args = checkNativeArguments(ADMIN_TABLE[name], given)
-      const caller = { service, manageUsers, openFiles: () => openFiles?.(() => this.#role, user) }
+      const caller: AdminCaller = {
+        service,
+        manageUsers,
+        openFiles: () => openFiles?.(() => this.#role, user),
+        confirm: async () => confirmAdmin?.({ role: this.#role, epoch: epoch?.() }),
+      }
       return startOperation(caller, name, name === wireName ? args : { ...args, dryRun: true })
     } catch (error) {
       return { result: Promise.reject(error), cancel() {} }

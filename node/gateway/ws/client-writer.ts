@@ -22,11 +22,6 @@ export interface ClientSocket {
   /** `taken` is called when the frame has left. */
   send(frame: Uint8Array, options: { readonly binary: true }, taken: () => void): void
   ping(): void
-  /**
-   * After `token rotate`, sends the key that the client needs besides the topic to reconnect. Only
-   * sockets inside a link have this method.
-   */
-  tellKey?(key: Uint8Array): void
   pause(): void
   resume(): void
   close(code: number, reason: string): void

@@ -311,7 +311,7 @@ function served(frame: Uint8Array) {
   const reads = new ReadScheduler(GATEWAY_LIMITS, () => 0)
   const clients = new Clients(new SilentService(), GATEWAY_LIMITS, KEY_VALUE_CHECKS, reads)
   const socket = new TakingSocket()
-  const admitted = { role: 'write', epoch: undefined, origin: '127.0.0.1' } as const
+  const admitted = { role: 'write', origin: '127.0.0.1' } as const
   clients.accept(socket as unknown as WebSocket, admitted)
   socket.emit('message', Buffer.from(frame.buffer, frame.byteOffset, frame.length), true)
   const { closed, sent } = socket

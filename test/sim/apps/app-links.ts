@@ -257,7 +257,7 @@ class Gateway {
   accept(wire: Wire): void {
     this.#enter()
     wire.served = new ServedSocket(wire, this.#enter)
-    this.#clients.accept(wire.served, { role: 'write', epoch: undefined, origin: wire.app.name })
+    this.#clients.accept(wire.served, { role: 'write', origin: wire.app.name })
   }
 }
 

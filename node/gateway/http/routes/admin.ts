@@ -11,6 +11,7 @@ import {
   routeOf,
 } from '../../../../protocol/admin/table.ts'
 import type { Service } from '../../../service.ts'
+import type { ConfirmAdmin } from '../../access/epochs.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import { type AdminCaller, startOperation } from '../../requests/admin-operations.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
@@ -25,6 +26,7 @@ import type { Exchange } from '../wire/exchange.ts'
 const BODY_BYTES_MAX = 16 * 1024
 
 export interface AdminParts {
+  readonly confirmAdmin?: ConfirmAdmin
   readonly service: Service
   readonly store: Store
   readonly limits: GatewayLimits
@@ -75,7 +77,7 @@ type Outcome = { readonly result: unknown } | { readonly error: Refusal }
  * operation's row requires.
  */
 export async function askAdmin(
-  { service, store, limits, openFiles }: AdminParts,
+  { service, store, limits, openFiles, confirmAdmin }: AdminParts,
   { call, caller: known }: Pick<Exchange, 'call'> & Partial<Pick<Exchange, 'caller'>>,
   name: PublicName,
   args: Record<string, unknown>,
@@ -88,6 +90,7 @@ export async function askAdmin(
         ? runUserOperation(store.users, call, ...request)
         : store.detached(call, (own) => runUserOperation(store.users, own, ...request)),
     openFiles: () => openFiles?.(() => known?.role ?? 'read', call.user),
+    confirm: async () => (known ? confirmAdmin?.(known) : undefined),
   }
   // A Call can wait for only one thing at a time. An operation on users waits with this Call
   // itself, so it must not be wrapped in `call.ask`.

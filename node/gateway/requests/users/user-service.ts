@@ -36,6 +36,7 @@ import type {
   ServiceAnswer,
   ServiceRequest,
 } from '../../../service.ts'
+import { catchUp } from '../catch-up.ts'
 import { Refusal } from '../refusal.ts'
 
 export const PERMISSION_DENIED: ErrorBody = errorBody('unauthorised', DeniedError.TEXT)
@@ -43,7 +44,6 @@ export const ALL_KEYS: KeyRange = rangeOf(new Uint8Array(0))
 
 const IDEMPOTENCY_HASH_BYTES = 32
 const RECHECK_MS = 200
-const CATCH_UP_MS_MAX = 5000
 
 export function isDenial({ code, message }: ErrorBody): boolean {
   return code === PERMISSION_DENIED.code && message === PERMISSION_DENIED.message
@@ -201,15 +201,9 @@ export class User {
    * the state machine. Returns a function that cancels.
    */
   #confirmRoot(done: (error: ErrorBody | null) => void): () => void {
-    const read = {
-      query: new Uint8Array(0),
-      timeoutMs: CATCH_UP_MS_MAX,
-      isDeferred: true,
-    }
-    return this.#node.request({ type: 'query', consistency: 'linearizable', ...read }, (answer) => {
-      if (answer.ok) done(this.rank === 'root' ? null : PERMISSION_DENIED)
-      else done(answer.error)
-    })
+    return catchUp(this.#node, (error) =>
+      done(error ?? (this.rank === 'root' ? null : PERMISSION_DENIED)),
+    )
   }
 
   #request(

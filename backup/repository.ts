@@ -66,15 +66,16 @@ const isManifest = objectOf({
   chunkBytes: integer(0),
   /** The chunks of which the cluster had no copy, up to MISSING_LISTED_MAX. */
   missing: listOf(text(64), MISSING_LISTED_MAX),
-  /** The total number of such chunks. Absent in the backups of 0.4.0, which list them all. */
+  /** The total number of such chunks. A stored manifest that lacks it lists them all. */
   missingCount: optional(integer(0)),
   /** The admin tokens that decrypt the secrets of apps, so that a restore works under any topic. */
   tokens: listOf(text(200), 1000),
   /** The scheduled time of the run that made this backup. Absent for a manual backup. */
   tickMs: optional(integer(0)),
   /**
-   * Whether the run wrote a second copy of each file. Absent before 0.6.0. False if the target was
-   * full, in which case the run may also have removed second copies of earlier backups.
+   * Whether the run wrote a second copy of each file. Absent in a backup that was made without
+   * second copies. False if the target was full, in which case the run may also have removed second
+   * copies of earlier backups.
    */
   hasTwins: optional(flag),
 })
@@ -111,8 +112,8 @@ export const PATHS = {
 } as const
 
 /**
- * Maps the path of a file to that of its second copy, and back. The names are chosen so that the
- * prune of an earlier version keeps or removes a second copy together with its backup or segment.
+ * Maps the path of a file to that of its second copy, and back. Both paths have the same
+ * `ownerOf`, so a prune keeps or removes a second copy together with its backup or segment.
  */
 const COPY_PATHS: readonly (readonly [RegExp, string])[] = [
   [/^backups\/(\d{8}-[0-9a-f]+)$/, 'states/$1.manifest'],
@@ -147,8 +148,7 @@ export function copiesOf(path: string): string[] {
 }
 
 /**
- * Format 2 stores `stateBytes` under another name on purpose. A prune of 0.4.0 that opened the
- * target before its format was raised then cannot read the manifest, and stops.
+ * A manifest of format 2 has `snapshotBytes` in place of `stateBytes`, which marks its format.
  */
 export function encodeManifest({ isSegmented, stateBytes, ...rest }: Manifest): Uint8Array {
   return encodeJson({ ...rest, [isSegmented ? 'snapshotBytes' : 'stateBytes']: stateBytes })
@@ -325,11 +325,10 @@ export class Repository {
   }
 
   /**
-   * Raises the format, after which 0.4.0 refuses the target. Returns false if the target does not
-   * let its configuration be replaced.
+   * Raises the format to 2. Returns false if the target does not let its configuration be replaced.
    */
   async allowSegments(): Promise<boolean> {
-    if (!this.allowsSegments) await this.#setFormat(FORMAT.segmented).catch(nullIfRefused)
+    if (!this.allowsSegments) await this.#raiseFormat().catch(nullIfRefused)
     return this.allowsSegments
   }
 
@@ -337,16 +336,8 @@ export class Repository {
     return this.#config.format >= FORMAT.segmented
   }
 
-  /**
-   * Lowers the format, so that 0.4.0 can open the target again. The prune of 0.4.0 still stops when
-   * it meets a backup with segments.
-   */
-  async downgrade(): Promise<void> {
-    if (this.allowsSegments) await this.#setFormat(FORMAT.first)
-  }
-
-  async #setFormat(format: number): Promise<void> {
-    const config = { ...this.#config, format }
+  async #raiseFormat(): Promise<void> {
+    const config = { ...this.#config, format: FORMAT.segmented }
     for (const path of CONFIG_FILES.toReversed())
       await this.target.write(path, [encodeJson(config)])
     this.#config = config

@@ -29,7 +29,6 @@ import type { Segment } from '../objects/segments/segment-index.ts'
 import { CONFIG_FILE } from '../protocol/backup-files.ts'
 import type { EarlierTokens } from '../protocol/host-answers.ts'
 import { ID_DIGITS } from '../protocol/object-names.ts'
-import { POINTS_LEVEL, SEGMENTS_LEVEL } from '../protocol/points.ts'
 import { exclusively, type Turn, untilUnlocked } from './exclusive.ts'
 import { PROBE_FILE, refuseOwnBucket } from './own-bucket.ts'
 import { repairListed } from './repair.ts'
@@ -58,11 +57,6 @@ import { isTargetFull, TargetSpace } from './target-space.ts'
 const ATTEMPTS_MAX = 3
 /** While a member is down, a run waits up to `max` in total for chunks without a reachable copy. */
 const HOLDER_MS = { step: 2000, max: 60_000 }
-/**
- * After a manual backup by 0.4.0, that version is assumed to be in use for this long. Eight days
- * cover a weekly cron job.
- */
-const OLD_COMMAND_MS = 8 * 24 * 3_600_000
 
 /** A snapshot of the state that has been copied to the target. */
 type Copied = CopiedState & Pick<StoredBackup, 'id' | 'name' | 'atMs'>
@@ -345,41 +339,10 @@ export class BackupRun {
       },
       sendOne: (path, bytes) => this.#sendOne(path, bytes, signal),
     }
-    return { id, name, atMs, ...(await this.#copyInFormat(copying, newest)) }
-  }
-
-  async #copyInFormat(copying: Copying, newest: StoredBackup | undefined): Promise<CopiedState> {
-    // Below this feature level, a member of 0.4.0 may have to make the next backup, so keep
-    // format 1.
-    if (
-      (await currentStatus(this.#client, { signal: this.#options.stop })).featureLevel <
-      SEGMENTS_LEVEL
-    )
-      return copyWhole(copying)
-    if (await this.#sharesWithOldCommand()) {
-      try {
-        return await copyWhole(copying, POINTS_LEVEL)
-      } catch (error) {
-        // The cluster can no longer produce a snapshot for 0.4.0. That version's `backup run` fails
-        // anyway then, so there is no reason to keep its format.
-        if ((error as CommandError).code !== 'unsupported') throw error
-      }
-    }
-    await this.#space.store(CONFIG_FILE, () => this.#repository.allowSegments(), copying)
-    return this.#repository.allowsSegments ? copyChanged(copying, newest) : copyWhole(copying)
-  }
-
-  /**
-   * Whether `backup run` of 0.4.0 has recently used this target, as a cron job might. A scheduled
-   * run must then keep format 1, or that command could no longer open the target.
-   */
-  async #sharesWithOldCommand(): Promise<boolean> {
-    const repository = this.#repository
-    if (this.#options.tickMs === undefined || repository.allowsSegments) return false
-    const all = await repository.backups(await repository.names())
-    const last = all.findLast(({ tickMs }) => tickMs === undefined)
-    // Only the manifests of 0.4.0 lack this count.
-    return !!last && last.missingCount === undefined && Date.now() - last.atMs < OLD_COMMAND_MS
+    await this.#space.store(CONFIG_FILE, () => repository.allowSegments(), copying)
+    // A target that lets no file be replaced stays at format 1.
+    const state = repository.allowsSegments ? copyChanged(copying, newest) : copyWhole(copying)
+    return { id, name, atMs, ...(await state) }
   }
 
   /** Returns the names of the chunks of which the cluster has no copy. */

@@ -84,9 +84,12 @@ export type CopiedState = Pick<
 export async function snapshotFrom(
   client: Client,
   signal: AbortSignal,
-  readsLevel = FEATURE_LEVEL,
 ): ReturnType<Client['snapshot']> {
-  const snapshot = await client.snapshot({ timeoutMs: SNAPSHOT_MS_MAX, readsLevel, signal })
+  const snapshot = await client.snapshot({
+    timeoutMs: SNAPSHOT_MS_MAX,
+    readsLevel: FEATURE_LEVEL,
+    signal,
+  })
   async function* chunks(): AsyncGenerator<Uint8Array> {
     try {
       yield* snapshot.chunks
@@ -103,11 +106,14 @@ export async function snapshotFrom(
 }
 
 /** Writes format 1, from a snapshot file of the node. */
-export async function copyWhole(
-  { client, name, signal, stage, send }: Copying,
-  readsLevel = FEATURE_LEVEL,
-): Promise<CopiedState> {
-  const { clusterId, index, sizeBytes, chunks } = await snapshotFrom(client, signal, readsLevel)
+export async function copyWhole({
+  client,
+  name,
+  signal,
+  stage,
+  send,
+}: Copying): Promise<CopiedState> {
+  const { clusterId, index, sizeBytes, chunks } = await snapshotFrom(client, signal)
   async function* copied(advance: (bytes: number) => void): AsyncGenerator<Uint8Array> {
     let piece = 0
     for await (const bytes of inChunks(chunks, CHUNK_BYTES)) {
@@ -134,7 +140,7 @@ export async function copyChanged(
   // Turn off the listener limit, because each request in flight listens to the signal.
   setMaxListeners(0, signal)
   const options = { ...SLOW, signal }
-  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL, wantsLowest: true }
+  const wanted = { cutting: base?.cutting, readsLevel: FEATURE_LEVEL }
   const { head } = await askFiles(client, 'openState', wanted, options)
   if (head === null) return copyWhole(copying)
   const { clusterId, index, cutting } = head

@@ -836,8 +836,9 @@ export class Client implements OperationMethods {
    * Downloads the replicated state of the cluster, with every write that was acknowledged before
    * the call. Needs the admin role, and a client that stays with its node: `followLeader: false`.
    * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot lacks
-   * the data of larger objects in buckets. With `readsLevel`, a cluster of a higher feature level
-   * converts the snapshot to the level `readsLevel`, or refuses with `unsupported`.
+   * the data of larger objects in buckets. A caller that parses the snapshot names the highest
+   * feature level that it reads as `readsLevel`. A cluster of a higher level then refuses with
+   * `unsupported`.
    */
   async snapshot(options: CallOptions & { readonly readsLevel?: number } = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)

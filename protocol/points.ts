@@ -1,4 +1,6 @@
 /** What clients and nodes agree on about restore points and backups. Pure. */
+import { integer } from '../base/pure/shapes.ts'
+import { type ErrorBody, errorBody } from './protocol.ts'
 import type { BackupStatus } from './status.ts'
 
 export const POINTS_LEVEL = 4
@@ -65,6 +67,23 @@ export function newestBackupAgeMs({ ageMs, others = [] }: BackupStatus): number 
  */
 export function holdName(blob: string): string {
   return `hold-${blob.slice(0, 8)}`
+}
+
+/**
+ * Returns the error for a client that asks for a state of feature level `level`, but reads only the
+ * levels up to `readsLevel`. Returns null if it can read that state.
+ */
+export function refusalOfReader(readsLevel: unknown, level: number): ErrorBody | null {
+  if (!integer(1)(readsLevel))
+    return errorBody(
+      'bad-request',
+      `"readsLevel" must be an integer of at least 1, but is ${JSON.stringify(readsLevel)}`,
+    )
+  if (readsLevel >= level) return null
+  return errorBody(
+    'unsupported',
+    `this program reads feature levels up to ${readsLevel}, but the cluster uses ${level}. Upgrade raft-p2p on the machine that runs it`,
+  )
 }
 
 /** Decides where a snapshot is cut into segments. */

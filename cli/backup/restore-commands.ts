@@ -1,4 +1,4 @@
-/** The actions of `backup` that restore from a target, or prepare that for an older version. */
+/** The actions of `backup` that restore from a target. */
 import { RESTORE_FLAGS } from '../data/commands.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'
@@ -27,11 +27,5 @@ export const RESTORE_ACTIONS: readonly CommandSpec[] = [
     help: 'give a running cluster the chunks of files that it has lost, or has not got yet',
     flags: { ...KEY, ...CLIENT },
     load: async () => (await import('./restore.ts')).refill,
-  },
-  {
-    usage: 'backup downgrade <target>',
-    help: 'let version 0.4.0 open a target again, and name the newest backup that it can restore',
-    flags: { ...KEY },
-    load: async () => (await import('./downgrade.ts')).downgrade,
   },
 ]

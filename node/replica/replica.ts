@@ -36,7 +36,6 @@ import {
   encodeCommandBatch,
   readCommandBatch,
 } from '../state/command-batch.ts'
-import { recordAtLevel } from '../state/earlier-levels.ts'
 import { LogClock, OUTAGE_LEVEL } from '../state/log-clock.ts'
 import type { LongRead } from '../state/machine.ts'
 import type { MemoryLimit, StateQuota } from '../state/state-quota.ts'
@@ -970,12 +969,11 @@ export function capture(
   const term = log.termAt(index)
   const configuration = log.configurationAt(index)
   if (term === undefined || configuration === null) return null
-  const record = recordAtLevel(configuration.record, options?.levelMax ?? Infinity)
   const captured = applied.capture(options)
   invariant(captured.index === index, 'the state is of another index than the log')
   return {
     id: { term, index },
-    configuration: { ...configuration, record },
+    configuration,
     pieces: () => captured.pieces(),
   }
 }

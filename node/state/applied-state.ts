@@ -62,7 +62,6 @@ export interface CapturedState {
 
 export interface CaptureOptions {
   readonly hasHistory?: boolean
-  readonly levelMax?: number
 }
 
 /** A command that only renews a lease, and its encoded Outcome if that succeeds. */
@@ -447,18 +446,11 @@ export class AppliedState {
   /**
    * Captures the state for a snapshot, and applying continues at once. The key-value store is
    * cloned copy-on-write, in a few milliseconds. A snapshot without the watch history can only
-   * start a new cluster. Throws LevelError if `levelMax` cannot hold the state.
+   * start a new cluster.
    */
-  capture({ hasHistory = true, levelMax = Infinity }: CaptureOptions = {}): CapturedState {
+  capture({ hasHistory = true }: CaptureOptions = {}): CapturedState {
     const machine = this.#machine.clone()
-    const featureLevel = Math.min(levelMax, this.#featureLevel)
-    const isLowered = featureLevel < this.#featureLevel
-    try {
-      if (isLowered) machine.lowerTo?.(featureLevel)
-    } catch (error) {
-      machine.release?.()
-      throw error
-    }
+    const featureLevel = this.#featureLevel
     const dropsHistory = !hasHistory && machine.dropWatchHistory !== undefined
     if (dropsHistory) machine.dropWatchHistory?.()
     const sessions = new Sessions(this.#sessions)
@@ -470,10 +462,7 @@ export class AppliedState {
       movedMs: this.#movedMs,
       maxStateBytes: this.#maxStateBytes,
       hashVersion: HASH_VERSION,
-      hash:
-        dropsHistory || (isLowered && machine.lowerTo)
-          ? hashOf({ ...this.#parts, machine })
-          : this.hash(),
+      hash: dropsHistory ? hashOf({ ...this.#parts, machine }) : this.hash(),
       hashes: this.#hashes,
       sessions: sessions.count,
       keys: keys.count,
@@ -673,11 +662,6 @@ export class AppliedState {
 /** Returns null if the bytes are not a well-formed command. */
 export function readCommand(payload: Uint8Array): Command | null {
   return orNull(() => decodeCommand(payload))
-}
-
-/** Converts a piece of a custom machine's snapshot, in which only the metadata names a level. */
-export function pieceAtLevel(piece: Uint8Array, featureLevel: number): Uint8Array {
-  return piece[0] === META ? metaPiece({ ...decodeMeta(piece.subarray(1)), featureLevel }) : piece
 }
 
 function metaPiece(meta: Meta): Uint8Array {

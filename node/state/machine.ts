@@ -218,8 +218,6 @@ export interface StateMachine {
   readonly allowsOverlappingClones?: boolean
   /** @internal Called on a clone whose snapshot needs no watch history. */
   dropWatchHistory?(): void
-  /** @internal Called on a clone whose snapshot is of an earlier level. Throws LevelError. */
-  lowerTo?(level: number): void
   /**
    * The whole state, for a snapshot, in pieces of any size up to 64 MiB (pieces.ts).
    * Called on a clone that does not change. Other work runs between two pieces, so each should be

@@ -303,7 +303,7 @@ export function clusterViewOf(
 }
 
 /** Lets `use` read a snapshot file that has every acknowledged write. */
-export async function withSnapshotFile<T>(
+async function withSnapshotFile<T>(
   runtime: Runtime,
   use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
 ): Promise<T> {

@@ -12,7 +12,7 @@ import { ByteWriter } from '../../protocol/bytes.ts'
 import { writeAll } from '../chunks/file-parts.ts'
 
 /** The file is synced in steps, because one large writeback would delay the log's syncs. */
-export const WRITE_BYTES = 2 * 1024 * 1024
+const WRITE_BYTES = 2 * 1024 * 1024
 
 export class SpillingPieces {
   readonly #pieces: Iterator<Uint8Array>
@@ -86,7 +86,7 @@ interface NamelessFile extends Pick<FileHandle, 'read' | 'datasync' | 'close'> {
 /**
  * Opens a temporary file and unlinks it before it gets data, so that a crash leaves no data behind.
  */
-export async function openNameless(directory: string): Promise<NamelessFile> {
+async function openNameless(directory: string): Promise<NamelessFile> {
   const path = join(directory, `state-${randomUUID()}.tmp`)
   const file = await open(path, 'wx+', 0o600)
   const writer = await openWriter(file.fd, path)

@@ -7,21 +7,31 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { integer, isObject, objectOf, oneOf, optional } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import type { OpenFiles } from '../../node/gateway/ws/client-connection.ts'
+import { featureLevelOf } from '../../node/members/feature-level.ts'
+import type { Runtime } from '../../node/runtime/runtime.ts'
 import type { StateRequests } from '../../protocol/admin/table.ts'
 import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import { type Cutting, SEGMENTS_LEVEL } from '../../protocol/points.ts'
-import { invalid, ObjectError } from '../errors.ts'
+import { type Cutting, refusalOfReader } from '../../protocol/points.ts'
+import { clusterError, invalid, ObjectError } from '../errors.ts'
 import { type CutSegment, cutSegments, cuttingFor, UNIT_BYTES } from '../segments/cutter.ts'
 import { encodeIndex, type Segment } from '../segments/segment-index.ts'
-import { atLevel, ClientLevel, lowestLevel } from './client-level.ts'
-import type { DownloadParts } from './earlier-snapshot.ts'
 import { catchUp, inNativeForm } from './node-host.ts'
 import { betweenEntries, streamState } from './state-stream.ts'
 
 const isStateRequest = oneOf(['openState', 'nextSegments', 'readSegment'])
 const isCutting = optional(objectOf({ unit: integer(UNIT_BYTES.min, UNIT_BYTES.max), seed: isId }))
 const CUTTING_RULE = `an object with a "unit" of ${UNIT_BYTES.min} to ${UNIT_BYTES.max} and a "seed" of ${ID_DIGITS} hex digits`
+
+interface DownloadParts {
+  readonly runtime: Runtime
+  readonly directory: string
+  /**
+   * Whether the state may be cloned. A hand-written state machine may assume that there is only one
+   * clone at a time, and the node's own snapshots use that one.
+   */
+  readonly mayClone: boolean
+}
 
 interface Open {
   readonly cutting: Cutting
@@ -48,10 +58,8 @@ export function withStateDownloads(
         'this needs the admin role; connect with the topic or the admin token',
       )
     }
-    const client = new ClientLevel(parts, requireAdmin)
     const request = async (message: Uint8Array): Promise<Uint8Array> => {
       const { head } = decodeMessage(message)
-      if (isObject(head)) client.saw(head)
       if (!isObject(head) || !isStateRequest(head.type)) {
         if (files) return files.request(message)
         throw new ObjectError(
@@ -62,11 +70,8 @@ export function withStateDownloads(
       requireAdmin()
       return download.run(head)
     }
-    const refuse = (error: unknown): Promise<never> => Promise.reject(inNativeForm(error))
     return {
-      request: (message) => request(message).catch(refuse),
-      sawStatus: () => client.saw({ type: 'status' }),
-      earlierSnapshot: (level, signal) => client.snapshot(level, signal).catch(refuse),
+      request: (message) => request(message).catch((error) => Promise.reject(inNativeForm(error))),
       close() {
         files?.close()
         download.close()
@@ -99,11 +104,8 @@ class StateDownload {
   }
 
   async #answer(request: Record<string, unknown>): Promise<Uint8Array> {
-    const { type, cutting, segment, readsLevel = SEGMENTS_LEVEL, wantsLowest } = request
-    if (type === 'openState')
-      return encodeMessage(
-        await atLevel(readsLevel, (level) => this.#begin(cutting, level, wantsLowest === true)),
-      )
+    const { type, cutting, segment, readsLevel } = request
+    if (type === 'openState') return encodeMessage(await this.#begin(cutting, readsLevel))
     const open = this.#open
     if (open === null)
       throw new ObjectError(
@@ -120,23 +122,20 @@ class StateDownload {
     return encodeMessage(null, found.content)
   }
 
-  async #begin(
-    before: unknown,
-    level: number,
-    wantsLowest: boolean,
-  ): Promise<StateRequests['openState'][1]> {
+  async #begin(before: unknown, readsLevel: unknown): Promise<StateRequests['openState'][1]> {
     if (!isCutting(before)) throw invalid('"cutting"', CUTTING_RULE, before)
     this.#end()
     const { runtime, mayClone } = this.#parts
     if (!mayClone) return null
     await catchUp(runtime)
-    const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () =>
-      streamState(
-        { ...this.#parts, sleep },
-        'backup',
-        wantsLowest ? lowestLevel(runtime, level) : level,
-      ),
-    )
+    const { clusterId, index, estimatedBytes, spans, close } = await betweenEntries(runtime, () => {
+      const refusal = refusalOfReader(
+        readsLevel,
+        featureLevelOf(runtime.replica?.committed ?? null),
+      )
+      if (refusal !== null) throw clusterError(refusal)
+      return streamState({ ...this.#parts, sleep }, 'backup')
+    })
     const cutting = cuttingFor(estimatedBytes, before, randomId())
     this.#open = { cutting, batches: cutSegments(spans, cutting), batch: [], close }
     return { clusterId, index, cutting }

@@ -5,7 +5,6 @@ import type { Captured, Replica } from '../../node/replica/replica.ts'
 import type { Runtime } from '../../node/runtime/runtime.ts'
 import { metaOf } from '../../node/snapshots/snapshot-taking.ts'
 import type { StateRestorer } from '../../node/state/applied-state.ts'
-import { POINTS_LEVEL } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { clusterError, ObjectError } from '../errors.ts'
 import type { StateStream } from '../host.ts'
@@ -29,16 +28,14 @@ interface StreamParts {
 }
 
 /**
- * Call it between two log entries. A restore point gets only the keys and the catalog. Throws
- * LevelError if `levelMax` cannot hold the state.
+ * Call it between two log entries. A restore point gets only the keys and the catalog.
  */
 export function streamState(
   { runtime, directory, sleep }: StreamParts,
   use: 'point' | 'backup',
-  levelMax = Infinity,
-): StateStream & { readonly term: number } {
+): StateStream {
   const { replica, clusterId } = runtime
-  const captured = replica?.capture({ hasHistory: false, levelMax })
+  const captured = replica?.capture({ hasHistory: false })
   if (!replica || !clusterId || !captured)
     throw clusterError(errorBody('internal', 'this node has no sound state; use another node'))
   const source = new SpillingPieces(begun(captured.pieces()))
@@ -67,28 +64,24 @@ export function streamState(
   const isKeyValue = captured.configuration.record.settings.machine === undefined
   return {
     clusterId,
-    ...captured.id,
+    index: captured.id.index,
     // The estimated size of a custom machine grows with each command. Using it would keep changing
     // the segment size, so that snapshots would share no segments.
     estimatedBytes: isKeyValue ? replica.quota.size.bytes : 0,
     spans:
       use === 'point'
-        ? snapshotSpans(metaOf(clusterId, atPointsLevel(captured)), onlyTables(pieces), true)
+        ? snapshotSpans(metaOf(clusterId, withoutSecrets(captured)), onlyTables(pieces), true)
         : snapshotSpans(metaOf(clusterId, captured), pieces, isKeyValue),
     close,
   }
 }
 
 /**
- * Gives a restore point the snapshot header of the first feature level that has restore points, so
- * that the `undo` of 0.4.0 reads it. That is safe, because no node ever loads a restore point, and
- * its tables are still encoded as at that level.
- *
- * The disks for chunks may be less protected than the data directory, so the header has none of the
- * configuration's secrets. It keeps only the epochs, by which `undo app` knows the tokens of that
- * time.
+ * The disks for chunks may be less protected than the data directory, so the header of a restore
+ * point has none of the configuration's secrets. It keeps only the epochs, by which `undo app`
+ * knows the tokens of that time.
  */
-function atPointsLevel(captured: Captured): Captured {
+function withoutSecrets(captured: Captured): Captured {
   const { index, record } = captured.configuration
   const { epoch = 0, rekeying } = record.access ?? {}
   const access: AccessRecord = {
@@ -97,7 +90,7 @@ function atPointsLevel(captured: Captured): Captured {
   }
   return {
     ...captured,
-    configuration: { index, record: { ...record, access, featureLevel: POINTS_LEVEL } },
+    configuration: { index, record: { ...record, access } },
   }
 }
 

@@ -205,15 +205,12 @@ const STEP = { role: 'admin', effect: 'step', command: null, result: NOTHING } a
 
 /**
  * With these operations a backup downloads the parts of the state that have changed. They are tied
- * to their connection, and objects/in-node/state-download.ts checks and runs them. A node of 0.4.0
- * lacks them.
+ * to their connection, and objects/in-node/state-download.ts checks and runs them.
  */
 export const STATE_OPERATIONS = {
   // `cutting` says how the state was last cut into segments (`Cutting` in protocol/points.ts), and
   // the node cuts it the same way if that still fits. The answer null asks the client to use a
-  // snapshot file. `readsLevel` is the highest feature level that the client reads, which a client
-  // of 0.5.0 omits. With `wantsLowest` the node sends an earlier level if that holds the whole
-  // state.
+  // snapshot file. `readsLevel` is the highest feature level that the client reads.
   'state.open': {
     ...ADMIN_READ,
     summary: 'clone the state',
@@ -221,8 +218,7 @@ export const STATE_OPERATIONS = {
     filesType: 'openState',
     args: {
       cutting: optional(unchecked<Cutting>()),
-      readsLevel: optional(WHOLE),
-      wantsLowest: optional(FLAG),
+      readsLevel: WHOLE,
     },
     result: orNull(object({ clusterId: TEXT, index: WHOLE, cutting: unchecked<Cutting>() })),
   },

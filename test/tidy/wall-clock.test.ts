@@ -63,7 +63,7 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
     'the time since the last run, perhaps of another node; a wrong one only changes a share',
   ],
   'discovery/lan-proof.ts': [2, 'a proof is checked by other nodes'],
-  'backup/run.ts': [2, 'the time of a backup, and the age of an earlier one'],
+  'backup/run.ts': [1, 'the time of a backup'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
   'server/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],

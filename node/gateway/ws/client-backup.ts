@@ -2,10 +2,11 @@
  * The backup that a client pulls part by part over its connection. A client has one at a time, and
  * it ends with the connection.
  */
+import { refusalOfReader } from '../../../protocol/points.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import type { Backup, Service } from '../../service.ts'
 import { BACKUP_PART_BYTES } from '../limits.ts'
-import { errorBody, errorBodyOf } from '../requests/refusal.ts'
+import { errorBody } from '../requests/refusal.ts'
 
 export class ClientBackup {
   readonly #service: Service
@@ -22,12 +23,10 @@ export class ClientBackup {
 
   /**
    * Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for
-   * its snapshot gets an error. `earlier` may supply a snapshot in place of the node's own file.
+   * its snapshot gets an error. `readsLevel` is the highest feature level that the client reads. A
+   * client that only copies the bytes names none.
    */
-  open(
-    answer: (info: Backup['info'] | ErrorBody) => void,
-    earlier?: (signal: AbortSignal) => Promise<Backup | null> | undefined,
-  ): void {
+  open(answer: (info: Backup['info'] | ErrorBody) => void, readsLevel: unknown = null): void {
     this.#release()
     this.#waiting?.(
       errorBody(
@@ -36,23 +35,21 @@ export class ClientBackup {
       ),
     )
     this.#waiting = answer
-    const take = (made: Backup | ErrorBody): void => {
+    this.#cancel = this.#service.backup((made) => {
       this.#waiting = null
       if ('code' in made) return answer(made)
       if (this.#ended) return made.close()
+      // The level never falls, so the snapshot's is at most the present one.
+      const refusal =
+        readsLevel === null
+          ? null
+          : refusalOfReader(readsLevel, this.#service.status().featureLevel)
+      if (refusal !== null) {
+        made.close()
+        return answer(refusal)
+      }
       this.#open = made
       answer(made.info)
-    }
-    const takeOwn = (): void => {
-      this.#cancel = this.#service.backup(take)
-    }
-    const stop = new AbortController()
-    const making = earlier?.(stop.signal)
-    if (making === undefined) return takeOwn()
-    this.#cancel = () => stop.abort()
-    void making.catch(errorBodyOf).then((made) => {
-      if (!stop.signal.aborted) return made === null ? takeOwn() : take(made)
-      if (made !== null && 'close' in made) made.close()
     })
   }
 

@@ -25,7 +25,7 @@ import {
 } from '../../../protocol/protocol.ts'
 import { MESSAGE_REQUESTS_MAX } from '../../../protocol/request-limits.ts'
 import type { ClientRole } from '../../../protocol/secure/client-hello.ts'
-import type { Backup, Service, ServiceAnswer } from '../../service.ts'
+import type { Service, ServiceAnswer } from '../../service.ts'
 import {
   ACCESS_CLOSED,
   isLockedOut,
@@ -87,13 +87,6 @@ export type OpenFiles = (
   wasAdmin?: boolean,
 ) => {
   request(message: Uint8Array): Promise<Uint8Array>
-  /**
-   * Call it when the client asks for the status. That is how the node recognises a client of 0.5.0
-   * that makes a backup (objects/in-node/client-level.ts).
-   */
-  sawStatus?(): void
-  /** Resolves with null unless the client needs a snapshot of an earlier feature level. */
-  earlierSnapshot?(readsLevel: unknown, signal: AbortSignal): Promise<Backup | null>
   close(): void
 }
 
@@ -303,7 +296,6 @@ export class ClientConnection {
       case 'query':
         return this.#query(request)
       case 'status':
-        this.#files?.sawStatus?.()
         return this.#report(requestId, 'status')
       case 'admin':
         return this.#admin(request)
@@ -615,13 +607,7 @@ export class ClientConnection {
     }
     const { offset, readsLevel } = (args ?? {}) as Record<string, unknown>
     if (name === 'snapshot.read') return this.#backup.read(offset, settle)
-    this.#backup.open(
-      (info) => settle('code' in info ? info : encodeJson(info)),
-      // `readsLevel` is the highest feature level that the client can read. With null the client
-      // only copies the bytes, so any feature level will do.
-      (signal) =>
-        readsLevel === null ? undefined : this.#openFiles()?.earlierSnapshot?.(readsLevel, signal),
-    )
+    this.#backup.open((info) => settle('code' in info ? info : encodeJson(info)), readsLevel)
   }
 
   #timeout(wantedMs: number): number {

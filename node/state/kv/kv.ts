@@ -59,7 +59,6 @@ import {
 import { applyChange, holdCollection } from '../catalog/apply.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { growthOfChange, levelOfChange } from '../catalog/changes.ts'
-import { lowerKeyspace } from '../earlier-levels.ts'
 import { hashItem, MultisetHash } from '../hash.ts'
 import type { ChangeHistory, EndedLease, LongRead, StateMachine } from '../machine.ts'
 import { extraWorkOf, growthOf, isShortTransaction, mayHaveExtraWork } from './costs.ts'
@@ -515,10 +514,6 @@ export class KvMachine implements StateMachine, ChangeHistory {
     this.#keyspace.items.release()
     this.#keyspace.objects.items.release()
     this.#keyspace.history.release()
-  }
-
-  lowerTo(level: number): void {
-    lowerKeyspace(this.#keyspace, level)
   }
 
   dropWatchHistory(): void {

@@ -420,15 +420,6 @@ export class Leases {
     return this.#keptCount > 0
   }
 
-  /**
-   * Clears `isKept` on all leases. It is for a clone that is converted to a feature level at which
-   * every renewal is logged.
-   */
-  unmarkKept(): void {
-    for (const [id, lease] of [...this.#leases])
-      if (lease.isKept) this.#set(id, { ...lease, isKept: false })
-  }
-
   useUnlogged(unloggedMs: (id: number) => number | null): void {
     this.#unloggedMs = unloggedMs
   }

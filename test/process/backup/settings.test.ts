@@ -15,14 +15,11 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { failureOf } from '../../../web/dashboard/upload-failure.ts'
 import { removeAll } from '../../support/process/disk-cluster.ts'
-import { CLI, eventually, NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
-import { asAdmin, endpointOf } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { endpointOf } from '../../support/process/s3-cluster.ts'
 import { SETTINGS, Site } from './site.ts'
 
-const withRelease = haveRelease('0.4.0') && haveRelease('0.5.0') ? test : test.skip
 test.after.each(removeAll)
 
 test('the settings outlast the schedule and a change of the path, and a shorter retention names what goes', async () => {
@@ -69,90 +66,6 @@ test('a prune remembers a longer retention, but not a shorter one', async () => 
   await site.run('backup prune T --keep 1d:1d')
   for (const _ of [1, 2]) await site.run('backup run T').then(() => sleep(1000))
   assert.match(await site.run('backup prune T'), 'Removed 0 backups')
-})
-
-withRelease(
-  'the retention of a schedule of 0.4.0 applies, and 0.4.0 reads new backups',
-  async () => {
-    const cli = releaseCli('0.4.0')
-    const site = await Site.of('folder', [{ cli }])
-    const present = site.command
-    const released = [process.execPath, cli]
-    await site.cluster.putMany(1)
-    await site.run('backup init T')
-    await site.run('backup prune T --keep 1d:30d')
-    site.command = released
-    await site.schedule(`backup schedule T ${SETTINGS}`)
-    site.command = present
-    assert.match(await site.schedule('backup schedule T'), /@yearly .* 1s:400s/)
-    assert.match(await site.run('backup schedule T --prune off', 1), 'upgrade this node')
-    await site.run('backup schedule off')
-    await site.run('backup run T')
-    assert.match(await site.run('backup prune T'), 'Removed 0 backups')
-    site.command = released
-    assert.match(await site.run('backup verify T'), 'OK 3 backups and 1 chunk')
-  },
-)
-
-withRelease(
-  'a target of 0.4.0 serves 0.4.0 until a new command runs, and after a downgrade',
-  async () => {
-    const cli = releaseCli('0.4.0')
-    const site = await Site.of('folder', [{ cli }])
-    const { cluster } = site
-    const present = site.command
-    const released = [process.execPath, cli]
-    await cluster.putMany(1)
-    site.command = released
-    for (const line of ['backup init T', 'backup run T', 'points take']) await site.run(line)
-    await cluster.n(1).kill()
-    cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, cli: CLI })]
-    await cluster.n(1).ready()
-    await cluster.until((_, { featureLevel }) => featureLevel >= 5)
-    await site.schedule(`backup schedule T ${SETTINGS}`)
-    await site.run('backup run T')
-    assert.match(await site.run('backup verify T'), 'OK 3 backups')
-    site.command = present
-    await site.run('backup run T')
-    await site.run('files rm bucket/file-0')
-    assert.match(await site.run('undo files bucket --at 1'), '1 to bring back')
-    site.command = released
-    for (const action of ['prune', 'run', 'verify'])
-      assert.match(await site.run(`backup ${action} T`, 1), 'has backups of format 2')
-    site.command = present
-    const advice = await site.run('backup downgrade T')
-    assert.match(advice, /"no manifest".*They are whole/)
-    const restore = /raft-p2p (backup restore .* --at 3 --data)/.exec(advice)
-    site.command = released
-    await site.run(`${restore?.[1]} ${temporaryDirectory()}`)
-    assert.match(await site.run('backup prune T --keep 1d:1d', 1), 'is no manifest')
-    site.command = present
-    assert.match(await site.run('backup verify T'), 'OK 4 backups and 1 chunk')
-  },
-)
-
-withRelease('a member of 0.4.0 gets no chance to ignore --prune off or keepsExisting', async () => {
-  const site = await Site.of('s3', [{}, { cli: releaseCli('0.4.0') }, {}])
-  const { cluster } = site
-  await cluster.putMany(1)
-  const upload = (node: number, key: string) =>
-    asAdmin(cluster.n(node), ({ files }) =>
-      files.put('bucket', key, 'other', { ifAbsent: true }).then(
-        () => 'stored',
-        (error) => failureOf(error).text,
-      ),
-    )
-  assert.match(await upload(2, 'file-0'), 'might replace a file unasked')
-  assert.match(await upload(1, 'file-0'), 'has appeared meanwhile')
-  assert.is(await upload(1, 'new'), 'stored')
-  await cluster.readAll()
-  const line = 'backup schedule T --prune off'
-  assert.match(await site.run(line, 1), 'would still prune')
-  site.command = [process.execPath, releaseCli('0.5.0')]
-  assert.match(await site.run(line, 1), 'would still prune')
-  assert.is((await site.status()).target, undefined)
-  site.location = temporaryDirectory()
-  assert.match(await site.run(line), 'removes nothing')
 })
 
 test('an unmounted target is not begun anew without --new', async () => {

@@ -19,6 +19,7 @@ import { inParallel } from '../../../base/in-parallel.ts'
 import { askFiles } from '../../../client/file-requests.ts'
 import { connect } from '../../../client/node.ts'
 import { defineMachine } from '../../../node/machines/define-machine.ts'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
 import type { StateMachine } from '../../../node/state/machine.ts'
 import { createNode } from '../../../server/node.ts'
@@ -240,11 +241,17 @@ test('a download needs the admin role, and names what is wrong with a request', 
     const { token } = (await db.admin(operation, args)) as { token: string }
     const client = await connect(url, { token, followLeader: false })
     ends.push(() => client.close())
-    assert.match(await errorOf(askFiles(client, 'openState', {})), 'needs the admin role')
+    assert.match(
+      await errorOf(askFiles(client, 'openState', { readsLevel: FEATURE_LEVEL })),
+      'needs the admin role',
+    )
   }
   const cutting = { unit: 1, seed: '' }
-  assert.match(await errorOf(askFiles(db, 'openState', { cutting })), '"cutting" must be')
-  await askFiles(db, 'openState', {})
+  assert.match(
+    await errorOf(askFiles(db, 'openState', { readsLevel: FEATURE_LEVEL, cutting })),
+    '"cutting" must be',
+  )
+  await askFiles(db, 'openState', { readsLevel: FEATURE_LEVEL })
   assert.match(await errorOf(askFiles(db, 'readSegment', { segment: '' })), '"segment" must be')
   assert.match(await errorOf(askFiles(db, 'nextSegments', {})), 'begin it again')
 })

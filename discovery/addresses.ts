@@ -6,6 +6,9 @@ import { createSocket } from 'node:dgram'
 import { readFileSync } from 'node:fs'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { isWildcard } from '../base/pure/loopback.ts'
+
+export { isWildcard }
 
 /** A host and a port. */
 export interface Endpoint {
@@ -119,8 +122,7 @@ export function ownAddresses(): OwnAddress[] {
   const found: OwnAddress[] = []
   for (const [interfaceName, list] of Object.entries(knownInterfaces())) {
     for (const { address, family, internal, cidr } of list ?? []) {
-      // Deno and old versions of Node give the family as a number.
-      const isSix = family === 'IPv6' || (family as unknown) === 6
+      const isSix = family === 'IPv6'
       if (internal || (isSix && /^fe[89ab]/i.test(address))) continue
       const prefixBits = Number(cidr?.split('/')[1]) || (isSix ? 128 : 32)
       found.push({ interfaceName, address, family: isSix ? 6 : 4, prefixBits })
@@ -163,10 +165,6 @@ export function inNetworks(networks: readonly string[]): (address: string) => bo
 
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\./.test(host)
-}
-
-export function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || host === '::' || host === ''
 }
 
 /** An IPv4 literal that a node can listen on: no wildcard, multicast or broadcast. */

@@ -296,14 +296,13 @@ export function searchFromRelays(
   relays: ReadonlyMap<string, readonly Endpoint[]>,
 ): void {
   const { hash } = node.constructor as HyperDhtClass
-  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
   const unused = new Map(
-    [...relays].map(([key, some]) => [hex(hash(Buffer.from(key, 'hex'))), some]),
+    [...relays].map(([key, some]) => [hash(Uint8Array.fromHex(key)).toHex(), some]),
   )
   const findPeer = node.findPeer.bind(node)
   node.findPeer = (target, options) => {
-    const nodes = unused.get(hex(target)) ?? []
-    unused.delete(hex(target))
+    const nodes = unused.get(target.toHex()) ?? []
+    unused.delete(target.toHex())
     if (nodes.length === 0) return findPeer(target, options)
     // If all these relays are dead, the query goes on with the routing table after one retry.
     const query = findPeer(target, { ...options, nodes, retries: 1 })

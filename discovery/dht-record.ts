@@ -1,6 +1,6 @@
 /**
  * A node's record in the DHT, which can hold three IPv4 endpoints and nothing else. The last one
- * may be a note: the host 0.0.0.0, which 0.1.0 ignores, with flags as its port. Example: n1 listens
+ * may be a note: the host 0.0.0.0, with flags as its port. Example: n1 listens
  * on 192.168.1.2:7700 behind a router that keeps ports.
  *
  *     192.168.1.2:7700   203.0.113.5:7700   0.0.0.0:11
@@ -27,7 +27,7 @@ export interface DhtRecord {
   readonly punches: boolean
   /**
    * Changes when the node starts or is back online, which tells others that the record is not a
-   * stale one. It is always 0 up to version 0.4.0.
+   * stale one.
    */
   readonly generation: number
 }

@@ -2,7 +2,7 @@
  * Runs Hyperswarm. It reaches peers behind NATs, where an address from the DHT alone
  * is of no use. A stream has one of two uses, and the dialling end's first bytes tell which. An
  * HTTP GET for a WebSocket makes the stream the carrier of a link (punches.ts). A node without
- * hole-punched links, such as one of 0.1.0, sends an introduction instead: one line of JSON that
+ * hole-punched links, as with `--no-punch`, sends an introduction instead: one line of JSON that
  * says where its WebSocket listens. It gets such a line back. Nothing else is accepted, and a peer
  * is not trusted just because it knows the discovery key.
  */

@@ -16,6 +16,8 @@ const PROBE_MS = 10_000
 const WITNESSES = 5
 /** dht-rpc's request to send the reply to another port. */
 const PING_NAT = 1
+/** The first byte of a reply in dht-rpc's protocol. */
+const REPLY = 0b1_0011
 
 export interface FirewallMonitorOptions {
   readonly node: HyperDhtNode
@@ -24,6 +26,8 @@ export interface FirewallMonitorOptions {
    * another port, so its failure then counts only if an earlier probe has passed.
    */
   readonly hasChosenPort: boolean
+  /** The interval between probes. The default is 10 s. */
+  readonly probeMs?: number
   /**
    * Called when a firewall has appeared. The DHT node punches holes from now on, and uses another
    * socket, so this node must be announced again.
@@ -33,12 +37,13 @@ export interface FirewallMonitorOptions {
 
 export class FirewallMonitor {
   readonly #options: FirewallMonitorOptions
-  readonly #timer = setInterval(() => void this.#check(), PROBE_MS)
+  readonly #timer: ReturnType<typeof setInterval>
   #isProbeValid: boolean
   #isChecking = false
 
   constructor(options: FirewallMonitorOptions) {
     this.#options = options
+    this.#timer = setInterval(() => void this.#check(), options.probeMs ?? PROBE_MS)
     this.#isProbeValid = !options.hasChosenPort
   }
 
@@ -74,8 +79,11 @@ export class FirewallMonitor {
 
   async #getsThrough(witnesses: readonly Endpoint[]): Promise<boolean> {
     const { node } = this.#options
-    const socket = createSocket('udp4').on('message', (bytes, { address, port }) => {
-      node.onmessage(socket, bytes, { host: address, port })
+    const socket = createSocket('udp4').on('error', () => {})
+    // dht-rpc gets only replies. It would answer a request from this socket, which would then have
+    // sent something, and it would expect a socket of UDX for that.
+    socket.on('message', (bytes, { address, port }) => {
+      if (bytes[0] === REPLY) node.onmessage(null, bytes, { host: address, port })
     })
     try {
       await once(socket.bind(0), 'listening')

@@ -88,8 +88,8 @@ export interface HyperDhtNode extends EventEmitter {
     answered: () => void,
     failed: () => void,
   ): unknown
-  /** Takes a packet that has arrived on a socket that the node does not own. */
-  onmessage(socket: unknown, bytes: Uint8Array, from: Endpoint): void
+  /** Takes a reply that has arrived on a socket that the node does not own. */
+  onmessage(socket: null, bytes: Uint8Array, from: Endpoint): void
   _randomPunchLimit: number
   /**
    * For each node to which `connect` has succeeded, by its key: the DHT nodes that relay handshakes

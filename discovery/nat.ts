@@ -31,7 +31,7 @@ export interface SeenNode {
   readonly nodeKey: string
   /** The NAT that its record reports. The address is set only if the node is behind NAT. */
   readonly nat: Nat
-  /** Whether it accepts punched links. Nodes of 0.1.0, and on Bun or Deno before 0.7.0, do not. */
+  /** Whether it accepts punched links. A node with `--no-punch` does not. */
   readonly punches: boolean
   /**
    * How long ago it last answered a hole-punching attempt, successful or not. It is null if it
@@ -104,7 +104,7 @@ function kindOf(witnesses: readonly NatSample[], ownPort: number): Nat['kind'] {
 }
 
 function largestGroup<T>(all: readonly T[], keyOf: (one: T) => unknown): readonly T[] {
-  return all
-    .map((one) => all.filter((other) => keyOf(other) === keyOf(one)))
-    .reduce((best, group) => (group.length > best.length ? group : best), [])
+  return Map.groupBy(all, keyOf)
+    .values()
+    .reduce<T[]>((best, group) => (group.length > best.length ? group : best), [])
 }

@@ -102,10 +102,10 @@ export class Pace {
   }
 
   #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#resolve = resolve
-      this.#timer = setTimeout(() => this.#finish(), ms)
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#resolve = resolve
+    this.#timer = setTimeout(() => this.#finish(), ms)
+    return promise
   }
 
   #finish(): void {

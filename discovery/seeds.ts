@@ -89,7 +89,7 @@ async function followName(
   for (; !pace.closed; await pace.wait()) {
     const addresses = await resolve(hostname).catch(() => [])
     for (const address of addresses) {
-      if (!firstByVersion.has(isIP(address))) firstByVersion.set(isIP(address), address)
+      firstByVersion.getOrInsert(isIP(address), address)
       isSeveral ||= firstByVersion.get(isIP(address)) !== address
     }
     for (const address of isSeveral ? addresses : []) {

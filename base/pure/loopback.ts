@@ -9,3 +9,8 @@ export function isLoopbackHost(hostname: string): boolean {
 export function staysOnMachine(hostname: string): boolean {
   return isLoopbackHost(hostname) || hostname.endsWith('.localhost')
 }
+
+/** Whether a listener with this host takes connections at every address of this machine. */
+export function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || host === '::' || host === ''
+}

@@ -1,7 +1,7 @@
 /**
  * A stand-in for the package udx-native, on node:dgram. Bun and Deno need it, because the native
  * code crashes them. dht-rpc binds synchronously, and node:dgram does not, so its two sockets are
- * bound beforehand. Those of hole punches are used only asynchronously.
+ * bound beforehand. Any other socket holds back what it is to send until it is bound.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { EventEmitter, once } from 'node:events'
@@ -90,6 +90,8 @@ export class DatagramSocket extends EventEmitter implements StreamSocket {
    * that is sent.
    */
   #binding: Promise<unknown> = Promise.resolve()
+  /** The address that the socket is being bound to, until that has ended. */
+  #pendingHost: string | null = null
   #closing: Promise<unknown> | null = null
   #isClosed = false
   #ttl = USUAL_TTL
@@ -117,7 +119,12 @@ export class DatagramSocket extends EventEmitter implements StreamSocket {
     const ready = this.#ready.shift()
     const { socket, bound } = ready ? { socket: ready, bound: this.#binding } : bind(host, 0)
     this.#socket = socket
-    this.#binding = bound.catch(() => {})
+    this.#pendingHost = ready ? null : host
+    this.#binding = bound
+      .catch(() => {})
+      .then(() => {
+        this.#pendingHost = null
+      })
     socket.on('error', () => {})
     socket.on('message', (message, { address: host, port }) => {
       // A forged packet may come from port 0, which cannot be answered.
@@ -151,8 +158,20 @@ export class DatagramSocket extends EventEmitter implements StreamSocket {
     else if (this.idle) this.emit('idle')
   }
 
-  /** Sends a datagram. Errors are ignored, and count as packet loss. */
+  /**
+   * Sends a datagram. Errors are ignored, and count as packet loss.
+   *
+   * HyperDHT offers an address of the LAN only if a new socket there can send to itself, and asks
+   * for that socket's port right after `bind`. Bun does not know it yet, and `address` says 0. So
+   * port 0 at a socket's own address stands for the port that it is about to get.
+   */
   trySend(message: Uint8Array, port: number, host: string, ttl?: number): void {
+    if (this.#pendingHost !== null) {
+      const isToItself = port === 0 && host === this.#pendingHost
+      return void this.#binding.then(() => {
+        this.trySend(message, isToItself ? (this.address()?.port ?? 0) : port, host, ttl)
+      })
+    }
     if (!this.closing && isHostIPv4(host)) this.transmit(message, port, host, ttl || USUAL_TTL)
   }
 

@@ -11,7 +11,7 @@ import type { Duplex } from 'node:stream'
 import type { Server as TlsServer } from 'node:tls'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { advice, onMachine, plain } from '../../base/pure/advice.ts'
-import { isLoopbackHost } from '../../base/pure/loopback.ts'
+import { isLoopbackHost, isWildcard } from '../../base/pure/loopback.ts'
 import { originOf } from '../../base/pure/shares.ts'
 import { listenOnLoopback } from '../../base/streams.ts'
 import type { WebSocketConstructor } from '../../client/connection/connection.ts'
@@ -743,10 +743,6 @@ function priorityOfUpgrade(request: IncomingMessage, { role, isSameUser }: Calle
   const isOperator = subprotocolsOf(request).includes(OPERATOR_SUBPROTOCOL)
   if (isOperator && (isAdmin || isSameUser)) return 'operator'
   return isAdmin ? 'admin' : 'ordinary'
-}
-
-function isWildcard(host: string): boolean {
-  return host === '0.0.0.0' || host === '::'
 }
 
 function describe(error: unknown): string {

@@ -308,7 +308,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'discovery/internet-hosts.ts#isInternal': 'compares one text with ranges and a pattern',
   'node/local/host-facts.ts#findFirewall': "searches this host's own files for patterns",
   'node/local/host-facts.ts#isBridged': "searches this host's own files for words",
-  'discovery/addresses.ts#isWildcard': 'compares one text with three others',
+  'base/pure/loopback.ts#isWildcard': 'compares one text with three others',
   'node/founding/rules.ts#isDead': 'a rule over records that were read before',
   'node/gateway/access/access.ts#isLoopbackAddress': 'compares one text with a pattern',
   'base/pure/loopback.ts#isLoopbackHost': 'compares one text with a pattern',

@@ -36,10 +36,11 @@ export function announcementOf({ topic, seed, host, port, urls }: Orders): Annou
 
 const PROCESS = join(ROOT, 'test/support/network/discovery-process.ts')
 
-function commandOf(runtime: RuntimeName): string[] {
-  if (runtime === 'node') return [process.execPath, ...process.execArgv, PROCESS]
+/** Returns the command line that runs a TypeScript file on this runtime. */
+export function sourceCommand(runtime: RuntimeName, file: string): string[] {
+  if (runtime === 'node') return [process.execPath, ...process.execArgv, file]
   const binary = join(ROOT, 'node_modules/.bin', runtime)
-  return runtime === 'bun' ? [binary, PROCESS] : [binary, 'run', '-A', PROCESS]
+  return runtime === 'bun' ? [binary, file] : [binary, 'run', '-A', file]
 }
 
 /** A running discovery process. */
@@ -50,7 +51,7 @@ export class Finder {
   constructor(orders: Orders, runtime: RuntimeName = 'node', prefix: readonly string[] = []) {
     this.orders = orders
     this.running = new Running({
-      command: [...prefix, ...commandOf(runtime), JSON.stringify(orders)],
+      command: [...prefix, ...sourceCommand(runtime, PROCESS), JSON.stringify(orders)],
       cwd: ROOT,
       // The harness refuses to start anything that could use the public network.
       env: { RAFT_P2P_DHT: 'private' },

@@ -24,14 +24,14 @@ pin('the overridden methods, and the lines that use the private fields, are unch
   const uses = ['index.js', 'lib/query.js', 'lib/io.js']
     .flatMap((file) => readFileSync(require.resolve(`dht-rpc/${file}`), 'utf8').split('\n'))
     .filter((line) =>
-      /_backgroundQuery|_filterNode|retries|bootstrapNodes|_onlyClosestNodes|firewalled|PING_NAT/.test(
+      /_backgroundQuery|_filterNode|retries|bootstrapNodes|_onlyClosestNodes|firewalled|PING_NAT|RESPONSE_ID|const VERSION/.test(
         line,
       ),
     )
   const text = [prototype.query, prototype._backgroundQuery, prototype._request, ...uses].join('\n')
   assert.is(
     createHash('sha256').update(text).digest('hex').slice(0, 16),
-    '3049a8543d351dc1',
+    'a7c06c14e682935c',
     'dht-rpc has changed: check giveUpSoon, lookUpAt and the filter in dht-nodes.ts, and firewall-monitor.ts, then renew this hash',
   )
 })

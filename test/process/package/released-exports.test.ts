@@ -1,7 +1,7 @@
 /**
  * The package keeps the exports of every release from 0.3.0 on. test/fixtures/v3/exports.json has
  * each subpath with its conditions, and for each default the names that its module exports. The
- * files of that name in v5/ and v6/ have what 0.5.0 and 0.6.0 add. 0.4.0 adds nothing.
+ * files of that name in the later folders have what their releases add.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,9 +12,9 @@ import { ROOT } from '../../support/process/harness.ts'
 
 const jsonIn = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
 
-test('every subpath, condition and name of 0.3.0 to 0.6.0 is exported', async () => {
+test('every subpath, condition and name of the releases is exported', async () => {
   const manifest = jsonIn('package.json')
-  const released = ['v3', 'v5', 'v6'].flatMap((one) =>
+  const released = ['v3', 'v5', 'v6', 'v7'].flatMap((one) =>
     Object.entries<string[]>(jsonIn(`test/fixtures/${one}/exports.json`)),
   )
   for (const [entry, names] of released) {

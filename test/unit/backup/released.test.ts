@@ -1,6 +1,6 @@
 /**
- * The backups that 0.4.0 (test/fixtures/backup-1), 0.5.0 (test/fixtures/backup-2) and 0.6.0
- * (test/fixtures/v6/backup) wrote are read whole, and this build seals as those releases did. The
+ * The backups that 0.4.0 (test/fixtures/backup-1), 0.5.0 (test/fixtures/backup-2), 0.6.0
+ * (test/fixtures/v6/backup) and 0.7.0 (test/fixtures/v7/backup) wrote are read whole, and this build seals as those releases did. The
  * tests of their levels in test/process/data/ restore them.
  */
 import { readFileSync, rmSync } from 'node:fs'
@@ -19,13 +19,14 @@ import { unpackFixture } from '../../fixtures/packed.ts'
 import * as v4 from '../../fixtures/v4/contents.ts'
 import * as v5 from '../../fixtures/v5/contents.ts'
 import * as v6 from '../../fixtures/v6/contents.ts'
+import * as v7 from '../../fixtures/v7/contents.ts'
 import { filesIn, LAB_TOPIC, outputOf } from '../../support/backup-lab.ts'
 import { HIDDEN_DAMAGES } from '../../support/damages.ts'
 import { withMalformedField } from '../../support/malformed-fields.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
 
 const fixture = (path: string) => fileURLToPath(new URL(`../../fixtures/${path}`, import.meta.url))
-const textsOf = ({ BUCKET, FILES }: typeof v5 | typeof v6, keys = [...FILES.keys()]) =>
+const textsOf = ({ BUCKET, FILES }: typeof v5 | typeof v6 | typeof v7, keys = [...FILES.keys()]) =>
   Object.fromEntries(keys.map((key) => [`${BUCKET}/${key}`, `${FILES.get(key)}`]))
 
 const stage: Stage = (_label, _total, work) => work(() => {})
@@ -53,6 +54,16 @@ const WRITTEN = [
     ...{ release: '0.6.0', level: 6, folder: 'v6/backup', key: v6.BACKUP_KEY, bucket: v6.BUCKET },
     item: ['own/key', 'value'],
     files: { encrypted: textsOf(v6, ['packed']), plain: textsOf(v6) },
+    folders: ['backups', 'chunks', 'segments', 'states'],
+  },
+  {
+    release: '0.7.0',
+    level: 7,
+    folder: 'v7/backup',
+    key: v7.BACKUP_KEY,
+    bucket: v7.BUCKET,
+    item: ['own/key', 'value'],
+    files: { encrypted: textsOf(v7, ['packed']), plain: textsOf(v7) },
     folders: ['backups', 'chunks', 'segments', 'states'],
   },
 ] as const
@@ -132,7 +143,7 @@ test('a restore writes packs only if the release of the backup can read them', a
   }
 })
 
-for (const written of [WRITTEN[1], WRITTEN[2]])
+for (const written of WRITTEN.slice(1))
   test(`${written.release}: the settings of the schedule are on its target`, async () => {
     const { repository } = await opened(written, 'encrypted')
     assert.equal(await settingsOn(repository), {
@@ -142,9 +153,12 @@ for (const written of [WRITTEN[1], WRITTEN[2]])
     })
   })
 
-for (const kind of ['encrypted', 'plain'] as const) {
-  test(`0.6.0: each file of the ${kind} backup but a chunk is read from its twin, and repaired`, async () => {
-    const { repository, backup } = await opened(WRITTEN[2], kind)
+for (const [written, kind] of WRITTEN.slice(2).flatMap((one) => [
+  [one, 'encrypted'] as const,
+  [one, 'plain'] as const,
+])) {
+  test(`${written.release}: each file of the ${kind} backup but a chunk is read from its twin, and repaired`, async () => {
+    const { repository, backup } = await opened(written, kind)
     const paths = filesIn(repository.location).filter((one) => !/^(chunks|raft-p2p)/.test(one))
     assert.equal(paths.map(otherCopyOf).sort(), paths)
     const verified = (repairs: boolean) => verifyBackups(repository, { repairs, stage })

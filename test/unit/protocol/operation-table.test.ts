@@ -66,7 +66,7 @@ table('nothing joins a level that a release knows, and no level is beyond this b
   assert.is(at(1, stepLevels), `${both} get list`, hint)
   assert.is(at(2, levels), 'claim', hint)
   assert.is(at(2, stepLevels), '', hint)
-  for (const level of [3, 4, 5, 6]) assert.is(at(level, [...levels, ...stepLevels]), '', hint)
+  for (const level of [3, 4, 5, 6, 7]) assert.is(at(level, [...levels, ...stepLevels]), '', hint)
   assert.is(
     [...COMPARE_TARGETS, ...RELATIONS].join(' '),
     'value revision createRevision version lease = != < >',
@@ -117,10 +117,12 @@ table('no code is given twice', () => {
   }
 })
 
+const NEXT_LEVEL = RELEASED_LEVEL + 1
+
 /** Pretends that a later version introduced the operation. */
-function withLevel7(row: object, column: 'level' | 'stepLevel', check: () => void): void {
+function withNextLevel(row: object, column: 'level' | 'stepLevel', check: () => void): void {
   const before = { ...row }
-  Object.assign(row, { [column]: 7 })
+  Object.assign(row, { [column]: NEXT_LEVEL })
   try {
     check()
   } finally {
@@ -130,18 +132,18 @@ function withLevel7(row: object, column: 'level' | 'stepLevel', check: () => voi
 
 for (const [type, row] of Object.entries(OPERATIONS)) {
   table(`${type} needs the level of its row`, () => {
-    withLevel7(row, 'level', () => {
+    withNextLevel(row, 'level', () => {
       const own = SAMPLE.filter((bytes) => decodeOperation(bytes).type === type)
-      assert.equal([...new Set(own.map(levelOfKvOperation))], [7])
+      assert.equal([...new Set(own.map(levelOfKvOperation))], [NEXT_LEVEL])
     })
   })
 }
 
 for (const type of STEP_TYPES) {
   table(`a transaction with the step ${type} needs its level, in either list`, () => {
-    withLevel7(ROWS[type], 'stepLevel', () => {
+    withNextLevel(ROWS[type], 'stepLevel', () => {
       for (const bytes of SAMPLE) {
-        assert.is(levelOfKvOperation(bytes) === 7, stepsOf(bytes).includes(type))
+        assert.is(levelOfKvOperation(bytes) === NEXT_LEVEL, stepsOf(bytes).includes(type))
       }
       const newer = SAMPLE.find((bytes) => stepsOf(bytes).includes(type)) as Uint8Array
       assert.is(levelOfKvOperation(newer.subarray(0, 4)), 1, 'malformed')

@@ -1,8 +1,8 @@
 // timeout: 300 s
 // long
 /**
- * Whatever this build lets into a log of a released level, that release applies alike: the same
- * result, and the same state hash.
+ * Whatever this build lets into a log of a released level, the last release applies alike: the same
+ * result, and the same state hash. Stored logs have every level, so each one is compared.
  */
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
@@ -29,11 +29,10 @@ import {
 import { deleteRange, EtcdRequests, put, range, span, txn } from '../../../support/etcd-requests.ts'
 import { encodedOperations } from '../../../support/kv-codecs.ts'
 import {
-  BETWEEN,
   haveRelease,
   importRelease,
-  RELEASES,
-  type Release,
+  LAST_RELEASE,
+  RELEASED_LEVEL,
 } from '../../../support/release.ts'
 import { rounds } from '../../../support/short-run.ts'
 import { CatalogModel } from '../../objects/catalog-model.ts'
@@ -44,11 +43,17 @@ import { drawChange } from '../../objects/random-changes.ts'
 
 const alike = suite('operations of released levels')
 
-/** The releases between the first and the last share most of their code with the last. */
-function roundsWith(release: Release, what: string, long: number): number {
-  const counts = { short: Math.ceil(long * 0.3), long }
-  return BETWEEN.includes(release) ? rounds(`${what} of ${release}`, counts) : long
+const test = haveRelease(LAST_RELEASE) ? alike : alike.skip
+const LEVELS = Array.from({ length: RELEASED_LEVEL }, (_, at) => at + 1)
+
+/** The levels between the first and the last share most of their code with the last. */
+function roundsAt(level: number, what: string, long: number): number {
+  if (level === 1 || level === RELEASED_LEVEL) return long
+  return rounds(`${what} of level ${level}`, { short: Math.ceil(long * 0.3), long })
 }
+
+const importMachine = () =>
+  importRelease<{ KvMachine: typeof KvMachine }>(LAST_RELEASE, 'node/state/kv/kv.js')
 
 const key = fc.uint8Array({ maxLength: 2, max: 2 })
 const value = fc.uint8Array({ maxLength: 2, min: 48, max: 50 })
@@ -69,16 +74,8 @@ const ofEtcd = fc
   .map((seed) => encodeEtcdRequest(new EtcdRequests(new Dice(seed), material).next()).slice())
 const expiring = encodedOperations({ ...parts, keyTtlMs: fc.constantFrom(1, 700, 9_000_000) })
 
-for (const [release, path, whole] of [
-  ['0.1.0', 'node/state/kv.js', encodedOperations(parts)],
-  ['0.2.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
-  ['0.3.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
-  ['0.4.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
-  ['0.5.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
-  ['0.6.0', 'node/state/kv/kv.js', fc.oneof(expiring, ofEtcd)],
-] as const) {
-  const test = haveRelease(release) ? alike : alike.skip
-  const level = RELEASES[release].featureLevel
+for (const level of LEVELS) {
+  const whole = level === 1 ? encodedOperations(parts) : fc.oneof(expiring, ofEtcd)
   /** One changed byte finds a new code, condition or flag that no generator knows. */
   const changed = fc
     .tuple(whole, fc.oneof(fc.nat(2), fc.nat(200)), fc.oneof(fc.nat(40), fc.nat(255)))
@@ -86,8 +83,8 @@ for (const [release, path, whole] of [
       bytes.map((own, index) => (index === at % bytes.length ? byte : own)),
     )
 
-  test(`${release}: random and changed operations`, async () => {
-    const released = await importRelease<{ KvMachine: typeof KvMachine }>(release, path)
+  test(`level ${level}: random and changed operations`, async () => {
+    const released = await importMachine()
     const histories = fc.array(fc.oneof(whole, changed), { minLength: 30, maxLength: 60 })
     const property = fc.property(histories, (history) => {
       const old = new released.KvMachine()
@@ -100,70 +97,60 @@ for (const [release, path, whole] of [
         assert.is(present.hash(), old.hash())
       }
     })
-    await fc.assert(property, { seed: 1, numRuns: roundsWith(release, 'histories', 500) })
+    await fc.assert(property, { seed: 1, numRuns: roundsAt(level, 'histories', 500) })
   })
 }
 
-const renewing = haveRelease('0.5.0') ? alike : alike.skip
-
 // The new operation of level 5 is a part of a time entry, so the histories above never draw it.
-renewing('0.5.0: leases with logged and unlogged renewals, and outages', async () => {
-  const released = await importRelease<{ KvMachine: typeof KvMachine }>(
-    '0.5.0',
-    'node/state/kv/kv.js',
-  )
-  const old = new released.KvMachine()
-  const present = new KvMachine()
-  const dice = new Dice(1)
-  for (const machine of [old, present]) machine.useLevel(5)
-  let timeMs = 0
-  let granted = 0
-  let prolonged = 0
-  const recentLease = () => Math.max(1, granted - dice.below(6))
-  for (let step = 0; step < 2000; step++) {
-    const isGrant = dice.below(4) === 0
-    granted += Number(isGrant)
-    const bytes = encodeMultiKeyOperation(
-      isGrant
-        ? { type: 'grantLease', ttlMs: dice.magnitude(1000, 1_000_000) }
-        : { type: 'keepLease', lease: recentLease() },
-    )
-    assert.equal(present.apply(bytes), old.apply(bytes), `step ${step}`)
-    timeMs += dice.magnitude(1, 200_000)
-    const renewals = Array.from({ length: dice.below(3) }, () => ({
-      lease: recentLease(),
-      ageMs: dice.below(2000),
-    }))
-    const completeMs = dice.pick([null, null, null, dice.below(2000)])
-    const outageMs = dice.pick([0, 0, 0, 0, dice.between(1, 20_000)])
-    const before = present.hash()
-    for (const machine of [old, present])
-      runWhole(machine.renewableLeases.renew(timeMs, { renewals, completeMs }))
-    prolonged += Number(present.hash() !== before)
-    for (const machine of [old, present]) {
-      if (outageMs > 0) runWhole(machine.extendLeases(timeMs, outageMs))
-      machine.advance(timeMs)
-    }
-    assert.equal([present.hash(), present.dueMs], [old.hash(), old.dueMs], `step ${step}`)
-  }
-  assert.ok(prolonged > 100, `only ${prolonged} time entries have changed a lease`)
-})
-
-// The values of the histories above have two bytes, so they never reach the limit on `append`.
-for (const [release, bytesMax] of [
-  ['0.5.0', 64 * 1024],
-  ['0.6.0', 1536 * 1024],
-] as const) {
-  const test = haveRelease(release) ? alike : alike.skip
-
-  test(`${release}: appends fill a value up to ${bytesMax} bytes`, async () => {
-    const released = await importRelease<{ KvMachine: typeof KvMachine }>(
-      release,
-      'node/state/kv/kv.js',
-    )
+for (const level of LEVELS.slice(4))
+  test(`level ${level}: leases with logged and unlogged renewals, and outages`, async () => {
+    const released = await importMachine()
     const old = new released.KvMachine()
     const present = new KvMachine()
-    for (const machine of [old, present]) machine.useLevel(RELEASES[release].featureLevel)
+    const dice = new Dice(1)
+    for (const machine of [old, present]) machine.useLevel(level)
+    let timeMs = 0
+    let granted = 0
+    let prolonged = 0
+    const recentLease = () => Math.max(1, granted - dice.below(6))
+    for (let step = 0; step < 2000; step++) {
+      const isGrant = dice.below(4) === 0
+      granted += Number(isGrant)
+      const bytes = encodeMultiKeyOperation(
+        isGrant
+          ? { type: 'grantLease', ttlMs: dice.magnitude(1000, 1_000_000) }
+          : { type: 'keepLease', lease: recentLease() },
+      )
+      assert.equal(present.apply(bytes), old.apply(bytes), `step ${step}`)
+      timeMs += dice.magnitude(1, 200_000)
+      const renewals = Array.from({ length: dice.below(3) }, () => ({
+        lease: recentLease(),
+        ageMs: dice.below(2000),
+      }))
+      const completeMs = dice.pick([null, null, null, dice.below(2000)])
+      const outageMs = dice.pick([0, 0, 0, 0, dice.between(1, 20_000)])
+      const before = present.hash()
+      for (const machine of [old, present])
+        runWhole(machine.renewableLeases.renew(timeMs, { renewals, completeMs }))
+      prolonged += Number(present.hash() !== before)
+      for (const machine of [old, present]) {
+        if (outageMs > 0) runWhole(machine.extendLeases(timeMs, outageMs))
+        machine.advance(timeMs)
+      }
+      assert.equal([present.hash(), present.dueMs], [old.hash(), old.dueMs], `step ${step}`)
+    }
+    assert.ok(prolonged > 100, `only ${prolonged} time entries have changed a lease`)
+  })
+
+// The values of the histories above have two bytes, so they never reach the limit on `append`.
+for (const level of LEVELS.slice(4)) {
+  const bytesMax = (level === 5 ? 64 : 1536) * 1024
+
+  test(`level ${level}: appends fill a value up to ${bytesMax} bytes`, async () => {
+    const released = await importMachine()
+    const old = new released.KvMachine()
+    const present = new KvMachine()
+    for (const machine of [old, present]) machine.useLevel(level)
     const grown = longAppends(bytesMax).map((bytes) => {
       const before = present.hash()
       assert.equal([present.apply(bytes), present.hash()], [old.apply(bytes), old.hash()])
@@ -229,23 +216,18 @@ function level3Changes(dice: Dice): Pick<Level4Changes, 'next' | 'applied'> {
   }
 }
 
-for (const [release, changesOf] of [
-  ['0.3.0', level3Changes],
-  ['0.4.0', (dice: Dice) => new Level4Changes(dice)],
-  ['0.5.0', (dice: Dice) => new Level5Changes(dice)],
-  ['0.6.0', (dice: Dice) => new Level6Changes(dice)],
+for (const [level, changesOf] of [
+  [3, level3Changes],
+  [4, (dice: Dice) => new Level4Changes(dice)],
+  [5, (dice: Dice) => new Level5Changes(dice)],
+  [6, (dice: Dice) => new Level6Changes(dice)],
+  [7, (dice: Dice) => new Level6Changes(dice)],
 ] as const) {
-  const test = haveRelease(release) ? alike : alike.skip
-  const level = RELEASES[release].featureLevel
-
-  // A leader of 0.3.0 appends any change, so those that this build would refuse are applied too.
-  test(`${release}: random catalog and user changes, also malformed ones and those of later levels`, async () => {
-    const released = await importRelease<{ KvMachine: typeof KvMachine }>(
-      release,
-      'node/state/kv/kv.js',
-    )
+  // A stored log of level 3 can hold any change, so those that this build would refuse are applied too.
+  test(`level ${level}: random catalog and user changes, also malformed ones and those of later levels`, async () => {
+    const released = await importMachine()
     const seen = new Set<unknown>()
-    for (let seed = roundsWith(release, 'seeds of catalog changes', 8); seed > 0; seed--) {
+    for (let seed = roundsAt(level, 'seeds of catalog changes', 8); seed > 0; seed--) {
       const dice = new Dice(seed)
       const old = new released.KvMachine()
       const present = new KvMachine()
@@ -289,13 +271,8 @@ for (const [release, changesOf] of [
   })
 }
 
-const large = haveRelease('0.2.0') ? alike : alike.skip
-
-large('0.2.0: large transactions reach the limit on work at the same step', async () => {
-  const released = await importRelease<{ KvMachine: typeof KvMachine }>(
-    '0.2.0',
-    'node/state/kv/kv.js',
-  )
+test('level 2: large transactions reach the limit on work at the same step', async () => {
+  const released = await importMachine()
   const old = new released.KvMachine()
   const present = new KvMachine()
   for (const machine of [old, present]) machine.useLevel(2)

@@ -47,12 +47,12 @@ export async function openFixture(level: number) {
 
   const applied = await stateFrom(join(data, 'snapshots'))
 
-  /** Checks the recorded hash and points, and that the level admits every command. */
-  async function checkState(): Promise<void> {
+  /** Checks the recorded hash and points, and the level that the commands need. */
+  async function checkState(commandLevel = level): Promise<void> {
     assert.is(applied.hash(), stateHash.hash)
     assert.is((await stateFrom(temporaryDirectory())).hash(), stateHash.hash, 'the log alone')
     // A new leader must take whatever a follower of the release forwards.
-    assert.is(Math.max(...commands.map((one) => applied.levelOf(one))), level)
+    assert.is(Math.max(...commands.map((one) => applied.levelOf(one))), commandLevel)
     assert.equal(
       applied.changes?.catalog
         ?.points()

@@ -29,7 +29,8 @@ const PAUSE_MS = { first: 125, nodeMax: 30_000, clientMax: 2000 }
 /**
  * A node that has not answered for `after` is absent, and each dial of it wastes a DHT query. The
  * pause is then twice the absence, up to a cap. A returning node dials the other nodes itself, and
- * its changed record in the DHT ends the pause. A client's cap is lower, because nobody dials a client.
+ * its changed record in the DHT ends the pause. A client's cap is lower, because nobody dials a
+ * client.
  */
 const ABSENT_MS = { after: 20_000, nodeMax: 5 * 60_000, clientMax: 30_000 }
 /**

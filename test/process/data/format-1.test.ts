@@ -5,9 +5,9 @@
  * whole. This needs no git history, and holds at any date.
  *
  * `data` has a function and the keys under `before/` in a snapshot, and those under `after/` in its
- * log. `backup` is the file of that snapshot. `bank` ran bank-machine.js, with three commands before
- * its snapshot and three after it, and `file-store` ran examples/files. Each folder in `misread` is
- * the data root of a node that took stray text for a part of its topic.
+ * log. `backup` is the file of that snapshot. `bank` ran bank-machine.js, with three commands
+ * before its snapshot and three after it, and `file-store` ran examples/files. Each folder in
+ * `misread` is the data root of a node that took stray text for a part of its topic.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

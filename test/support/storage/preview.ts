@@ -1,6 +1,7 @@
 /**
- * The fixtures of the preview (test/fixtures/preview/write.ts), and one form in which its keys and
- * today's are compared.
+ * The fixtures that the preview wrote (test/fixtures/preview), and one form in which its keys and
+ * today's are compared. Each has the files of a data directory in `data/`, perhaps a backup, and in
+ * `listed.bin` what the preview listed for them. Every file is compressed with Brotli.
  */
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -21,7 +22,6 @@ export function lineOf({ key, value, revision }: Item): string {
   return `${Buffer.from(key).toString('hex')} ${revision} ${value.length} ${hash}`
 }
 
-/** With the client library of either version. */
 export async function listAll(client: {
   list(prefix: string, options: object): Promise<{ items: readonly Item[]; more: boolean }>
 }): Promise<string[]> {

@@ -1,7 +1,7 @@
 /**
  * The backups that 0.4.0 (test/fixtures/backup-1), 0.5.0 (test/fixtures/backup-2), 0.6.0
- * (test/fixtures/v6/backup) and 0.7.0 (test/fixtures/v7/backup) wrote are read whole, and this build seals as those releases did. The
- * tests of their levels in test/process/data/ restore them.
+ * (test/fixtures/v6/backup) and 0.7.0 (test/fixtures/v7/backup) wrote are read whole, and this
+ * build seals as those releases did. The tests of their levels in test/process/data/ restore them.
  */
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -223,7 +223,8 @@ for (const [level, changesOf] of [
   [6, (dice: Dice) => new Level6Changes(dice)],
   [7, (dice: Dice) => new Level6Changes(dice)],
 ] as const) {
-  // A stored log of level 3 can hold any change, so those that this build would refuse are applied too.
+  // A stored log of level 3 can hold any change, so those that this build would refuse are applied
+  // too.
   test(`level ${level}: random catalog and user changes, also malformed ones and those of later levels`, async () => {
     const released = await importMachine()
     const seen = new Set<unknown>()

@@ -108,7 +108,9 @@ async function* parse(
       yield* await parsed()
     }
   }
-  if (hasBegun && !hasEnded) cutOff()
+  // The parser may recognise the closing boundary only at the end of its input.
   parser.end()
+  await nextTurn()
+  if (hasBegun && !hasEnded) cutOff()
   yield* await parsed()
 }

@@ -10,9 +10,8 @@ import {
   orNull,
   text,
 } from '../base/pure/shapes.ts'
-import type { NodeStatus } from '../protocol/status.ts'
 import { isSameLocation } from './target.ts'
-import { ADDRESS_FIELDS, findKind } from './targets/kinds.ts'
+import { ADDRESS_FIELDS } from './targets/kinds.ts'
 
 /**
  * The names of the replicated notes (protocol/notes.ts). `good` has the time of the last complete
@@ -58,7 +57,7 @@ export const isSchedule = objectOf({
   sinceMs: integer(0),
   member: integer(1),
   clusterId: text(32),
-  /** `Repository.id`. Absent in a schedule of 0.4.0. */
+  /** `Repository.id`. A schedule that was stored at feature level 4 may lack it. */
   repository: optional(text(32)),
 })
 export type Schedule = Checked<typeof isSchedule>
@@ -131,27 +130,3 @@ export type Outcome = Checked<typeof isOutcome>
  * The last result of `backup verify` for the scheduled target. `sinceMs` identifies the schedule.
  */
 export const isVerified = objectOf({ sinceMs: integer(0), damagedFiles: integer(1) })
-
-/** A member below this level ignores `isAppendOnly`, and prunes. */
-const APPEND_ONLY_LEVEL = 5
-
-/**
- * Returns why the cluster's feature level is too low for this schedule, or null. With a shared
- * target, all members must know `isAppendOnly`, because any of them may become the leader. A folder
- * on the member that receives the request needs only that member to know it.
- */
-export function levelProblem(
-  {
-    isAppendOnly,
-    location,
-    member,
-  }: Pick<Schedule, 'isAppendOnly' | 'location'> & { readonly member?: number | undefined },
-  { featureLevel, memberId }: Pick<NodeStatus, 'featureLevel' | 'memberId'>,
-): string | null {
-  const { level = 0, isShared = false } = findKind(location) ?? {}
-  if (featureLevel < level)
-    return `a schedule to ${location} needs feature level ${level}, but the cluster uses ${featureLevel}: upgrade all members first`
-  const isOwn = !isShared && (member ?? memberId) === memberId
-  if (!isAppendOnly || isOwn || featureLevel >= APPEND_ONLY_LEVEL) return null
-  return `--prune off needs feature level ${APPEND_ONLY_LEVEL}, but the cluster uses ${featureLevel}, and a member of 0.4.0 would still prune: upgrade all members first`
-}

@@ -24,10 +24,10 @@ export async function settingsOn(repository: Repository): Promise<Settings | nul
 }
 
 /**
- * Reads the settings from the schedule in the state of the last scheduled backup. This is for
- * targets of 0.4.0, which wrote no settings file.
+ * Reads the settings from the schedule in the state of the last scheduled backup. This is for a
+ * target whose schedule has written no settings file.
  */
-export async function settingsInBackup(repository: Repository): Promise<Settings | null> {
+async function settingsInBackup(repository: Repository): Promise<Settings | null> {
   const all = await repository.backups(await repository.names())
   const backup = all.findLast(({ tickMs }) => tickMs !== undefined)
   if (backup === undefined) return null

@@ -22,8 +22,8 @@ const [OBJECT_ROW, PART_ROW] = Buffer.from('oq')
 
 export const RECORD_TYPES = { keys: ITEMS, catalog: OBJECTS }
 
-/** Returns a page of encoded items (`readRows`), or null if they must be read from the stream. */
-export type Seek = (range: RowRange) => Promise<Uint8Array | null>
+/** Returns a page of encoded items (`readRows`). */
+export type Seek = (range: RowRange) => Promise<Uint8Array>
 
 /** `start` is where the items begin. */
 export function itemsOfRecord(record: Uint8Array, start = 1): KvItem[] {
@@ -50,21 +50,18 @@ export class StateReader {
   /** Yields the keys, or the rows of the catalog, that begin with `prefix`, in their order. */
   async *items(table: 'keys' | 'catalog', prefix: string): AsyncGenerator<KvItem> {
     const range = { table: RECORD_TYPES[table], prefix: Buffer.from(prefix) }
-    let from = range.prefix
-    for (;;) {
-      const page = await this.#seek?.({ ...range, from })
-      if (!page) break
+    for (let from = range.prefix; this.#seek !== undefined;) {
+      const page = await this.#seek({ ...range, from })
       const items = itemsOfRecord(page, 0)
       yield* items
       if (page.length < ROWS_PAGE_BYTES) return
       from = Buffer.concat([(items.at(-1) as KvItem).key, Uint8Array.of(0)])
     }
     const wanted = keyText(range.prefix)
-    const least = keyText(from)
-    for await (const page of this.#pages(range.table, least)) {
+    for await (const page of this.#pages(range.table, wanted)) {
       for (const item of page) {
         const key = keyText(item.key)
-        if (key < least) continue
+        if (key < wanted) continue
         if (!key.startsWith(wanted)) return
         yield item
       }

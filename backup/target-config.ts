@@ -40,11 +40,7 @@ export function ownerIn({ owner }: Config, master: Buffer | null): string | unde
 export function masterKeys(key: string | null): ((salt: string) => Promise<Buffer>) | null {
   const known = new Map<string, Promise<Buffer>>()
   if (key === null) return null
-  return (salt) => {
-    const master = known.get(salt) ?? masterKeyOf(key, salt)
-    known.set(salt, master)
-    return master
-  }
+  return (salt) => known.getOrInsertComputed(salt, () => masterKeyOf(key, salt))
 }
 
 /** Whether the target was prepared for backups. */

@@ -8,11 +8,11 @@
 import { encodeJson } from '../base/json.ts'
 import { advice, onCluster } from '../base/pure/advice.ts'
 import type { Catalog } from '../node/state/catalog/catalog.ts'
-import { type Change, FALLBACKS_LEVEL } from '../node/state/catalog/changes.ts'
+import type { Change } from '../node/state/catalog/changes.ts'
 import { type Destination, exceedsQuota } from '../node/state/catalog/limits.ts'
 import { isAppState, mayUseReserve } from '../node/state/catalog/public.ts'
 import { BLOB_CHUNKS_MAX, CHUNK_BYTES, KEYS } from '../node/state/catalog/records.ts'
-import { APP_BUCKET_PREFIX, LAYOUT_LEVEL } from '../protocol/objects.ts'
+import { APP_BUCKET_PREFIX } from '../protocol/objects.ts'
 import { type Layout, layoutOf, takesChunks } from './chunks/placement.ts'
 import { dataThatFits } from './chunks/ranking.ts'
 import { errorOfOutcome, found, ObjectError } from './errors.ts'
@@ -137,7 +137,7 @@ export function admitChange(host: Host, catalog: Catalog, change: Change): Chang
     requireZones(layoutOf(catalog, host), change.bucket)
     bounds.zones = 2
   }
-  return host.settings().featureLevel < LAYOUT_LEVEL ? change : Object.assign(bounds, change)
+  return Object.assign(bounds, change)
 }
 
 /**
@@ -155,7 +155,7 @@ function fallbackFor(
     change.type === 'putBlob'
       ? change.blob.chunks.some(({ holders }) => holders.length < 2)
       : 'extents' in change
-  if (!mayHaveOneCopy || host.settings().featureLevel < FALLBACKS_LEVEL) return {}
+  if (!mayHaveOneCopy) return {}
   const layout = layoutOf(catalog, host)
   if (layout.copiesWanted() < 2) return {}
   return { fallback: { spared: layout.soleHolders.filter((one) => one === layout.soleVoter) } }

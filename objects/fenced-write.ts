@@ -22,7 +22,6 @@ import {
   type Change,
   decodeOutcomes,
   encodeChange,
-  FENCES_LEVEL,
   type Outcome,
 } from '../node/state/catalog/changes.ts'
 import { failureOf } from '../node/state/catalog/conditions.ts'
@@ -90,7 +89,6 @@ export async function writeFenced(
     // If the caller is still waiting after `version` was read, all its later writes get higher
     // versions, so the fence protects them.
     if (hasGivenUp?.()) return ['overtaken']
-    if (host.settings().featureLevel < FENCES_LEVEL) return send(change)
     const writing = write(attempt > FENCED_ATTEMPTS_MAX ? Number.MAX_SAFE_INTEGER : version)
     const counts = since && replacesWhole(change) ? copies.counts.during(writing) : new Map()
     const outcomes = await writing

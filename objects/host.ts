@@ -146,8 +146,6 @@ export interface StateRoom {
 }
 
 export interface HostSettings {
-  /** The feature level that the cluster uses. */
-  readonly featureLevel: number
   /** After this time out of reach, garbage collection no longer waits for a member. */
   readonly awayMs: number
   /** After this time out of reach, all copies of a member are made again elsewhere. */
@@ -216,8 +214,6 @@ export interface Host {
   ask(member: number, question: readonly Uint8Array[]): Promise<Uint8Array>
   /** Like `ask`, for a request whose answer is empty. The caller limits the bytes in flight. */
   tell(member: number, question: readonly Uint8Array[]): Promise<unknown>
-  /** Runs `use` on a snapshot of the state with all that was acknowledged before the call. */
-  withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T>
   /** Clones this node's keys and catalog for a restore point. It saves no snapshot file. */
   openTables(): Promise<StateStream>
   /**

@@ -7,8 +7,6 @@ import { ByteReader, ByteWriter, orNull } from './bytes.ts'
 export const OBJECTS_LEVEL = 3
 /** The feature level of zones, capacities and the limits of buckets. */
 export const LAYOUT_LEVEL = 4
-/** The feature level of a bucket's `staleReads`. */
-export const STALE_READS_LEVEL = 6
 /** The bucket of an app, that is a stateful function, has a name with this prefix. */
 export const APP_BUCKET_PREFIX = 'fn-'
 /** The prefix of the R2 objects in an app's bucket. */
@@ -98,7 +96,7 @@ export interface BucketLimits {
 
 /**
  * `stale` answers from the node's own catalog. `fallback` does so only when no majority answers,
- * and only for a bucket with `staleReads`. The default, and all that nodes before 0.6.0 do, is a
+ * and only for a bucket with `staleReads`. The default is a
  * linearizable read.
  */
 export type FileConsistency = (typeof FILE_CONSISTENCIES)[number]
@@ -135,7 +133,7 @@ export interface BucketInfo extends BucketLimits {
   readonly isPublic: boolean
   /** The prefixes under which anybody may read. It is absent if there are none. */
   readonly publicPrefixes?: readonly string[]
-  /** What apps keep in it. It is absent for an ordinary bucket, and on nodes before 0.7.0. */
+  /** What apps keep in it. It is absent for an ordinary bucket. */
   readonly appPart?: AppPart
   /**
    * The number of objects and their total size. Both are null for a caller that may read only a
@@ -143,7 +141,7 @@ export interface BucketInfo extends BucketLimits {
    */
   readonly objects: number | null
   readonly bytes: number | null
-  /** With `listsGrants`: the prefixes of keys that the caller may use. Absent on older nodes. */
+  /** With `listsGrants`: the prefixes of keys that the caller may use. */
   readonly grants?: { readonly read: readonly string[]; readonly write: readonly string[] }
 }
 
@@ -171,12 +169,12 @@ export interface FileInfo {
   readonly isPublic?: true
   /**
    * The object's version, which is new after each change. It is sent with `listsVersions` or
-   * `isDetailed`, by nodes from 0.6.0 on.
+   * `isDetailed`.
    */
   readonly version?: number
-  /** The `Content-Type`. It is sent with `isDetailed`, by nodes from 0.6.0 on. */
+  /** The `Content-Type`. It is sent with `isDetailed`. */
   readonly mediaType?: string
-  /** The file's date and mode. They are sent with `withMetadata`, by nodes from 0.6.0 on. */
+  /** The file's date and mode. They are sent with `withMetadata`. */
   readonly metadata?: FileMetadata
 }
 
@@ -206,9 +204,9 @@ export interface FilePage extends MaybeStale {
 export interface FileCopies {
   /** An inline object has no chunks: it is in the state of every member. */
   readonly isInline: boolean
-  /** The sizes of the parts, if the object was uploaded in parts. Nodes send it from 0.5.0 on. */
+  /** The sizes of the parts, if the object was uploaded in parts. */
   readonly partSizes?: readonly number[]
-  /** Set if some chunk has no reachable copy. Nodes send it from 0.5.0 on. */
+  /** Set if some chunk has no reachable copy. */
   readonly isUnreadable?: true
   /** Counts the chunks by the members that hold them. */
   readonly copies: readonly { readonly holders: readonly number[]; readonly chunks: number }[]
@@ -217,8 +215,7 @@ export interface FileCopies {
 export interface CheckedPage {
   readonly checked: number
   /**
-   * With `listsSingle`: the readable objects with a chunk that lacks a second copy. Absent on older
-   * nodes.
+   * With `listsSingle`: the readable objects with a chunk that lacks a second copy.
    */
   readonly single?: readonly DamagedFile[]
   readonly damaged: readonly DamagedFile[]
@@ -232,6 +229,6 @@ export interface LayoutPlan {
   readonly movingBytes: number
   readonly copies: readonly [before: number, after: number]
   readonly zones: readonly [before: number, after: number]
-  /** The capacity for files with all their copies; null if unknown. A node of 0.4.0 omits it. */
-  readonly usableBytes?: readonly [before: number | null, after: number | null]
+  /** The capacity for files with all their copies; null if unknown. */
+  readonly usableBytes: readonly [before: number | null, after: number | null]
 }

@@ -4,8 +4,6 @@ import { type ErrorBody, errorBody } from './protocol.ts'
 import type { BackupStatus } from './status.ts'
 
 export const POINTS_LEVEL = 4
-/** From this level on, restore points and backups share segments (objects/segments/cutter.ts). */
-export const SEGMENTS_LEVEL = 5
 /**
  * A restore point that is in use is renewed this often. It counts as unused after ten times as
  * long.

@@ -8,7 +8,7 @@ import { TEXT } from '../../base/options/check.ts'
 import { advice, onMachine } from '../../base/pure/advice.ts'
 import { isObject } from '../../base/pure/shapes.ts'
 import { callAdmin } from '../../client/admin/call.ts'
-import { currentStatus, persistently } from '../../client/admin/cluster-calls.ts'
+import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { memberOf } from '../../diagnosis/finding.ts'
 import { CONFIG_FILE } from '../../protocol/backup-files.ts'
@@ -74,14 +74,10 @@ export async function openTarget(client: Client | null, named: NamedTarget): Pro
   })
 }
 
-/** Asks the cluster for its backup schedule. A node of 0.4.0 reports only the target's location. */
+/** Asks the cluster for its backup schedule. */
 export function storedOf(client: Client, signal?: AbortSignal): Promise<StoredSchedule> {
   return persistently(() => callAdmin(client, 'backup.stored', {}) as Promise<StoredSchedule>, {
     signal,
-  }).catch(async (error: CommandError) => {
-    if (error.code !== 'bad-request') throw error
-    const location = (await currentStatus(client)).backup?.target
-    return { schedule: null, targets: location === undefined ? [] : [{ location }] }
   })
 }
 

@@ -10,7 +10,7 @@ import { memberOf } from '../../diagnosis/finding.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { planPrune } from '../prune.ts'
 import { Repository, type RepositoryAccess } from '../repository.ts'
-import { isSettings, levelProblem, type Settings } from '../schedule.ts'
+import { isSettings, type Settings } from '../schedule.ts'
 import { storeSettings, tiersOf } from '../settings.ts'
 import { isSameLocation } from '../target.ts'
 import { deleteFreesSpace } from '../target-space.ts'
@@ -55,14 +55,8 @@ export async function plannedSchedule(
     ...(hasBackups && { keep: joinedRetention(DEFAULTS.keep, old?.keep ?? '') }),
   }
   const settings = isSettings.pick({ ...(before ?? moved), ...given })
-  // A node of 0.4.0 would ignore `isAppendOnly` and prune. It does not know this operation, so the
-  // call fails on such a node.
-  if (settings.isAppendOnly) await persistently(() => callAdmin(client, 'backup.stored', {}), named)
-
   const isKept = named.target === undefined && !status.backup?.isInherited
   const member = isKept ? status.backup?.memberId : undefined
-  const problem = levelProblem({ ...settings, location, member }, status)
-  if (problem !== null) throw new CommandError('unsupported', problem)
   const losses = [...found.losses]
   const earlier = status.backup?.target
   if (earlier !== undefined && !isSameLocation(location, earlier))
@@ -86,8 +80,7 @@ export async function plannedSchedule(
       },
     )
     const warnings: string[] = []
-    // Store the settings on the target, because a node of 0.4.0 does not. A newer node has done so
-    // already, unless the target is full.
+    // The node has stored the settings already, unless the target is full. This tells the caller.
     await storeSettings(opened, settings).catch(({ message }: Error) =>
       warnings.push(`the settings are not stored on the target yet: ${message}`),
     )

@@ -81,8 +81,8 @@ export async function verifyBackups(
 }
 
 /**
- * Sends the result to the cluster, so that `status` shows it. Failures are ignored, because a node
- * before 0.6.0 refuses the request, and the caller has the result anyway.
+ * Sends the result to the cluster, so that `status` shows it. Failures are ignored, because the
+ * caller has the result anyway.
  */
 export async function noteDamage(
   withCluster: NonNullable<Verifying['withCluster']>,

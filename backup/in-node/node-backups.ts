@@ -29,7 +29,6 @@ import {
   isUsedTargets,
   isVerified,
   isWanted,
-  levelProblem,
   type Outcome,
   type Place,
   type Schedule,
@@ -83,7 +82,9 @@ export class NodeBackups implements Feature {
       return { schedule, targets, damaged: outcome.readBack?.damaged }
     },
     'backup.done': (done) =>
-      this.#noteDone(done.atMs, isUsedTarget(done) ? isUsedTarget.pick(done) : null),
+      isUsedTarget(done)
+        ? this.#noteDone(done.atMs, isUsedTarget.pick(done))
+        : refused('bad-request', '"location" must name the target of the backup'),
     'backup.verified': async ({ damagedFiles, ...target }) => {
       const { schedule } = this.#stored
       if (!schedule || !isSameTarget(schedule, target) || damagedFiles === this.#verifiedDamage)
@@ -273,14 +274,11 @@ export class NodeBackups implements Feature {
     return {}
   }
 
-  /**
-   * Records a manual backup. A command of 0.4.0 sends no target, so its backup does not count as
-   * one to the scheduled target.
-   */
-  async #noteDone(atMs: number, target: UsedTarget | null): Promise<object> {
+  /** Records a manual backup. */
+  async #noteDone(atMs: number, target: UsedTarget): Promise<object> {
     const { schedule } = this.#stored
-    const isScheduled = schedule && target && isSameTarget(schedule, target)
-    if (target && !isScheduled) await this.#noteTarget(target)
+    const isScheduled = schedule && isSameTarget(schedule, target)
+    if (!isScheduled) await this.#noteTarget(target)
     if (schedule === null || isScheduled) await this.#note('good', atMs)
     // Check the folders again before answering. A check that is already running may not know this
     // target, and the user may unplug its disk as soon as the command has ended.
@@ -309,8 +307,6 @@ export class NodeBackups implements Feature {
 
   async #begin(wanted: Checked<typeof isWanted>): Promise<unknown> {
     const { runtime, memberId } = this.#parts
-    const problem = levelProblem(wanted, runtime.status())
-    if (problem !== null) return refused('unsupported', problem)
     const schedule = {
       ...wanted,
       keep: portableRetention(wanted.keep),

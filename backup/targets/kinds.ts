@@ -17,11 +17,6 @@ interface TargetKind<Credentials> {
   /** Must match both what an operator types and the location that `locationOf` makes of that. */
   readonly pattern: RegExp
   /**
-   * The feature level that a schedule needs. An older member would mistake such a target for a
-   * folder.
-   */
-  readonly level: number
-  /**
    * Whether every member can reach such a target. If so, the leader runs the schedule. Otherwise
    * one fixed member does.
    */
@@ -52,7 +47,6 @@ export const TARGET_KINDS = {
     help: 'a folder',
     // Exclude names such as `nas:/backups`, which the user hardly means as a local folder.
     pattern: /^(?![\w@.+-]+:)/,
-    level: 4,
     isShared: false,
     whenEmpty: 'Mount its disk',
     probeBytes: 0,
@@ -65,7 +59,6 @@ export const TARGET_KINDS = {
   s3: kind({
     help: 'https://HOST/BUCKET/PREFIX or https://BUCKET.HOST/PREFIX with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and perhaps AWS_REGION in the environment',
     pattern: /^(https?|s3):/i,
-    level: 4,
     isShared: true,
     whenEmpty: 'Find out what has emptied the bucket',
     probeBytes: 1,

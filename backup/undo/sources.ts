@@ -11,7 +11,6 @@ import { reasonOf } from '../../protocol/point-text.ts'
 import { kindOfPoint, type PointInfo } from '../../protocol/points.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'
 import { type Seek, StateReader } from '../state-reader.ts'
-import { ifKnown } from './requests.ts'
 import type { UndoKind } from './wanted.ts'
 
 /** Matches the reasons of the restore points that `d1 migrate` and `deploy` take automatically. */
@@ -50,7 +49,7 @@ export function pointSource(
   const seek: Seek = async ({ table, prefix, from }) => {
     const options = { ...SLOW, signal, body: new ByteWriter().bytes(prefix).raw(from).finish() }
     const ask = () => askFiles(client, 'readRows', { blob: point.blob, table }, options)
-    return (await ifKnown(persistently(ask, { signal })))?.body ?? null
+    return (await persistently(ask, { signal })).body
   }
   return {
     noun: 'point',

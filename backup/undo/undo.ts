@@ -22,7 +22,6 @@ import { type Choices, choicesOf, earlierLines } from './choices.ts'
 import { defaultPoint, isBeforeDeleteIn } from './default-point.ts'
 import type { Counts } from './differences.ts'
 import type { FrontEnd } from './front-end.ts'
-import { ifKnown, insist } from './requests.ts'
 import { type Job, NO_POINT, Restoration } from './restoration.ts'
 import { backupSource, pointSource, type Source } from './sources.ts'
 import { requireStateSpace } from './state-space.ts'
@@ -101,17 +100,9 @@ async function refuseVolume(client: Client, { kind, to }: Wanted): Promise<void>
 
 async function chooseBackup(
   client: Client,
-  { kind, when }: Wanted,
+  { when }: Wanted,
   openTarget: () => Promise<Repository>,
 ): Promise<Source> {
-  // Restoring files from a backup needs the request `importFile`. Test for it with the request
-  // `holds`, which changes nothing, and came in the same release.
-  if (kind !== 'keys' && (await ifKnown(insist(client, 'holds', {}))) === null)
-    throw new CommandError(
-      'unsupported',
-      `undo ${kind} --from needs a node that is newer than 0.4.0, but this one is not`,
-      'Upgrade the members first',
-    )
   const repository = await openTarget()
   return backupSource(client, repository, await backupAt(repository, when))
 }

@@ -21,7 +21,7 @@ import { ChunkFiles } from '../../objects/chunks/chunk-files.ts'
 import { readPart } from '../../objects/chunks/file-parts.ts'
 import { pathOf } from '../../objects/chunks/own-copies.ts'
 import type { ByteRange, FileEdit, Pieces } from '../../objects/host.ts'
-import { PACKED_BYTES_MAX, PACKS_LEVEL, type PackedChunk } from '../../objects/packs/format.ts'
+import { PACKED_BYTES_MAX, type PackedChunk } from '../../objects/packs/format.ts'
 import { PackReader } from '../../objects/packs/pack-reader.ts'
 import { PackWriter } from '../../objects/packs/pack-writer.ts'
 import { ID_DIGITS, isChunkName } from '../../protocol/object-names.ts'
@@ -43,11 +43,6 @@ interface Restoring {
   readonly folder: string
   /** The member id that the restored node will have. */
   readonly member: number
-  /**
-   * Packs are written only if this feature level allows them, because an earlier release may still
-   * run on the restored directory.
-   */
-  readonly featureLevel: number
   readonly advance: (bytes: number) => void
 }
 
@@ -113,7 +108,7 @@ export async function hasOtherChunks(folder: string, catalog: Catalog): Promise<
 export async function restoreChunks(
   { chunks, read }: ChunkSource,
   catalog: Catalog,
-  { folder, member, featureLevel, advance }: Restoring,
+  { folder, member, advance }: Restoring,
 ): Promise<Set<string>> {
   const disk = new ChunkFolder(folder)
   const store = `${catalog.store?.id}`
@@ -137,8 +132,7 @@ export async function restoreChunks(
       if (!mayHaveChunks || !(await isPresent(chunk))) {
         const bytes = await read(chunk)
         if (bytes?.length !== size) lost.add(name)
-        else if (size <= PACKED_BYTES_MAX && featureLevel >= PACKS_LEVEL)
-          records.push({ name, size, crc, pieces: [bytes] })
+        else if (size <= PACKED_BYTES_MAX) records.push({ name, size, crc, pieces: [bytes] })
         else await disk.write(pathOf({ store, name }), [bytes])
       }
       advance(size)

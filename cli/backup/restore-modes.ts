@@ -100,7 +100,7 @@ export async function withBackups(
 ): Promise<[OldState, line: Text]> {
   const schedule = noteValue(old.record.access?.notes?.[BACKUP_NOTES.schedule] ?? '', isSchedule)
   const { location } = repository
-  // Find out whether the restored schedule is for this target. A schedule of 0.4.0 has no
+  // Find out whether the restored schedule is for this target. A stored schedule may have no
   // repository id, but a backup with `tickMs` was made by the schedule, which shows too that the
   // schedule uses this target.
   const isOfTarget =

@@ -12,7 +12,6 @@ import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
 import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { FORMER_TOKEN, formerTopics, setFormerTopics } from '../../directory/former-topics.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
-import { featureLevelOf } from '../../node/members/feature-level.ts'
 import { freeBlobs } from '../../node/state/catalog/blobs.ts'
 import { type Catalog, decodeObject } from '../../node/state/catalog/catalog.ts'
 import { changePoint, releaseKept } from '../../node/state/catalog/points.ts'
@@ -84,7 +83,6 @@ export const restore: Run = async (given) => {
       const hasNewer = catalog?.store && (await hasOtherChunks(folder, catalog))
       if (catalog?.store && !isStateOnly) {
         const member = old.record.configuration.nextMemberId
-        const featureLevel = featureLevelOf(old.record)
         const source = {
           chunks: catalog.chunks('', '', ALL),
           read: ({ name }: Chunk) =>
@@ -96,7 +94,7 @@ export const restore: Run = async (given) => {
         const chunks = await withProgress(
           invocation,
           { label: 'restoring files', unit: 'bytes', total: backup.chunkBytes },
-          (advance) => restoreChunks(source, catalog, { folder, member, featureLevel, advance }),
+          (advance) => restoreChunks(source, catalog, { folder, member, advance }),
         )
         lostCount = chunks.size
         if (lostCount > 0)

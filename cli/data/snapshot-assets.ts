@@ -4,8 +4,7 @@
  *
  *     state | size, 4 bytes, big-endian | asset | ... | the trailer of protocol/etcd/snapshot-trailer.ts
  *
- * An asset's key ends with its SHA-256, so it needs no name here. Every release that knows the
- * trailer but not this format skips the assets, and restores the state alone.
+ * An asset's key ends with its SHA-256, so it needs no name here.
  */
 
 import { join } from 'node:path'
@@ -17,7 +16,6 @@ import { OBJECTS_FOLDER } from '../../directory/file-names.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { idOfBlob } from '../../functions/store/blobs.ts'
 import { readFileOrFail } from '../../functions/store/readable-file.ts'
-import { featureLevelOf } from '../../node/members/feature-level.ts'
 import type { OldState } from '../../node/snapshots/reseed.ts'
 import { type Catalog, decodeObject } from '../../node/state/catalog/catalog.ts'
 import { type Chunk, chunksOfExtent, KEYS } from '../../node/state/catalog/records.ts'
@@ -139,7 +137,6 @@ export async function restoreAssets(
     return restoreChunks({ chunks, read }, catalog, {
       folder,
       member: old.record.configuration.nextMemberId,
-      featureLevel: featureLevelOf(old.record),
       advance,
     })
   }).catch((error: CommandError) => {

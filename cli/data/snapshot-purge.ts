@@ -5,7 +5,7 @@ import { callAdmin } from '../../client/admin/call.ts'
 import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { listed } from '../../diagnosis/finding.ts'
-import { CommandError, EXIT, markDone, type Run, report } from '../command.ts'
+import { EXIT, markDone, type Run, report } from '../command.ts'
 import { mayRun } from '../connect/operation.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 
@@ -18,14 +18,7 @@ export const purge: Run = (invocation) =>
     'admin',
     async (client) => {
       if (!(await mayRun(invocation, client, ['snapshot.purge', {}]))) return EXIT.ok
-      await callAdmin(client, 'snapshot.purge', {}).catch((error: CommandError) => {
-        if (error.code !== 'bad-request') throw error
-        throw new CommandError(
-          'unsupported',
-          'a purge needs version 0.6.0, but this node is older',
-          'Upgrade all members first',
-        )
-      })
+      await callAdmin(client, 'snapshot.purge', {})
       markDone(invocation, 'the history is emptied, and the members go on purging by themselves')
       const pending = await pendingAfterWait(client)
       report(invocation, { pending }, [

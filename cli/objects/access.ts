@@ -15,13 +15,7 @@ import type { Client } from '../../client/client.ts'
 import { shellWord } from '../../diagnosis/finding.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { grantText } from '../../protocol/user-text.ts'
-import {
-  isS3Secret,
-  ROAMING_LEVEL,
-  ROOT_ROLE,
-  S3_SECRET_RULE,
-  type UserInfo,
-} from '../../protocol/users.ts'
+import { isS3Secret, ROOT_ROLE, S3_SECRET_RULE, type UserInfo } from '../../protocol/users.ts'
 import {
   CommandError,
   EXIT,
@@ -84,11 +78,10 @@ export const access: Run = async (invocation) => {
       ? `These are the keys of ${own}, with all its grants`
       : `The user ${user} may ${isReadOnly ? 'read' : 'read and write'} ${pathText(path)}`
     const direct = endpoints.find((url) => !isLoopback(url)) ?? endpoints[0]
-    const hasProxy = finder && (await client.status()).featureLevel >= ROAMING_LEVEL
-    const proxy = own || hasProxy ? await proxyFor(invocation.io, target, 's3') : null
+    const proxy = own || finder ? await proxyFor(invocation.io, target, 's3') : null
     const proxied = `http://127.0.0.1:${proxy?.port}`
     const endpoint =
-      given ?? (own || (hasProxy && (!direct || roamingTokenOf(token))) ? proxied : direct)
+      given ?? (own || (finder && (!direct || roamingTokenOf(token))) ? proxied : direct)
     if (endpoint === undefined) {
       throw new CommandError(
         'no-s3',

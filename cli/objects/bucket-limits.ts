@@ -5,7 +5,7 @@
 import { parseBytes, parseWholeNumber } from '../../base/text/numbers.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
-import { CommandError, type Run, report, textFlag, UsageError } from '../command.ts'
+import { type Run, report, textFlag, UsageError } from '../command.ts'
 import { bucketOf } from './paths.ts'
 import { withFiles } from './requests.ts'
 
@@ -42,11 +42,6 @@ export const set: Run = async (invocation) => {
   const limits = await withFiles(invocation, 'admin', (client) =>
     callAdmin(client, 'buckets.set', { bucket, ...Object.fromEntries(given) }),
   )
-  if (Object.fromEntries(given).staleReads === true && limits.staleReads !== true)
-    throw new CommandError(
-      'unsupported',
-      '--stale-reads needs 0.6.0, but the node is older and has set only the other flags; upgrade all members first',
-    )
   return report(invocation, { bucket, ...limits }, [
     `The limits of ${bucket} are now: ${limitsText(limits)}.`,
   ])

@@ -11,7 +11,7 @@ import { counted, SALVAGE_FILES } from '../../diagnosis/objects.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { DamagedFile } from '../../protocol/objects.ts'
 import type { MemberStatus } from '../../protocol/status.ts'
-import { CommandError, EXIT, type Run, report, switchFlag } from '../command.ts'
+import { EXIT, type Run, report, switchFlag } from '../command.ts'
 import { withProgress } from '../output/progress.ts'
 import { alignedLines } from '../output/tables.ts'
 import { bucketOf, objectOf, pathText } from './paths.ts'
@@ -75,11 +75,6 @@ export const check: Run = async (invocation) => {
             after,
             listsSingle,
           })
-          if (listsSingle && page.single === undefined)
-            throw new CommandError(
-              'unsupported',
-              '--one-copy needs a node of 0.5.0 or later, but this one is older',
-            )
           single.push(...(page.single ?? []))
           damaged.push(...page.damaged)
           checked += page.checked

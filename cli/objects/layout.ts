@@ -126,9 +126,7 @@ async function change(
   ])
 }
 
-function capacityLines(
-  [before, after]: readonly [number | null, number | null] = [null, null],
-): string[] {
+function capacityLines([before, after]: readonly [number | null, number | null]): string[] {
   if (after === null) return []
   const old = before === null ? null : sizeText(before)
   const next = sizeText(after)

@@ -10,21 +10,11 @@ import type { Client } from '../../client/client.ts'
 import { withoutDoubt } from '../../client/files/requests.ts'
 import { durationText } from '../../diagnosis/finding.ts'
 import { CHECK_FILES, counted } from '../../diagnosis/objects.ts'
-import { FALLBACKS_LEVEL } from '../../node/state/catalog/changes.ts'
 import { unitOf } from '../../node/state/catalog/fallbacks.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import type { EarlierVersion } from '../../protocol/objects.ts'
 import { volumeBucketOf } from '../../protocol/volumes.ts'
-import {
-  CommandError,
-  EXIT,
-  failureOf,
-  markDone,
-  type Run,
-  report,
-  switchFlag,
-  warn,
-} from '../command.ts'
+import { EXIT, failureOf, markDone, type Run, report, switchFlag, warn } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { bucketOf, type ObjectPath, pathText } from './paths.ts'
 import { ask, withFiles } from './requests.ts'
@@ -38,13 +28,7 @@ export const salvage: Run = (invocation) => {
     const buckets = named
       ? [named]
       : (await ask(client, 'buckets.list', {})).map(({ name }) => name)
-    const { featureLevel, members, volumes = [] } = await client.status()
-    if (featureLevel < FALLBACKS_LEVEL)
-      throw new CommandError(
-        'unsupported',
-        `this needs feature level ${FALLBACKS_LEVEL}, but the cluster uses ${featureLevel}`,
-        'Upgrade all members first',
-      )
+    const { members, volumes = [] } = await client.status()
     const offers: (ObjectPath & EarlierVersion)[] = []
     const lost: ObjectPath[] = []
     for (const bucket of buckets) {

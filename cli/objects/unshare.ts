@@ -4,7 +4,6 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { holderOfTicket } from '../../node/gateway/access/tickets.ts'
 import { Refusal } from '../../node/gateway/requests/refusal.ts'
-import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import { NOTE_CHARS_MAX, REVOKED_LINKS_NOTE, revokedLinkOf } from '../../protocol/notes.ts'
 import { CommandError, EXIT, type Run, report, UsageError } from '../command.ts'
 import { changeNote } from '../connect/notes.ts'
@@ -27,13 +26,6 @@ export const unshare: Run = async (invocation) => {
       "Put the whole link in quotes. A presigned S3 URL ends only with its user's keys",
     )
   return withClient(invocation, 'admin', async (client) => {
-    const { featureLevel } = await client.status()
-    if (featureLevel < ACCESS_LEVEL)
-      throw new CommandError(
-        'unsupported',
-        `this needs feature level ${ACCESS_LEVEL}, but the cluster uses ${featureLevel}`,
-        'Upgrade all members first',
-      )
     // Verify the link first. Revoking a mistyped link would succeed, and leave the real one
     // working.
     const { token: read } = await callAdmin(client, 'token', { role: 'read' })

@@ -6,7 +6,6 @@ import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
 import { hintIn } from '../../base/command-error.ts'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
-import { KEY_TTL_LEVEL } from '../../protocol/kv/expiry.ts'
 import {
   CommandError,
   EXIT,
@@ -36,11 +35,7 @@ export const importKeys: Run = async (invocation) => {
   // stream that cannot be read again.
   return withClient(invocation, 'write', async (client) => {
     const planned = needsPlan(invocation) ? new PlannedVersions() : null
-    const { total, ttlLine, existing } = await check(invocation, input, client, planned)
-    if (ttlLine !== null && (await client.status()).featureLevel < KEY_TTL_LEVEL) {
-      const what = `${input.name}, line ${ttlLine}: this cluster has no ttlMs yet. Nothing was imported`
-      throw new CommandError('unsupported', what, 'Upgrade all its nodes, or remove that field')
-    }
+    const { total, existing } = await check(invocation, input, client, planned)
     if (planned && !(await mayProceed(invocation, importPlan(file, total, existing))))
       return EXIT.ok
     const task = { label: 'importing', unit: 'keys', total } as const
@@ -55,9 +50,8 @@ export const importKeys: Run = async (invocation) => {
 }
 
 /**
- * Validates the whole input. Returns the number of keys, and the line number of the first key with
- * a time to live, or null. With `planned` it also counts the keys that exist, and notes their
- * revisions there.
+ * Validates the whole input. Returns the number of keys. With `planned` it also counts the keys
+ * that exist, and notes their revisions there.
  */
 function check(
   invocation: Invocation,
@@ -69,11 +63,9 @@ function check(
   return withProgress(invocation, task, async (advance) => {
     let total = 0
     let existing = 0
-    let ttlLine: number | null = null
     try {
       for await (const batch of batchesOf(keysIn(input.first(advance), input.name))) {
         total += batch.length
-        ttlLine ??= batch.find(({ ttlMs }) => ttlMs > 0)?.line ?? null
         if (planned === null) continue
         const note = async ({ key }: NumberedKey): Promise<void> => {
           const item = await client.getItem(key)
@@ -92,7 +84,7 @@ function check(
           : hint,
       )
     }
-    return { total, ttlLine, existing }
+    return { total, existing }
   })
 }
 

@@ -1,6 +1,5 @@
 /** `points`: lists, takes and removes restore points. */
 
-import { ifKnown } from '../../backup/undo/requests.ts'
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import { persistently } from '../../client/admin/cluster-calls.ts'
@@ -11,7 +10,7 @@ import { counted } from '../../diagnosis/objects.ts'
 import { pointLosses } from '../../protocol/admin/plans.ts'
 import { pointLines } from '../../protocol/point-text.ts'
 import { holdName, type PointInfo } from '../../protocol/points.ts'
-import { CommandError, EXIT, failureOf, type Run, report, warn } from '../command.ts'
+import { CommandError, EXIT, failureOf, type Run, report } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { withPoints } from './calls.ts'
 
@@ -19,16 +18,16 @@ function shown({ id, atMs, reason, objects, size }: PointInfo): object {
   return { id, atMs, reason: reason || 'scheduled', objects, stateBytes: size }
 }
 
-function holdsOf(client: Client): Promise<readonly string[] | null> {
-  return ifKnown(persistently(() => callAdmin(client, 'points.holds', {})))
+function holdsOf(client: Client): Promise<readonly string[]> {
+  return persistently(() => callAdmin(client, 'points.holds', {}))
 }
 
 export const list: Run = (invocation) =>
   withPoints(invocation, async (client, all) => {
     const holds = await holdsOf(client)
     const { points: summary } = await persistently(() => client.status())
-    return report(invocation, { points: all.map(shown), holds: holds?.map(holdName) }, [
-      ...pointLines(all, holds ?? []),
+    return report(invocation, { points: all.map(shown), holds: holds.map(holdName) }, [
+      ...pointLines(all, holds),
       ...(summary ? [pointsText(summary)] : []),
     ])
   })
@@ -41,16 +40,7 @@ export const take: Run = (invocation) =>
 
 export const acknowledge: Run = (invocation) =>
   withPoints(invocation, async (client) => {
-    if (
-      (await ifKnown(
-        persistently(() => callAdmin(client, 'points.acknowledge', {})).then(() => true),
-      )) === null
-    )
-      throw new CommandError(
-        'unsupported',
-        'this needs a node that is newer than 0.4.0, but this one is not',
-        'The warning also ends by itself after a day',
-      )
+    await persistently(() => callAdmin(client, 'points.acknowledge', {}))
     return report(invocation, { acknowledged: true }, [
       'The warning about evicted points ends until the next eviction.',
     ])
@@ -60,7 +50,7 @@ export const remove: Run = (invocation) =>
   withPoints(invocation, async (client, all) => {
     const allHolds = await holdsOf(client)
     const words = invocation.args
-    const names = ['all', ...all.map(({ id }) => `${id}`), ...(allHolds ?? []).map(holdName)]
+    const names = ['all', ...all.map(({ id }) => `${id}`), ...allHolds.map(holdName)]
     const unknown = words.find((word) => !names.includes(word))
     if (unknown !== undefined)
       throw new CommandError(
@@ -68,14 +58,9 @@ export const remove: Run = (invocation) =>
         `there is no restore point ${unknown}`,
         advice`List them with: ${onCluster('points')}`,
       )
-    if (allHolds === null && words.includes('all'))
-      warn(
-        invocation.io,
-        'a node of 0.4.0 cannot list holds; that of an interrupted backup ends after ten minutes',
-      )
     const isMeant = (name: string): boolean => words.includes('all') || words.includes(name)
     const points = all.filter(({ id }) => isMeant(`${id}`))
-    const holds = (allHolds ?? []).filter((blob) => isMeant(holdName(blob)))
+    const holds = allHolds.filter((blob) => isMeant(holdName(blob)))
     const count =
       counted(points.length, 'restore point') +
       (holds.length > 0 ? ` and ${counted(holds.length, 'hold')}` : '')

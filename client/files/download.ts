@@ -91,8 +91,7 @@ export class Download {
     const missingBytes = this.length - this.receivedBytes
     while (!pipeline.isFull && pipeline.length * FILE_PIECE_BYTES < missingBytes)
       pipeline.send('read')
-    // The piece is cut to length here, because a node before 0.6.0 ignores the end of a range.
-    return (await pipeline.receive()).subarray(0, missingBytes)
+    return pipeline.receive()
   }
 
   async #resume(): Promise<Pipeline> {

@@ -21,7 +21,7 @@ import { isTransient, retry } from '../retry.ts'
 import { linkedSignal, NOT_NEEDED } from '../signals.ts'
 import { ConnectionPool, type OwnConnection } from './connection-pool.ts'
 import { openContent } from './content.ts'
-import { ATTEMPTS_MAX, askToRead, listPages } from './requests.ts'
+import { ATTEMPTS_MAX, askToRead, listPages, versionOf } from './requests.ts'
 import { type FileBody, sourceOf } from './sources.ts'
 import type {
   FileCondition,
@@ -41,12 +41,6 @@ const TRANSFERS_MAX = 8
  * connection's 33rd, which would pause all its calls.
  */
 const REQUESTS_MAX = 16
-/**
- * From this feature level every node obeys `keepsExisting`, the field of an upload that carries the
- * option `ifAbsent`. The level is needed because a node of 0.5.0 obeys the field without confirming
- * that in its answer.
- */
-const KEEPING_LEVEL = 5
 
 const BYTES: Kind = {
   wanted: 'a whole number of bytes (0 or more)',
@@ -61,7 +55,6 @@ const LIST: Rules<ListFilesOptions> = { prefix: TEXT, delimiter: TEXT, after: TE
 
 interface Owner extends FileConnection {
   readonly closed: AbortSignal
-  status(options: CallOptions): Promise<{ readonly featureLevel: number }>
 }
 
 /**
@@ -113,12 +106,10 @@ export class Files {
           source,
           signal: ended.signal,
           stallMs: timeoutMs,
-          begin: (size) =>
-            this.#create(
-              connection,
-              { bucket, key, size, mediaType, keepsExisting, etag },
-              { signal, timeoutMs },
-            ),
+          begin: async (size) => {
+            const request = { bucket, key, size, mediaType, keepsExisting, etag }
+            await askToRead(connection, 'create', request, this.#callOf({ signal, timeoutMs }))
+          },
           onProgress: (bytes, size) =>
             onProgress?.({ bytes, total: size ?? likelySize(body, bytes) }),
         }),
@@ -207,27 +198,10 @@ export class Files {
     // written meanwhile.
     const mayPass = (error: unknown): boolean =>
       isTransient(error) && !(error as RaftError).maybeApplied && performance.now() < endMs
-    // A conditional delete needs a connection that stays with one node. The main connection follows
-    // the leader, which might be an older node that ignores the condition.
-    const pool = etag === undefined ? this.#requests : this.#transfers
-    await retry(() => pool.use(call.signal, remove), { attemptsMax: ATTEMPTS_MAX, mayPass })
-  }
-
-  /**
-   * Begins an upload. An older node ignores a condition that it does not know, so the answer must
-   * confirm the condition.
-   */
-  async #create(
-    connection: FileConnection,
-    request: FileRequests['create'][0],
-    options: CallOptions,
-  ): Promise<void> {
-    const call = this.#callOf(options)
-    const confirmed = await askToRead(connection, 'create', request, call)
-    if (request.etag !== confirmed?.etag) throw tooOld('ifMatch', '0.6.0')
-    if (!request.keepsExisting || confirmed?.keepsExisting) return
-    if ((await this.#client.status(call)).featureLevel < KEEPING_LEVEL)
-      throw tooOld('ifAbsent', '0.5.0')
+    await retry(() => this.#requests.use(call.signal, remove), {
+      attemptsMax: ATTEMPTS_MAX,
+      mayPass,
+    })
   }
 
   #read<Type extends 'where' | 'list'>(
@@ -257,8 +231,7 @@ async function removeMatching(
     const query = { bucket, key, isDetailed: true }
     const found = await askToRead(connection, 'where', query, call).catch(nullIfAbsent)
     if (found?.etag !== etag) throw mismatch(etag, found)
-    if (found.version === undefined) throw tooOld('ifMatch', '0.6.0')
-    const request = { bucket, keys: [key], versions: [found.version] }
+    const request = { bucket, keys: [key], versions: [versionOf(found)] }
     if (!(await askFiles(connection, 'remove', request, call)).head?.length) return
   }
 }
@@ -298,11 +271,6 @@ function mismatch(etag: string, found: FileStat | null): RaftError {
   return new RaftError(
     errorBody('compare-failed', `the file must have the ETag ${etag}, but ${fact}`),
   )
-}
-
-function tooOld(option: string, version: string): RaftError {
-  const message = `"${option}" needs raft-p2p ${version} or later, but a member is older, so nothing was changed`
-  return new RaftError(errorBody('unsupported', message))
 }
 
 function isAbsence(error: unknown): boolean {

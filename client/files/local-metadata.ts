@@ -48,11 +48,9 @@ function hasBit(mode: number | bigint): boolean {
 }
 
 /**
- * Whether `put` must update an object that has the file's content. An old node reports no metadata,
- * and cannot update it.
+ * Whether `put` must update an object that has the file's content.
  */
 export function objectNeedsUpdate(object: DatedObject, file: Dated): boolean {
-  if (object.metadata === undefined) return false
   return !hasDateOf(file, object) || executes(object) !== hasBit(file.mode)
 }
 

@@ -1,5 +1,6 @@
 /** The requests for files that are safe to repeat, and the listing of a bucket. */
 
+import { invariant } from '../../base/pure/assert.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
@@ -69,7 +70,8 @@ export async function* listPages(
   }
 }
 
-/** A node before 0.6.0 lists no versions. The time of the last write then stands in for one. */
-export function versionOf({ version, modifiedMs }: FileInfo): number {
-  return version ?? modifiedMs
+/** The request must have had `listsVersions` or `isDetailed`. */
+export function versionOf({ version }: FileInfo): number {
+  invariant(version !== undefined, 'the version of a file must have been requested')
+  return version
 }

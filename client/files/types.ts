@@ -10,7 +10,7 @@ export interface FileStat {
   readonly etag: string
   /** The time of the last write, in milliseconds since the Unix epoch. */
   readonly modifiedMs: number
-  /** The `Content-Type`, or ''. Only `get` and `stat` have it, from nodes of 0.6.0 or later. */
+  /** The `Content-Type`, or ''. Only `get` and `stat` have it. */
   readonly mediaType?: string
 }
 
@@ -50,14 +50,13 @@ export interface TransferOptions {
 
 export interface FileCondition {
   /**
-   * Fails with `compare-failed` unless the file exists with this ETag. In `put` and `delete` it
-   * needs a node of 0.6.0 or later.
+   * Fails with `compare-failed` unless the file exists with this ETag.
    */
   readonly ifMatch?: string | undefined
 }
 
 export interface FileReading {
-  /** With `stale`, a node of 0.6.0 or later answers from its own state, without a majority. */
+  /** With `stale`, the node answers from its own state, without a majority. */
   readonly consistency?: 'linearizable' | 'stale' | undefined
 }
 

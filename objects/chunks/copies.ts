@@ -22,7 +22,7 @@ import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { AttemptCounts } from '../attempt-counts.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
-import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
+import { PACKED_BYTES_MAX } from '../packs/format.ts'
 import { RecentWrites, type WriteReport } from '../recent-writes.ts'
 import { type ChunkFile, type MemberRoom, OwnCopies, requireWhole } from './own-copies.ts'
 import { Pins } from './pins.ts'
@@ -32,10 +32,9 @@ import { SLOW_DISK } from './watched-disk.ts'
 
 /**
  * The most concurrent chunk writes to one member, by kind. Files then fill at most a quarter of the
- * link's send queue, and the state of apps another quarter. Below the feature level PACKS_LEVEL
- * each write takes one of the link's streams, and some streams must stay free for reads.
+ * link's send queue, and the state of apps another quarter.
  */
-const WRITES_MAX = { packed: 32, large: 4, streamed: 12 }
+const WRITES_MAX = { packed: 32, large: 4 }
 /**
  * Round-trip times that differ by less than this count as equal, so that reads are spread over all
  * members of a LAN.
@@ -63,19 +62,19 @@ const isRead = objectOf({
   file: isFile,
   start: isOffset,
   end: isOffset,
-  isImpatient: optional(flag),
+  isImpatient: flag,
   /**
    * Whether repair is asking a distant member for a chunk that has other holders too. A member is
    * *distant* if its round trip is too long for a LAN. To spare its uplink, it refuses such a read
    * if it has already sent copies of that blob during the upload.
    */
-  isSpreading: optional(flag),
+  isSpreading: flag,
 })
 const isPinned = objectOf({ type: oneOf(['pinned']), blobs: listOf(isId, BATCH_MAX) })
 const isUnknown = objectOf({
   type: oneOf(['unknown']),
   names: listOf(isChunkName, BATCH_MAX),
-  asker: optional(integer(0)),
+  asker: integer(0),
 })
 const isSending = objectOf({ type: oneOf(['sending']), name: isChunkName })
 const isWrites = objectOf({ type: oneOf(['writes']), rows: listOf(text(ROW_CHARS_MAX), BATCH_MAX) })
@@ -99,7 +98,6 @@ export class Copies {
     this.#host = host
     this.own = new OwnCopies(host)
     this.recent = new RecentWrites(host)
-    // A member of 0.6.0 refuses the question.
     this.counts = new AttemptCounts(host, (member) =>
       this.#query<number>(member, { type: 'attempts' }).catch(() => null),
     )
@@ -124,13 +122,13 @@ export class Copies {
     return this.#query<boolean>(member, { type: 'confirm' }).catch(() => false)
   }
 
-  /** Returns the member's free space, or null if it does not answer. Version 0.4.0 never does. */
+  /** Returns the member's free space, or null if it does not answer. */
   roomOn(member: number): Promise<MemberRoom | null> {
     return this.#query<MemberRoom>(member, { type: 'room' }).catch(() => null)
   }
 
   /**
-   * Returns the member's recent writes of the rows, or null if it does not answer, as 0.6.0 does.
+   * Returns the member's recent writes of the rows, or null if it does not answer.
    */
   writesOn(member: number, rows: readonly string[]): Promise<WriteReport | null> {
     return this.#query<WriteReport>(member, { type: 'writes', rows }).catch(() => null)
@@ -210,7 +208,6 @@ export class Copies {
       away.length === 0
         ? advice`start any member that is down, and see \`${onCluster('files check')}\``
         : advice`it is on ${away.join(' and ')}, which this node does not reach; see \`${onCluster('status')}\``
-    // The backups of 0.4.0 search this message for "copy of chunk" and the name.
     throw new ObjectError(
       'ServiceUnavailable',
       advice`no reachable member has a whole copy of chunk ${file.name}; ${remedy}`,
@@ -227,12 +224,9 @@ export class Copies {
   }
 
   #queueOf(member: number, { size, isAppState = false }: ChunkFile): Semaphore {
-    const isStreamed = this.#host.settings().featureLevel < PACKS_LEVEL
-    const kind = isStreamed ? 'streamed' : size > PACKED_BYTES_MAX ? 'large' : 'packed'
-    const key = `${member} ${kind} ${isAppState && !isStreamed}`
-    const queue = this.#writes.get(key) ?? new Semaphore(WRITES_MAX[kind])
-    this.#writes.set(key, queue)
-    return queue
+    const kind = size > PACKED_BYTES_MAX ? 'large' : 'packed'
+    const key = `${member} ${kind} ${isAppState}`
+    return this.#writes.getOrInsertComputed(key, () => new Semaphore(WRITES_MAX[kind]))
   }
 
   #read(
@@ -277,7 +271,7 @@ export class Copies {
       return host.read((catalog) =>
         catalog.store?.isHeld === false
           ? head.names.filter(
-              (one) => !catalog.knowsChunk(one) && !isRetained(catalog, one, head.asker ?? 0),
+              (one) => !catalog.knowsChunk(one) && !isRetained(catalog, one, head.asker),
             )
           : [],
       )

@@ -13,7 +13,7 @@ import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
 import { isChunkName } from '../../protocol/object-names.ts'
 import type { Host, LogRoom, Pieces } from '../host.ts'
-import { PACKED_BYTES_MAX, PACKS_LEVEL } from '../packs/format.ts'
+import { PACKED_BYTES_MAX } from '../packs/format.ts'
 import { Packs } from '../packs/packs.ts'
 import { sizeOf } from './file-parts.ts'
 import { EXHAUSTED, SLOW_DISK, WatchedDisk } from './watched-disk.ts'
@@ -97,9 +97,7 @@ export class OwnCopies {
   }
 
   packsOf(store: string): Packs {
-    const packs = this.#packs.get(store) ?? new Packs(this.#host, this.disk, store)
-    this.#packs.set(store, packs)
-    return packs
+    return this.#packs.getOrInsertComputed(store, () => new Packs(this.#host, this.disk, store))
   }
 
   /** Marks a copy as possibly damaged, so that repair checks it. */
@@ -234,8 +232,7 @@ export class OwnCopies {
   #store(file: ChunkFile, pieces: Pieces): Promise<void> {
     const { name, size, crc } = file
     const claim = file.isAppState ? 'apps' : 'files'
-    if (size > PACKED_BYTES_MAX || this.#host.settings().featureLevel < PACKS_LEVEL)
-      return this.disk.write(pathOf(file), pieces, claim)
+    if (size > PACKED_BYTES_MAX) return this.disk.write(pathOf(file), pieces, claim)
     if (this.unlisted.has(name) || this.suspects.has(name)) this.#doubled.add(name)
     return this.packsOf(file.store).write({ name, size, crc, pieces }, claim)
   }

@@ -4,7 +4,6 @@
  * log operation and need not wait for it.
  */
 import { invariant } from '../../base/pure/assert.ts'
-import { SPARE_BLOBS_LEVEL } from '../../node/state/catalog/changes.ts'
 import { requireDone } from '../errors.ts'
 import { type Host, propose } from '../host.ts'
 
@@ -80,11 +79,10 @@ export class PendingBlobs {
       last.usedCount++
       return { id: spare, begun: last.begun }
     }
-    const { featureLevel, awayMs } = host.settings()
+    const { awayMs } = host.settings()
     const nowMs = host.nowMs()
     const isBusy = last !== null && nowMs < last.endMs + (last.usedCount > 1 ? SPARE_MS : 0)
-    const length =
-      isBusy && featureLevel >= SPARE_BLOBS_LEVEL ? Math.min(SPARES_MAX, 2 * last.usedCount) : 0
+    const length = isBusy ? Math.min(SPARES_MAX, 2 * last.usedCount) : 0
     const id = this.#newId()
     const spares = Array.from({ length }, () => this.#newId())
     const begun = this.#propose(id, spares)

@@ -7,9 +7,7 @@
  */
 
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
-import { FALLBACKS_LEVEL } from '../../node/state/catalog/changes.ts'
 import type { Chunk, MemberRecord, StoreRecord } from '../../node/state/catalog/records.ts'
-import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
 import type { ClusterView, Host, Member } from '../host.ts'
 import { dataThatFits, oddsOf, ranked } from './ranking.ts'
 
@@ -28,22 +26,16 @@ const LAST_LAYOUTS = new WeakMap<Catalog, { inputs: readonly unknown[]; layout: 
 
 export type PlacedMember = Member & MemberRecord
 
-export function layoutOf(catalog: Catalog, host: Pick<Host, 'view' | 'settings'>): Layout {
+export function layoutOf(catalog: Catalog, host: Pick<Host, 'view'>): Layout {
   const { self, members } = host.view()
   const store = catalog.store ?? NO_STORE
-  // In a cluster with members of version 0.3.0, copies are replaced as soon as their holder is
-  // away.
-  const isMixed = host.settings().featureLevel < LAYOUT_LEVEL
-  const recordOf = (id: number): MemberRecord =>
-    isMixed ? { isGone: store.away.includes(id) } : catalog.member(id)
-  const hasFallbacks = host.settings().featureLevel >= FALLBACKS_LEVEL
-  const inputs: unknown[] = [self, store, hasFallbacks]
-  for (const one of members) inputs.push(recordOf(one.memberId), ...Object.values(one))
+  const inputs: unknown[] = [self, store]
+  for (const one of members) inputs.push(catalog.member(one.memberId), ...Object.values(one))
   const last = LAST_LAYOUTS.get(catalog)
   if (last?.inputs.length === inputs.length && last.inputs.every((one, at) => one === inputs[at]))
     return last.layout
-  const placed = members.map((one) => ({ ...recordOf(one.memberId), ...one }))
-  const layout = new Layout(self, placed, store, hasFallbacks)
+  const placed = members.map((one) => ({ ...catalog.member(one.memberId), ...one }))
+  const layout = new Layout(self, placed, store)
   LAST_LAYOUTS.set(catalog, { inputs, layout })
   return layout
 }
@@ -61,16 +53,9 @@ export class Layout {
   /** The number of zones that the storing members are in. */
   readonly zoneCount: number
   readonly #byId: ReadonlyMap<number, PlacedMember>
-  readonly #hasFallbacks: boolean
   #odds: ReadonlyMap<number, number> | undefined
 
-  constructor(
-    self: number,
-    members: readonly PlacedMember[],
-    store: StoreRecord,
-    hasFallbacks = false,
-  ) {
-    this.#hasFallbacks = hasFallbacks
+  constructor(self: number, members: readonly PlacedMember[], store: StoreRecord) {
     this.self = self
     this.members = members
     this.store = store
@@ -182,7 +167,7 @@ export class Layout {
     const { soleVoter, storingMembers } = this
     if (soleVoter !== null) return storingMembers.includes(soleVoter) ? [soleVoter] : storingMembers
     const isPair = this.#copiesLikeKeys > 1 && this.copiesWanted() === 2
-    return isPair && this.#hasFallbacks ? storingMembers : []
+    return isPair ? storingMembers : []
   }
 
   get soleVoter(): number | null {

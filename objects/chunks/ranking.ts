@@ -4,7 +4,7 @@
  *
  * Weights work as in Pareto sampling (Rosén, 1997): a member's hash, as odds, is divided by the
  * odds that it should hold a chunk. Plain weights would underfill large disks, because a member can
- * hold only one of a chunk's copies. Equal odds give the unweighted order of 0.3.0.
+ * hold only one of a chunk's copies. Equal odds give the order of a store without weights.
  */
 
 /** These odds put a member first for practically every chunk. */

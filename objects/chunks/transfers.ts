@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { inChunks } from '../../base/in-chunks.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
-import { APP_CHUNKS_LEVEL, type BlobFields } from '../../node/state/catalog/changes.ts'
+import type { BlobFields } from '../../node/state/catalog/changes.ts'
 import type { Destination } from '../../node/state/catalog/limits.ts'
 import { CHUNK_BYTES, chunkName, type Extent } from '../../node/state/catalog/records.ts'
 import { appPartAt } from '../../protocol/app-storage.ts'
@@ -119,7 +119,7 @@ export class Transfers {
       )
       return await commit({
         blob: { id, chunks: chunks.map(({ crc, holders }) => ({ crc, holders })) },
-        ...(isOfApp && host.settings().featureLevel >= APP_CHUNKS_LEVEL && { isOfApp }),
+        ...(isOfApp && { isOfApp }),
       })
     } finally {
       this.pending.end(id)
@@ -183,9 +183,7 @@ export class Transfers {
   #queueOf({ pool }: Share): TransferQueue | null {
     const { transfersMax } = this.#host
     if (transfersMax === undefined) return null
-    const queue = this.#queues.get(pool) ?? new TransferQueue(this.#host, transfersMax)
-    this.#queues.set(pool, queue)
-    return queue
+    return this.#queues.getOrInsertComputed(pool, () => new TransferQueue(this.#host, transfersMax))
   }
 
   /** Yields the results of `work` in the order of the inputs. */

@@ -12,7 +12,7 @@ import { errorOfOutcome, ObjectError } from '../errors.ts'
 import type { Caller } from '../host.ts'
 import type { ObjectStore, Payload, PutRequest } from '../store.ts'
 
-/** It uses a conditional write, which works at every feature level and after any delay. */
+/** It uses a conditional write, which works after any delay. */
 export async function putBatch(
   store: ObjectStore,
   caller: Caller,

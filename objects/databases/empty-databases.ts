@@ -12,15 +12,12 @@
  * - A vacuum, an import and an undo wait until no instance is registered, and the instance whose
  *   host asks for these deletes stays registered until they have ended.
  *
- * This needs feature level 6.
- *
  * format.ts describes an object's files: the *record* that names its owner, and the snapshots and
  * log *batches* of each *session*.
  */
 import { pipeline, Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { decodeJsonObject } from '../../base/json.ts'
-import { WHOLE_FOLDER_LEVEL } from '../../node/state/catalog/changes.ts'
 import {
   DATABASES_PREFIX,
   type DatabaseFile,
@@ -55,7 +52,6 @@ export class EmptyDatabases {
   async sweep(after: string): Promise<FileRequests['sweep'][1]> {
     const store = this.#store
     const bucket = this.#bucket
-    if (store.host.settings().featureLevel < WHOLE_FOLDER_LEVEL) return null
     const page = { bucket, prefix: DATABASES_PREFIX, delimiter: '', after, limit: PAGE_FILES }
     const { entries, next } = await store.list(this.#caller, page)
     const folders = entries.flatMap(({ key }) => {

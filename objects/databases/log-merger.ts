@@ -6,7 +6,7 @@
  * A merged batch has the newest version of each page. It takes the key of the last batch, and the
  * same change deletes the others, so the bucket holds the complete log at every moment.
  *
- * That change is refused if one of the batches has changed. From feature level 5, the node beside
+ * That change is refused if one of the batches has changed. The node beside
  * the database's owner does the merging. A merged batch is merged again with later ones until it
  * exceeds SMALL_BYTES_MAX.
  *
@@ -25,7 +25,6 @@
 import { hash } from 'node:crypto'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
-import { ABSORBING_LEVEL } from '../../node/state/catalog/changes.ts'
 import { listObjects } from '../../node/state/catalog/listing.ts'
 import type { ObjectPath } from '../../node/state/catalog/objects.ts'
 import { ObjectError } from '../errors.ts'
@@ -118,7 +117,7 @@ export class LogMerger {
   async stored(caller: Caller, path: ObjectPath): Promise<void> {
     const { host } = this.#store
     const file = databaseFileOf(path.key)
-    if (file === null || host.settings().featureLevel < ABSORBING_LEVEL) return this.#merging
+    if (file === null) return this.#merging
     const id = `${path.bucket}/${file.folder}${file.session}`
     let log = this.#logs.get(id) ?? { count: 0, after: '' }
     if (file.isSnapshot) {

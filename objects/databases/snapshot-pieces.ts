@@ -25,7 +25,6 @@ import { listObjects } from '../../node/state/catalog/listing.ts'
 import { type Content, chunksOfExtent, type Extent } from '../../node/state/catalog/records.ts'
 import type { UploadPath } from '../../node/state/catalog/uploads.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
-import { LAYOUT_LEVEL } from '../../protocol/objects.ts'
 import { CopyCheck } from '../chunks/copy-check.ts'
 import { shareOf } from '../chunks/shares.ts'
 import type { Bytes } from '../chunks/transfers.ts'
@@ -57,7 +56,6 @@ export function isWorthPieces(host: Host, { key }: PutRequest, { size }: Payload
   return (
     (size ?? 0) >= SNAPSHOT_BYTES_MIN &&
     SNAPSHOT_FOLDER.test(key) &&
-    host.settings().featureLevel >= LAYOUT_LEVEL &&
     host.view().members.some(({ isDistant }) => isDistant)
   )
 }

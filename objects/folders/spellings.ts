@@ -82,10 +82,9 @@ function namesIn(folder: string): string[] {
 
 /** Returns false if the name was already indexed. */
 function addSpelling(groups: Map<string, string[]>, name: string): boolean {
-  const composed = name.normalize()
-  const group = groups.get(composed) ?? []
+  const group = groups.getOrInsert(name.normalize(), [])
   if (group.includes(name)) return false
-  groups.set(composed, [...group, name])
+  group.push(name)
   return true
 }
 

@@ -51,7 +51,7 @@ export class AccessKeys {
     if (account?.state !== 'active' || (account.tokenHash ?? account.passwordHash) === null)
       return null
     const { name, generation, tokenHash, passwordHash } = account
-    const key = this.#known.get(account) ?? {
+    return this.#known.getOrInsertComputed(account, () => ({
       secret:
         account.s3Secret ??
         createHmac('sha256', this.#topicKey)
@@ -59,9 +59,7 @@ export class AccessKeys {
           .digest('hex')
           .slice(0, 40),
       caller: callerOf(new User(this.#service, name, generation)),
-    }
-    this.#known.set(account, key)
-    return key
+    }))
   }
 
   /** Also accepts the keys that `loopbackKeysOf` derives from this secret for a function's user. */

@@ -7,7 +7,7 @@ const DEFAULT_COUNT = 4
 
 /**
  * UV_THREADPOOL_SIZE may have been set after the pool started, so this counts the threads by their
- * names. Where they have none, as on Node 20 and outside Linux, it assumes the default.
+ * names. Where they have none, as outside Linux, it assumes the default.
  */
 export function countIoThreads(): number {
   // Bun has a thread for each core.

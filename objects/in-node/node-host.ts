@@ -2,10 +2,8 @@
 import { randomBytes } from 'node:crypto'
 import { SessionWriter } from '../../node/gateway/requests/session-writer.ts'
 import { accessSettingOf } from '../../node/local/node-access.ts'
-import { featureLevelOf, POSTS_LEVEL } from '../../node/members/feature-level.ts'
 import { type PeerIdentity, peerIdOf } from '../../node/raft/types.ts'
 import type { Runtime } from '../../node/runtime/runtime.ts'
-import type { Backup } from '../../node/service.ts'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { maxStateOf } from '../../node/state/state-limits.ts'
 import type { IdentityRecord } from '../../node/storage/identity.ts'
@@ -37,8 +35,6 @@ const INLINE_SHARE = 4
 /** The default of `repair-after` outlasts a night or a power cut. */
 const GONE_MS = 24 * 3_600_000
 const DEFAULT_AWAY_MS = 600_000
-/** Larger pieces would stay with the allocator after they are freed. */
-const SNAPSHOT_PIECE_BYTES = 64 * 1024
 const SYNC_POLL_MS = 2
 const PENDING_WRITES_MAX = 4096
 const WARNING_REPEAT_MS = 60_000
@@ -100,9 +96,8 @@ export class NodeHost implements Host {
     const size = runtime.replica?.quota.size
     const stateBytesMax = size?.limitedBy === undefined ? maxStateOf(settings) : size.bytesMax
     return {
-      featureLevel: featureLevelOf(runtime.replica?.committed ?? null),
       awayMs,
-      // In 0.3.0 `replace-after` also timed repair, so a value that an operator chose still does.
+      // Without `repair-after`, a `replace-after` that the operator has chosen times repair too.
       goneMs:
         Number(settings.repairAfterMs ?? options.repairAfterMs) ||
         (awayMs === DEFAULT_AWAY_MS ? GONE_MS : awayMs),
@@ -198,14 +193,7 @@ export class NodeHost implements Host {
   }
 
   tell(member: number, question: readonly Uint8Array[]): Promise<unknown> {
-    const { runtime, posts } = this.#parts
-    return featureLevelOf(runtime.replica?.committed ?? null) >= POSTS_LEVEL
-      ? posts.post(member, question)
-      : this.ask(member, question)
-  }
-
-  withSnapshot<T>(use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
-    return withSnapshotFile(this.#parts.runtime, use)
+    return this.#parts.posts.post(member, question)
   }
 
   keysFingerprint(): Promise<string> {
@@ -300,26 +288,4 @@ export function clusterViewOf(
       }
     }),
   }
-}
-
-/** Lets `use` read a snapshot file that has every acknowledged write. */
-async function withSnapshotFile<T>(
-  runtime: Runtime,
-  use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
-): Promise<T> {
-  const backup = await new Promise<Backup>((resolve, reject) => {
-    runtime.backup((answer) => ('code' in answer ? reject(clusterError(answer)) : resolve(answer)))
-  })
-  async function* pieces(): AsyncGenerator<Uint8Array> {
-    for (let at = 0; at < backup.info.sizeBytes;) {
-      const piece = await new Promise<Uint8Array | null>((resolve) =>
-        backup.read(at, SNAPSHOT_PIECE_BYTES, resolve),
-      )
-      if (!piece?.length)
-        throw clusterError(errorBody('internal', "this node's snapshot cannot be read"))
-      at += piece.length
-      yield piece
-    }
-  }
-  return use(backup.info.sizeBytes, pieces()).finally(() => backup.close())
 }

@@ -31,7 +31,7 @@ import { PointSession } from '../points/requests.ts'
 import { allowedBy, StaleReads } from '../stale-reads.ts'
 import type { ObjectStore } from '../store.ts'
 import { checkPage } from './copies-report.ts'
-import { acceptDisk, limitBucket, planLayout, requireLevel, setLayout } from './layout-requests.ts'
+import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-requests.ts'
 import { metadataOf, setMetadata, withMetadata } from './metadata.ts'
 import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
@@ -89,9 +89,7 @@ export class FileSession {
     return this.#order.run(async () => {
       try {
         const request = checked(head)
-        const { role, level } = FILE_ROWS[request.type]
-        if (role === 'admin') await this.#requireAdmin(request)
-        if (level !== undefined) requireLevel(this.#parts.store.host, level)
+        if (FILE_ROWS[request.type].role === 'admin') await this.#requireAdmin(request)
         const answer = await this.#run(request, body, since)
         return answer instanceof Uint8Array
           ? encodeMessage(null, answer)
@@ -212,6 +210,7 @@ export class FileSession {
             store.put(caller, { bucket, key, attributes, condition }, payload),
           ),
         )
+        // A client of 0.7.0 refuses to upload unless the answer repeats its condition.
         if (!keepsExisting && etag === undefined) return null
         return { ...(keepsExisting && { keepsExisting }), etag }
       }

@@ -3,12 +3,7 @@ import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import type { Change } from '../../node/state/catalog/changes.ts'
 import { blobOf, isBucketLimits, KEYS } from '../../node/state/catalog/records.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
-import {
-  type BucketLimits,
-  LAYOUT_LEVEL,
-  type MemberSettings,
-  STALE_READS_LEVEL,
-} from '../../protocol/objects.ts'
+import type { BucketLimits, MemberSettings } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { Layout, layoutOf } from '../chunks/placement.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
@@ -73,7 +68,6 @@ async function layoutsOf(
   ids: readonly number[],
   settings: MemberSettings,
 ): Promise<[Layout, Layout]> {
-  requireLevel(host)
   const before = await host.read((catalog) => layoutOf(catalog, host))
   const { self, members, store } = before
   const { capacity, isDraining } = settings
@@ -126,7 +120,6 @@ export async function limitBucket(
   request: FileRequests['limitBucket'][0],
 ): Promise<BucketLimits> {
   const { host } = store
-  requireLevel(host, request.staleReads === undefined ? LAYOUT_LEVEL : STALE_READS_LEVEL)
   const { bucket } = request
   const { zoneCount } = await host.read((catalog) => layoutOf(catalog, host))
   if (request.zonesMin === 2 && zoneCount < 2)
@@ -140,13 +133,6 @@ export async function limitBucket(
   await changeAsAdmin(store, caller, { type: 'configureBucket', bucket, settings, remove })
   await host.catchUp()
   return host.read((catalog) => isBucketLimits.pick(found(catalog.bucket(bucket), 'NoSuchBucket')))
-}
-
-export function requireLevel(host: Host, level = LAYOUT_LEVEL): void {
-  const { featureLevel } = host.settings()
-  if (featureLevel >= level) return
-  const message = `this needs feature level ${level}, but the cluster uses ${featureLevel}; upgrade all members first`
-  throw new ObjectError('InvalidRequest', message, errorBody('unsupported', message))
 }
 
 /** No grant covers these changes, so they run in the node's name. */

@@ -26,7 +26,6 @@ export async function publishBucket(
     type: 'configureBucket',
     bucket,
     settings: isPublic ? { isPublic } : { isPublic, isListable: false },
-    // Only a cluster at feature level 4 has prefixes, and only such a cluster accepts `remove`.
     ...(before?.publicPrefixes && {
       remove: isPublic ? ['policy'] : ['policy', 'publicPrefixes', 'listablePrefixes'],
     }),

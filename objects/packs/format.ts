@@ -10,8 +10,6 @@ import { ID_DIGITS } from '../../protocol/object-names.ts'
 import type { Pieces } from '../host.ts'
 
 export const PACKS_FOLDER = 'packs'
-/** Below this feature level a node may go back to a release that cannot read packs. */
-export const PACKS_LEVEL = 5
 export const PACKED_BYTES_MAX = 256 * 1024
 export const BLOCK_BYTES = 4096
 export const INDEX_BLOCKS = 4

@@ -8,7 +8,6 @@ import {
   type DeleteKind,
   type DeletePoint,
   kindOfPoint,
-  POINTS_LEVEL,
 } from '../../protocol/points.ts'
 import type { Host } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
@@ -44,8 +43,7 @@ export function pointBeforeDelete(
 ): Promise<DeletePoint> {
   const { host } = store
   const reason = DELETE_REASONS[kind] + what
-  const turns = TURNS.get(store) ?? new Semaphore(1)
-  TURNS.set(store, turns)
+  const turns = TURNS.getOrInsertComputed(store, () => new Semaphore(1))
   return turns.run(async () => {
     const obstacle = await host.read((catalog) => obstacleOf(host, catalog, reason))
     const taken = obstacle || isDryRun ? null : await takePoint(store, reason)
@@ -54,8 +52,7 @@ export function pointBeforeDelete(
 }
 
 function obstacleOf(host: Host, catalog: Catalog, reason: string): DeletePoint['obstacle'] {
-  const { restorePoints, featureLevel } = host.settings()
-  if (featureLevel < POINTS_LEVEL || parseRetention(restorePoints ?? '') === null) return 'off'
+  if (parseRetention(host.settings().restorePoints ?? '') === null) return 'off'
   // When space is short, the delete must free some, and a restore point would keep the data.
   if (host.stateRoom().freeBytes <= 0 || shortagesOf(host, catalog, new Map(), 0).length > 0)
     return 'full'

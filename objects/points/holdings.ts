@@ -30,8 +30,10 @@ export async function holdingsOf(host: Host, points: readonly Point[]): Promise<
   const holdings = new Map<string, Holding>()
   const add = (catalog: Catalog, blob: string, naming: readonly Point[]): void => {
     const key = `${naming.map(({ from }) => from)}`
-    const holding = holdings.get(key) ?? { ...sumOf([]), points: new Set(naming) }
-    holdings.set(key, holding)
+    const holding = holdings.getOrInsertComputed(key, () => ({
+      ...sumOf([]),
+      points: new Set(naming),
+    }))
     holding.stateBytes += ROW_BYTES.blob
     for (const { size, holders } of catalog.chunks(blob, '', BLOB_CHUNKS_MAX)) {
       holding.bytes += size

@@ -15,7 +15,7 @@ import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { isNamedBy } from '../../node/state/catalog/points.ts'
 import { KEYS, type Point } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import { holdName, POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
+import { holdName, RENEW_MS } from '../../protocol/points.ts'
 import type { PointsStatus } from '../../protocol/status.ts'
 import { bytesOfPoints, crampedOf } from '../admission.ts'
 import type { Copies } from '../chunks/copies.ts'
@@ -179,9 +179,8 @@ export class PointKeeper {
   }
 }
 
-export function pointsStatusOf(host: Host, catalog: Catalog): { points?: PointsStatus } {
-  const { featureLevel, restorePoints: schedule } = host.settings()
-  if (featureLevel < POINTS_LEVEL) return {}
+export function pointsStatusOf(host: Host, catalog: Catalog): { points: PointsStatus } {
+  const { restorePoints: schedule } = host.settings()
   const stored = storedPoints(catalog)
   const ageOf = (atMs?: number): number | null =>
     atMs === undefined ? null : Math.abs(host.wallClockMs() - atMs)

@@ -63,8 +63,8 @@ export class PointSession {
         return planPoints(host, request)
       case 'acknowledgeEviction': {
         // This resets the time of the last eviction, the early removal of a restore point to free
-        // space. At feature level 4 only `removePoint` can set that time, so an empty restore point
-        // is begun and removed.
+        // space. Only `removePoint` can set that time, so an empty restore point is begun and
+        // removed.
         const point = host.randomId()
         await changePoint(host, { type: 'beginPoint', point })
         return changePoint(host, { type: 'removePoint', point, evictedMs: 0 })
@@ -190,9 +190,8 @@ export class PointSession {
       if (present !== null && (isMissingOnly || described(present) === described(old)))
         return 'same'
       const put = putOf({ bucket, key }, old, isMissingOnly ? 0 : versions?.[at])
-      // `kept` means that the file has changed since the client saw it, and stays. A client that
-      // sends no versions does not know that answer.
-      if (!isDryRun && !(await this.#revive(put, old)) && versions) return 'kept'
+      // `kept` means that the file has changed since the client saw it, and stays.
+      if (!isDryRun && !(await this.#revive(put, old))) return 'kept'
       return present === null ? 'added' : 'changed'
     }
     const revivals = objects.map(([key, old], at) => workers.run(() => revive(key, old, at)))

@@ -27,7 +27,7 @@ const RELIEF = { diskBytes: CHUNK_BYTES, stateShare: 0.01 }
 const KEY_BYTES = 4096
 /** The disk of the log reserves space for this many snapshots of the state. */
 const SNAPSHOTS = 3
-/** A member of 0.4.0 does not report its free space. If it is marked as full, it counts as full. */
+/** A member that is marked as full, and does not report its free space, counts as full. */
 const UNKNOWN: MemberRoom = { bytes: 0, refusedMsAgo: null, log: { lackBytes: 0, isShared: true } }
 
 export interface Shortage {

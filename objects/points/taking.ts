@@ -2,8 +2,7 @@
 import { parseRetention } from '../../base/retention.ts'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { KEYS, type Point } from '../../node/state/catalog/records.ts'
-import { POINTS_LEVEL, type PointInfo, RENEW_MS, SEGMENTS_LEVEL } from '../../protocol/points.ts'
-import type { Bytes } from '../chunks/transfers.ts'
+import { type PointInfo, RENEW_MS } from '../../protocol/points.ts'
 import { errorOfOutcome, OutdatedError } from '../errors.ts'
 import { propose } from '../host.ts'
 import { encodeIndex, framedSize } from '../segments/segment-index.ts'
@@ -59,24 +58,16 @@ async function attemptPoint(store: ObjectStore, reason: string, keys: string): P
       objects: catalog.counter(KEYS.usage('')).count,
       fingerprint: fingerprintOf(catalog, keys),
     }))
-    const commit = (bytes: Bytes, sizes: { size: number; snapshotBytes?: number }): Promise<void> =>
-      transfers.write(point, bytes, ({ blob }) =>
-        changePoint(host, {
-          type: 'storePoint',
-          blob,
-          summary: { ...facts, atMs, reason, ...sizes },
-        }),
-      )
-    if (host.settings().featureLevel < SEGMENTS_LEVEL)
-      await host.withSnapshot((size, bytes) => commit(renewing(bytes), { size }))
-    else {
-      const state = await host.openTables()
-      const index = await new SegmentWriter(store, point)
-        .write({ ...state, spans: renewing(state.spans) })
-        .finally(state.close)
-      const bytes = encodeIndex(index)
-      await commit([bytes], { size: bytes.length, snapshotBytes: framedSize(index.segments) })
-    }
+    const state = await host.openTables()
+    const index = await new SegmentWriter(store, point)
+      .write({ ...state, spans: renewing(state.spans) })
+      .finally(state.close)
+    const bytes = encodeIndex(index)
+    const sizes = { size: bytes.length, snapshotBytes: framedSize(index.segments) }
+    const summary = { ...facts, atMs, reason, ...sizes }
+    await transfers.write(point, [bytes], ({ blob }) =>
+      changePoint(host, { type: 'storePoint', blob, summary }),
+    )
   } catch (error) {
     // If this fails too, the point expires.
     await propose(host, { type: 'removePoint', point }).catch(() => {})
@@ -109,9 +100,8 @@ export class PointSchedule {
   async run(): Promise<void> {
     const { host } = this.#store
     if (this.#isRunning || !host.view().isLeader) return
-    const { restorePoints, featureLevel } = host.settings()
-    const tiers = parseRetention(restorePoints ?? '')
-    if (tiers === null || featureLevel < POINTS_LEVEL) return
+    const tiers = parseRetention(host.settings().restorePoints ?? '')
+    if (tiers === null) return
     const everyMs = Math.min(...tiers.map((one) => one.everyMs))
     this.#isRunning = true
     await this.#takeIfDue(everyMs).catch(({ message }: Error) => {

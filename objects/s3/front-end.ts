@@ -69,8 +69,10 @@ export function serveS3(http: Server, parts: FrontEndParts): void {
       const { socket } = request
       const exchange = new S3Exchange(request, response, awaitsContinue, turns)
       exchange.headers['x-amz-request-id'] = idPrefix + (count++).toString(16).padStart(8, '0')
-      const queue = queues.get(socket) ?? { length: 0, last: Promise.resolve() }
-      queues.set(socket, queue)
+      const queue = queues.getOrInsertComputed(socket, () => ({
+        length: 0,
+        last: Promise.resolve(),
+      }))
       if (queue.length++ >= PIPELINED_MAX) return void socket.destroy()
       queue.last = queue.last.then(async () => {
         const startMs = parts.store.host.nowMs()

@@ -1,6 +1,6 @@
 /**
  * Cuts a snapshot into *segments* by content-defined chunking, so that a change alters only the
- * segments around it. From feature level 5, restore points and backups store a snapshot as segments
+ * segments around it. Restore points and backups store a snapshot as segments
  * and an index (segment-index.ts). They share each segment that the previous restore point or
  * backup has, so their cost follows what has changed. Each changed place costs about two segments.
  *

@@ -105,15 +105,14 @@ export class Compactor {
   #progressOf(pack: Pack): Progress {
     const { liveBlocks } = pack
     const nowMs = this.#host.nowMs()
-    const known = this.#progress.get(pack) ?? {
+    const known = this.#progress.getOrInsert(pack, {
       liveBlocks,
       deletedMs: nowMs,
       failures: 0,
       retryMs: 0,
-    }
+    })
     if (liveBlocks < known.liveBlocks) Object.assign(known, { deletedMs: nowMs, retryMs: 0 })
     known.liveBlocks = liveBlocks
-    this.#progress.set(pack, known)
     return known
   }
 

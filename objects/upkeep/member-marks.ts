@@ -13,7 +13,7 @@ import {
   type Mark,
   type MemberRecord,
 } from '../../node/state/catalog/records.ts'
-import { LAYOUT_LEVEL, type MemberSettings } from '../../protocol/objects.ts'
+import type { MemberSettings } from '../../protocol/objects.ts'
 import type { OwnCopies } from '../chunks/own-copies.ts'
 import { type Layout, layoutOf, takesChunks } from '../chunks/placement.ts'
 import { type Host, propose } from '../host.ts'
@@ -53,8 +53,7 @@ export function unreportedFacts(
   { disk, comparedGeneration }: OwnCopies,
   layout: Layout,
 ): UnreportedFacts {
-  const { featureLevel, initial: flags } = host.settings()
-  if (featureLevel < LAYOUT_LEVEL) return { initial: {}, observed: {}, isPlacing: false }
+  const { initial: flags } = host.settings()
   const known = layout.member(layout.self)
   const initial = Object.fromEntries(Object.entries(flags).filter(([name]) => !(name in known)))
   const { diskBytes: before = 0, fault: faultBefore = '' } = known
@@ -100,14 +99,14 @@ export class MemberMarks {
       if (store[mark].includes(member) !== isSet)
         await propose(host, { type: 'mark', member, mark, isSet })
     }
-    const { awayMs, goneMs, featureLevel } = host.settings()
+    const { awayMs, goneMs } = host.settings()
     for (const { memberId, isReachable, isOftenAway, isGone = false } of members) {
       const absentMs = this.#lastedMs(`away ${memberId}`, !isReachable)
       const leavingMs = this.#lastedMs(`leaving ${memberId}`, store.leaving.includes(memberId))
       if (!host.view().isLeader) continue
       const isAway = absentMs >= awayMs || (isOftenAway && absentMs >= OFTEN_AWAY_MS)
       if (isReachable || isAway) await set(memberId, 'away', !isReachable)
-      if (featureLevel >= LAYOUT_LEVEL && (isGone ? isReachable : absentMs >= goneMs))
+      if (isGone ? isReachable : absentMs >= goneMs)
         await this.#describe(memberId, { isGone: !isGone })
       if (leavingMs >= LEAVING_MS_MAX) await set(memberId, 'leaving', false)
     }

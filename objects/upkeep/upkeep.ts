@@ -4,7 +4,6 @@
  */
 import { InvariantError } from '../../base/pure/assert.ts'
 import type { StoreRecord } from '../../node/state/catalog/records.ts'
-import { OBJECTS_LEVEL } from '../../protocol/objects.ts'
 import { PointKeeper } from '../points/keeper.ts'
 import type { ObjectStore } from '../store.ts'
 import { abandonLeftovers, freeGarbage } from './collector.ts'
@@ -34,7 +33,7 @@ export async function runUpkeep({ host, copies, transfers }: ObjectStore): Promi
   const points = new PointKeeper(host, copies)
   const asMember =
     (work: (store: StoreRecord | null) => Promise<void> | null) => async (): Promise<void> => {
-      if (host.view().self === 0 || host.settings().featureLevel < OBJECTS_LEVEL) return
+      if (host.view().self === 0) return
       await work(await host.read((catalog) => catalog.store))
     }
   const withBuckets = (job: Job): (() => Promise<void>) =>

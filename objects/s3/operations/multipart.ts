@@ -2,12 +2,7 @@
 import { hash } from 'node:crypto'
 import type { Upload } from '../../../node/state/catalog/catalog.ts'
 import type { BlobFields } from '../../../node/state/catalog/changes.ts'
-import {
-  type Content,
-  PART_CHECKSUMS_LEVEL,
-  PARTS_MAX,
-  type Part,
-} from '../../../node/state/catalog/records.ts'
+import { type Content, PARTS_MAX, type Part } from '../../../node/state/catalog/records.ts'
 import type { UploadPath } from '../../../node/state/catalog/uploads.ts'
 import { isId } from '../../../protocol/object-names.ts'
 import { shareOf } from '../../chunks/shares.ts'
@@ -202,10 +197,9 @@ async function complete(
     ...path,
     content,
     extents,
-    ...(content.checksum &&
-      store.host.settings().featureLevel >= PART_CHECKSUMS_LEVEL && {
-        partChecksums: parts.map(({ checksum }) => checksum?.value ?? ''),
-      }),
+    ...(content.checksum && {
+      partChecksums: parts.map(({ checksum }) => checksum?.value ?? ''),
+    }),
     condition: conditionIn(headers),
   })
   return content

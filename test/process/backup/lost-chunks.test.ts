@@ -41,7 +41,7 @@ test('it saves all but the lost chunks, and the last whole backup is never prune
     askFiles(admin, 'readChunk', { chunk }).catch((error) => error),
   )
   assert.instance(error, ChunkLostError)
-  assert.match(error.message, `copy of chunk ${chunk}`, 'the text that 0.4.0 looks for')
+  assert.match(error.message, `copy of chunk ${chunk}`)
 })
 
 test('it waits for a member that is rebooting with the last copy', async () => {

@@ -2,7 +2,7 @@
 // timeout: 400 s
 /**
  * What a restore point adds to each member's disk after a small change. The others get only what
- * they store, so this bounds what is sent too. `TEST_RELEASE=0.4.0` fails the first test.
+ * they store, so this bounds what is sent too.
  */
 import { randomBytes } from 'node:crypto'
 import { readdirSync } from 'node:fs'
@@ -15,12 +15,10 @@ import { removeAll } from '../../support/process/disk-cluster.ts'
 import type { NodeProcess } from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
 import { asAdmin, chunkFilesOf } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { Site } from './site.ts'
 
 const KEYS = 3000
 const VALUE_BYTES = 8000
-const withRelease = haveRelease('0.4.0') ? test : test.skip
 test.after.each(removeAll)
 
 /** Returns the sizes of the chunks and snapshots by name, which compaction does not change. */
@@ -72,17 +70,6 @@ test('a point stores under a tenth of the state, on any member and after a resta
   )
   await cluster.run('points remove all')
   await cluster.settled()
-})
-
-withRelease('the undo of 0.4.0 reads a point that has segments', async () => {
-  const site = await Site.of('folder')
-  await site.cluster.putMany(200, 15_000)
-  await site.cluster.putMany(1)
-  await site.run('points take')
-  for (const at of [0, 200]) await site.run(`files rm bucket/file-${at}`)
-  site.command = [process.execPath, releaseCli('0.4.0')]
-  assert.match(await site.run('undo files bucket'), '2 to bring back')
-  await site.cluster.readAll()
 })
 
 test.run()

@@ -2,18 +2,20 @@
 // long
 /** `recover` and the restores, by the commands that they print (docs/operating/restore.md). */
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { nodeDisk } from '../../../directory/node-disk.ts'
 import { succeeds } from '../../../node/founding/succession.ts'
+import { checkInvite } from '../../../node/local/directory-checks.ts'
+import { type IdentityRecord, readIdentity } from '../../../node/storage/identity.ts'
 import { Operator, printed } from '../../stage/operator.ts'
 import { freePort } from '../../support/free-port.ts'
 import { cleanUp, eventually, http, temporaryDirectory } from '../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { projectOf } from '../functions/workerd/app-cluster.ts'
 
 test.after.each(cleanUp)
@@ -23,11 +25,11 @@ const SCHEDULE = `raft-p2p backup schedule ${TARGET} --cron '7 4 * * *' --keep 3
 const FILES = "find . -type f ! -path '*/lock/*' -exec cksum {} + | sort"
 
 /** Starts a cluster of one node in `a`, with a key and a file. */
-async function living(flags = '', program = 'raft-p2p') {
+async function living(flags = '') {
   const ops = new Operator()
   await ops.run('raft-p2p topic > topic && head -c 300000 /dev/urandom > film')
   const node = await ops.join(
-    `${program} join --topic-file topic --data a --name attic --expect 1 ${flags}`,
+    `raft-p2p join --topic-file topic --data a --name attic --expect 1 ${flags}`,
   )
   await ops.healthy('a', 1)
   await ops.run(
@@ -74,14 +76,16 @@ test('the old invitation starts a recovered or restored node, and leads the othe
   assert.not.match(refusal, 'rejoin')
 })
 
-test('so it does after a recovery by 0.4.0', async () => {
-  if (!haveRelease('0.4.0')) return
-  const released = `${process.execPath} ${releaseCli('0.4.0')}`
-  const { ops, node } = await living('', released)
+test("it fits a recovered directory whose id does not show the old cluster's", async () => {
+  const { ops, node } = await living()
   await node.stop()
-  await ops.run(`${released} recover --confirm $(cut -d. -f2 invitation | cut -c1-8)`)
-  await ops.join('raft-p2p join --topic-file invitation --data a')
-  assert.is(await ops.run('raft-p2p get k'), 'v')
+  await ops.run('raft-p2p recover --data a --confirm $(cut -d. -f2 invitation | cut -c1-8)')
+  const path = join(ops.home, 'a')
+  const invitation = readFileSync(join(ops.home, 'invitation'), 'utf8').trim()
+  // A recovery at feature level 4 drew a random id, so only the archive links the two clusters.
+  const identity = { ...readIdentity(nodeDisk, path), clusterId: 'f'.repeat(32) } as IdentityRecord
+  assert.not.throws(() => checkInvite(path, identity, invitation))
+  assert.throws(() => checkInvite(temporaryDirectory(), identity, invitation), /belongs to cluster/)
 })
 
 test('a dry run changes no file', async () => {

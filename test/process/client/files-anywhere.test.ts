@@ -26,7 +26,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 
 test.after.each(() => closeBrowser().then(cleanUp))
 
@@ -71,27 +71,29 @@ inBrowser('Chromium', async () => {
   assert.is(await page.evaluate(`${built.outputFiles[0]?.text}; toured`), 'done')
 })
 
-const withRelease = haveRelease('0.5.0') ? test : test.skip
-withRelease('a node of 0.5.0 does all but ifMatch, which it must not ignore', async () => {
-  const { url, token } = await startAlone({ cli: releaseCli('0.5.0') })
+const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
+withRelease('a node of the last release does all of it, and obeys ifMatch', async () => {
+  const { url, token } = await startAlone({ cli: releaseCli(LAST_RELEASE) })
   const db = await connect(url, { token })
   try {
     assert.is(await (await import(TOUR)).tour(db), 'done')
-    const { etag: ifMatch } = await db.files.put('bucket', 'a', 'old')
+    const { etag } = await db.files.put('bucket', 'a', 'old')
     const codeOf = (work: Promise<unknown>) => work.catch(({ code }) => code)
-    assert.is(await codeOf(db.files.put('bucket', 'a', 'new', { ifMatch })), 'unsupported')
-    assert.is(await codeOf(db.files.delete('bucket', 'a', { ifMatch })), 'unsupported')
-    assert.is((await db.files.stat('bucket', 'a'))?.etag, ifMatch)
+    const ifMatch = 'another'
+    assert.is(await codeOf(db.files.put('bucket', 'a', 'new', { ifMatch })), 'compare-failed')
+    assert.is(await codeOf(db.files.delete('bucket', 'a', { ifMatch })), 'compare-failed')
+    await db.files.delete('bucket', 'a', { ifMatch: etag })
+    assert.is(await db.files.stat('bucket', 'a'), null)
   } finally {
     db.close()
   }
 })
 
-withRelease("the guide's program undoes a delete, also on a node of 0.5.0", async () => {
+test("the guide's program undoes a delete", async () => {
   const guide = readFileSync(join(ROOT, 'docs/operating/undo.md'), 'utf8')
   const program = /```js\n(.*?)```/s.exec(guide)?.[1] ?? ''
   const data = temporaryDirectory()
-  await new NodeProcess({ cli: releaseCli('0.5.0'), data, args: ['--expect', '1'] }).ready()
+  await new NodeProcess({ data, args: ['--expect', '1'] }).ready()
   const env = { RAFT_P2P_DATA: data }
   await raft(['bucket', 'create', 'photos'], { env })
   await raft(['files', 'put', TOUR, 'photos/2024/a'], { env })

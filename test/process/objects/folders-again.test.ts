@@ -12,7 +12,6 @@ import { askFiles } from '../../../client/file-requests.ts'
 import { cleanUp, ROOT, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { areInstalled } from '../etcd/programs.ts'
 import { startSite } from './folder-site.ts'
 
@@ -305,20 +304,6 @@ test('--dry-run names what a copy would do, and a path that matches nothing is n
     /plan\/same added.*"x\/y" matches/,
   )
   assert.not(fs.existsSync(at('absent')))
-})
-
-const withRelease = haveRelease('0.5.0') ? test : test.skip
-withRelease('a node of 0.5.0 keeps no dates, and all else works', async () => {
-  const topic = `old-${randomBytes(9).toString('hex')}`
-  const old = await startSite(cwd, { cli: releaseCli('0.5.0'), topic })
-  writeFiles(at('early'), { [NFC]: 'a' })
-  assert.equal(await old.counts('files put early box'), [1, 0, 0])
-  fs.renameSync(at(`early/${NFC}`), at(`early/${NFD}`))
-  setDate(`early/${NFD}`, JUNE_2015)
-  assert.equal(await old.counts('files put early box'), [0, 0, 1])
-  assert.equal(await old.counts('files get box early'), [0, 0, 1])
-  assert.is(dateAt(`early/${NFD}`), JUNE_2015)
-  assert.equal(await old.counts('files get box late'), [1, 0, 0])
 })
 
 test.run()

@@ -19,7 +19,6 @@ import {
 } from '../../support/process/harness.ts'
 import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { areInstalled } from '../etcd/programs.ts'
 import { startSite } from './folder-site.ts'
 
@@ -203,26 +202,21 @@ test('put says that a file may be stored if only the last answer is lost', async
   assert.match(failed[0].problem, 'may have been stored')
 })
 
-const withRelease = haveRelease('0.4.0') ? test : test.skip
-withRelease(
-  'a node of 0.4.0 with few connections serves, and at its loss the rest is named',
-  async () => {
-    const old = await startSite(cwd, {
-      cli: releaseCli('0.4.0'),
-      topic: `old-${randomBytes(9).toString('hex')}`,
-      args: ['--max-clients', '4'],
-    })
-    writeFiles(at('few'), numbered(300))
-    await old.run('files put few box')
-    await old.run('files get box')
-    assertSame('few', 'box')
-    const running = old.start('files get box cut --json --timeout 2s')
-    await eventually('its start', () => fs.existsSync(at('cut')))
-    await old.node?.kill()
-    assert.is((await running.ended()).code, 4)
-    const { files, failed } = JSON.parse(running.stdout)
-    assert.is(files + failed.length, 300)
-  },
-)
+test('a node with few connections serves, and at its loss the rest is named', async () => {
+  const few = await startSite(cwd, {
+    topic: `few-${randomBytes(9).toString('hex')}`,
+    args: ['--max-clients', '4'],
+  })
+  writeFiles(at('few'), numbered(300))
+  await few.run('files put few box')
+  await few.run('files get box')
+  assertSame('few', 'box')
+  const running = few.start('files get box cut --json --timeout 2s')
+  await eventually('its start', () => fs.existsSync(at('cut')))
+  await few.node?.kill()
+  assert.is((await running.ended()).code, 4)
+  const { files, failed } = JSON.parse(running.stdout)
+  assert.is(files + failed.length, 300)
+})
 
 test.run()

@@ -14,7 +14,6 @@ import {
   endpointOf,
   sdkClient,
 } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 
 const MIB = 1024 * 1024
 const METADATA = { 'x-amz-meta-note': 'n'.repeat(1900) }
@@ -82,16 +81,14 @@ test('empty files with metadata leave room in max-state for keys and locks', asy
   await cluster.putMany(1)
 })
 
-const withRelease = haveRelease('0.3.0') ? test : test.skip
-withRelease('a cluster whose catalog is beyond its share opens and serves', async () => {
-  const cluster = await DiskCluster.of([
-    { cli: releaseCli('0.3.0'), args: ['--max-state', '1MiB'] },
-  ])
+test('a cluster whose catalog is beyond its share opens and serves', async () => {
+  // The catalog gets three quarters of the first limit, which is more than its share of the second.
+  const cluster = await DiskCluster.of([{ args: ['--max-state', '1280KiB'] }])
   await cluster.putMany(1)
   await cluster.fill(0, METADATA)
+  await cluster.run('config set max-state=1MiB')
   await cluster.n(1).stop()
-  const { cli: _, ...options } = cluster.n(1).options
-  cluster.nodes = [new NodeProcess(options)]
+  cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, args: [] })]
   await useKeys(cluster.n(1), { bytes: 100 })
   await cluster.readAll()
   assert.is(await cluster.put('more', 0), 507)

@@ -1,6 +1,6 @@
 // timeout: 600 s
 // long
-/** One machine, then a stand-by, a laptop and a third. `TEST_RELEASE=0.4.0` fails each test. */
+/** One machine, then a stand-by, a laptop and a third. */
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -9,12 +9,11 @@ import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/proce
 import {
   agreed,
   eventually,
-  NodeProcess,
+  type NodeProcess,
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { chunkFilesOf, endpointOf, raw } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { onTerminal } from '../cli/terminal.ts'
 
 test.after.each(removeAll)
@@ -132,13 +131,13 @@ test('a capacity is a limit, and a command overrules its flag', async () => {
     assert.is((await raft(['layout', ...line.split(' ')])).code, 2, line)
 })
 
-const withRelease = canMount() && haveRelease('0.3.0') ? test : test.skip
-withRelease('an upgrade moves no data, and a change moves what it has announced', async () => {
+const withMounts = canMount() ? test : test.skip
+withMounts('a change moves what it has announced', async () => {
   const cluster = await DiskCluster.of(
     [900e6, 900e6, 100e6, 100e6].map((bytes) => {
       const data = temporaryDirectory()
       smallDisk(bytes, join(data, 'objects.d'))
-      return { data, cli: releaseCli('0.3.0') }
+      return { data, args: ['--capacity', '80MB'] }
     }),
   )
   await cluster.putMany(40)
@@ -153,19 +152,9 @@ withRelease('an upgrade moves no data, and a change moves what it has announced'
       ),
   )
   const before = filesOf(cluster)
-  for (const [at, node] of cluster.nodes.entries()) {
-    await node.stop()
-    const { cli: _, ...options } = node.options
-    cluster.nodes[at] = new NodeProcess(options)
-    await agreed(cluster.nodes)
-    if (at === 0)
-      assert.match(await cluster.run('layout drain n4', { code: 1 }), 'upgrade all members first')
-  }
-  await cluster.until(({ disks }) => disks.every(({ capacityBytes }) => capacityBytes))
   assert.match(await cluster.run('layout undrain n1 --dry-run'), 'This moves no data')
-  assert.match(await cluster.run('layout'), 'equal shares, as before the upgrade')
   assert.equal(filesOf(cluster), before)
-  const { movingBytes } = JSON.parse(await cluster.run('layout set n1 --capacity disk --json'))
+  const { movingBytes } = JSON.parse(await cluster.run('layout set n1 n2 --capacity disk --json'))
   await eventually('all chunks on the large disks', () =>
     [1, 2].every((at) => namesOn(cluster.n(at)).length === 40),
   )

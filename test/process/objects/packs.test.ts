@@ -1,8 +1,8 @@
 // long
 // timeout: 400 s
 /** Small files in packs, on real disks and every runtime. */
-import { appendFileSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { appendFileSync, mkdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,7 +11,6 @@ import { fileOf, flipBit, readIfPresent } from '../../support/process/chunk-dama
 import { canMount, DiskCluster, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import { eventually, type NodeProcess } from '../../support/process/harness.ts'
 import { chunkFilesOf } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 
 test.after.each(removeAll)
 
@@ -112,27 +111,28 @@ test('a write that finds its pack deleted starts the repair, without any read', 
   await until('the repair', () => chunkFilesOf(cluster.n(1)).length === 11)
 })
 
-const mixed = haveRelease('0.4.0') ? test : test.skip
-
-mixed(
-  'beside 0.4.0 nothing is packed, and those files are read and deleted afterwards',
-  async () => {
-    const cluster = await DiskCluster.of([{}, {}, { cli: releaseCli('0.4.0') }])
-    const isLoose = (path: string) => fileOf(path) === path
-    await putMany(cluster, 10, (at) => `old${at}`)
-    await cluster.settled()
-    assert.is(cluster.nodes.flatMap(chunkFilesOf).filter(isLoose).length, 30)
-    const old = cluster.nodes.pop() as NodeProcess
-    await old.stop()
-    await cluster.add({ data: `${old.options.data}` })
-    for (const node of cluster.nodes)
-      await until('level 5', async () => (await node.status()).featureLevel >= 5)
-    await putMany(cluster, 10, (at) => `new${at}`)
-    await cluster.readAll(cluster.n(3))
-    await deleteAll(cluster, 'old')
-    await until('only packs', () => !cluster.nodes.flatMap(chunkFilesOf).some(isLoose))
-  },
-)
+test('small chunks in files of their own are read and deleted beside packed ones', async () => {
+  const cluster = await DiskCluster.of([{}])
+  const node = cluster.n(1)
+  const isLoose = (path: string) => fileOf(path) === path
+  await putMany(cluster, 10, (at) => `old${at}`)
+  // This is how chunks were stored below feature level 5.
+  await restart(node, () => {
+    const packs = filesOf(node)
+    for (const path of chunkFilesOf(node)) {
+      const name = basename(path)
+      const loose = join(path, '../../..', name.slice(0, 2), name)
+      mkdirSync(dirname(loose), { recursive: true })
+      writeFileSync(loose, readIfPresent(path) as Buffer)
+    }
+    for (const pack of packs) rmSync(pack)
+  })
+  assert.is(chunkFilesOf(node).filter(isLoose).length, 10)
+  await putMany(cluster, 10, (at) => `new${at}`)
+  await cluster.readAll()
+  await deleteAll(cluster, 'old')
+  await until('only packs', () => !chunkFilesOf(node).some(isLoose))
+})
 
 const onDisks = canMount() ? test : test.skip
 onDisks('a full disk frees every sixth file, and takes an upload into that room', async () => {

@@ -1,5 +1,5 @@
 // long
-/** Writes of one key wait for a leader that is paused. `TEST_RELEASE=0.6.0` fails this. */
+/** Writes of one key wait for a leader that is paused. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -6,6 +6,7 @@
 import { peerIdOf } from '../../../node/raft/types.ts'
 import type { RuntimeParts } from '../../../node/runtime/parts.ts'
 import type { Runtime } from '../../../node/runtime/runtime.ts'
+import type { Backup } from '../../../node/service.ts'
 import { type Change, decodeChange } from '../../../node/state/catalog/changes.ts'
 import type { SimProcess } from '../../../node/testing/sim-machine.ts'
 import { MemberPosts } from '../../../node/transport/member-posts.ts'
@@ -73,6 +74,29 @@ class SimHost extends NodeHost {
     this.#app = app
     this.#world = world
     this.#runtime = parts.runtime
+  }
+
+  /** Lets `use` read a snapshot file that has every acknowledged write, as a backup does. */
+  async withSnapshot<T>(
+    use: (size: number, bytes: AsyncIterable<Uint8Array>) => Promise<T>,
+  ): Promise<T> {
+    const backup = await new Promise<Backup>((resolve, reject) => {
+      this.#runtime.backup((answer) =>
+        'code' in answer ? reject(clusterError(answer)) : resolve(answer),
+      )
+    })
+    async function* pieces(): AsyncGenerator<Uint8Array> {
+      for (let at = 0; at < backup.info.sizeBytes;) {
+        const piece = await new Promise<Uint8Array | null>((resolve) =>
+          backup.read(at, 64 * 1024, resolve),
+        )
+        if (!piece?.length)
+          throw clusterError(errorBody('internal', "this node's snapshot cannot be read"))
+        at += piece.length
+        yield piece
+      }
+    }
+    return use(backup.info.sizeBytes, pieces()).finally(() => backup.close())
   }
 
   override randomId(): string {

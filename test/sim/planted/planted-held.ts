@@ -56,7 +56,7 @@ export const HELD_BUGS: readonly PlantedBug[] = [
   {
     name: 'fallbacks: the stand-by deletes the files of one',
     file: 'objects/chunks/copies.ts',
-    find: ' && !isRetained(catalog, one, head.asker ?? 0)',
+    find: ' && !isRetained(catalog, one, head.asker)',
     replace: '',
     breaks: 'rule 66',
     heldBy: ['test/unit/node/storage/format-6.test.ts'],

@@ -249,10 +249,10 @@ test('a flag that would be ignored is refused', async () => {
 test('a refusal of the cluster names the export, and no backup', async () => {
   const db = await lab.node.client()
   const status = await db.status()
-  db.status = async () => ({ ...status, featureLevel: 3 })
+  db.status = async () => ({ ...status, leaderId: null })
   assert.match(
     await new Backups(db).export(fresh()).then(String, String),
-    'an export needs feature level',
+    'an export needs a majority',
   )
 })
 

@@ -33,7 +33,7 @@ async function putKeys(prefix: string, count: number): Promise<void> {
   )
 }
 
-/** Leaves the backups as 0.5.0 writes them. */
+/** Leaves the backups without second copies. */
 async function dropTwins(): Promise<void> {
   const repository = await Repository.open({ location: lab.folder, key: null })
   for (const { name, id, hasTwins, ...rest } of await repository.backups(await repository.names()))

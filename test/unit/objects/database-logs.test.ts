@@ -142,42 +142,36 @@ test('a merge hides no gap, also if a batch is deleted meanwhile', async () => {
   }
 })
 
-test('a batch that arrives again after a merge replaces nothing, also at feature level 5', async () => {
-  for (const featureLevel of [5, 6]) {
-    const { host, store, write, keys, snapshot } = await open(1)
-    host.limits = { ...host.limits, featureLevel }
-    const check = snapshot()
-    for (let count = 1; count < BATCHES_MAX; count++) await write()
-    const sent = keys().map((key) => [key, host.catalog.object(bucket, key)?.inline] as const)
-    await (await write()).merged
-    assert.is(keys().length, 2)
-    for (const [key, bytes = Buffer.of()] of [...sent.slice(60, 61), ...sent.slice(-1)]) {
-      const request = { bucket, key, attributes: { headers: [] }, condition: {} }
-      const size = bytes.length
-      await putBatch(store, caller, request, {
-        size,
-        bytes: [bytes],
-        digest: () => ({ size, etag: 'x' }),
-      })
-    }
-    assert.equal(await check(), { isComplete: true, isSame: true })
+test('a batch that arrives again after a merge replaces nothing', async () => {
+  const { host, store, write, keys, snapshot } = await open(1)
+  const check = snapshot()
+  for (let count = 1; count < BATCHES_MAX; count++) await write()
+  const sent = keys().map((key) => [key, host.catalog.object(bucket, key)?.inline] as const)
+  await (await write()).merged
+  assert.is(keys().length, 2)
+  for (const [key, bytes = Buffer.of()] of [...sent.slice(60, 61), ...sent.slice(-1)]) {
+    const request = { bucket, key, attributes: { headers: [] }, condition: {} }
+    const size = bytes.length
+    await putBatch(store, caller, request, {
+      size,
+      bytes: [bytes],
+      digest: () => ({ size, etag: 'x' }),
+    })
   }
+  assert.equal(await check(), { isComplete: true, isSame: true })
 })
 
-test('a put absorbs nothing beyond its grant, and nothing is merged below level 5', async () => {
-  const { host, store, write, keys } = await open(1)
-  host.limits = { ...host.limits, featureLevel: 4 }
-  for (let count = 0; count < BATCHES_MAX; count++) await (await write()).merged
+test('a put absorbs nothing beyond its grant', async () => {
+  const { store, write, keys } = await open(1)
+  await write()
+  const before = keys()
   const absorbs = [{ key: `${keys()[0]}`, version: 1 }]
   const putting = store.put(
     { rights: () => ({ read: [], write: [`${bucket}/own/`] }) },
     { bucket, key: 'own/a', attributes: { headers: [] }, condition: {}, absorbs },
     { size: 0, bytes: [], digest: () => ({ size: 0, etag: 'x' }) },
   )
-  assert.equal(
-    [await putting.catch(({ code }) => code), keys().length],
-    ['AccessDenied', BATCHES_MAX],
-  )
+  assert.equal([await putting.catch(({ code }) => code), keys()], ['AccessDenied', before])
 })
 
 test('the files of the pinned workerd are read, and damage gives a RangeError', async () => {

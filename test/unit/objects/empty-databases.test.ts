@@ -128,12 +128,4 @@ test("an old owner's late write gets into no deleted folder, nor into its succes
   }
 })
 
-test('nothing is deleted while a member of 0.5.0 would delete a changed folder', async () => {
-  const { host, put, keys, sweep } = await open()
-  host.limits = { ...host.limits, featureLevel: 5 }
-  await put('v1/do/c/a/', owner('gone'))
-  await sweep()
-  assert.equal(keys(), ['a/leader.json'])
-})
-
 test.run()

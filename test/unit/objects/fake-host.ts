@@ -27,7 +27,6 @@ export class FakeHost implements Host {
     departures: 0,
   }
   limits: HostSettings = {
-    featureLevel: FEATURE_LEVEL,
     awayMs: 600_000,
     goneMs: 86_400_000,
     initial: {},
@@ -105,9 +104,6 @@ export class FakeHost implements Host {
   logRoom = () => ({ lackBytes: 0, isShared: false })
 
   keysFingerprint = async () => ''
-
-  withSnapshot: Host['withSnapshot'] = (use) =>
-    use(this.snapshot.length, Readable.from([this.snapshot]))
 
   /** The bytes that stand for a snapshot. */
   snapshot: Uint8Array = Uint8Array.of(1)

@@ -158,9 +158,8 @@ async function finish<T>(host: FakeHost, work: Promise<T>): Promise<T> {
   return ended
 }
 
-async function open(featureLevel?: number): Promise<[FakeHost, ObjectStore]> {
+async function open(): Promise<[FakeHost, ObjectStore]> {
   const host = new FakeHost()
-  if (featureLevel !== undefined) host.limits = { ...host.limits, featureLevel }
   const store = new ObjectStore(host)
   await store.createBucket(ROOT, bucket, {})
   for (const to of [key, 'source']) await finish(host, put(LARGE, to)(store, ROOT, 0))
@@ -216,19 +215,17 @@ for (const [
       )
     })
 
-  test(`${name} is held before the node works on it, also at feature level 5`, async () => {
-    for (const level of [5, undefined]) {
-      const [host, store] = await open(level)
-      await before?.(store, ROOT, 0)
-      await finish(host, held(store, ROOT, 1))
-      await finish(host, next(store, ROOT, 2))
-      const expected = visibleIn(host)
-      await finish(
-        host,
-        held(store, { ...ROOT, hasGivenUp: () => true }, 1).catch(() => {}),
-      )
-      assert.equal(visibleIn(host), expected)
-    }
+  test(`${name} is held before the node works on it`, async () => {
+    const [host, store] = await open()
+    await before?.(store, ROOT, 0)
+    await finish(host, held(store, ROOT, 1))
+    await finish(host, next(store, ROOT, 2))
+    const expected = visibleIn(host)
+    await finish(
+      host,
+      held(store, { ...ROOT, hasGivenUp: () => true }, 1).catch(() => {}),
+    )
+    assert.equal(visibleIn(host), expected)
   })
 }
 
@@ -344,22 +341,20 @@ test('each change that has a fence is tried, and each change of an object or buc
   )
 })
 
-test('all concurrent writers of one object succeed, and level 5 gets no fence', async () => {
-  for (const level of [5, undefined]) {
-    const [host, store] = await open(level)
-    const write = host.write.bind(host)
-    const fences = new Set<boolean>()
-    host.write = (operation) => {
-      fences.add('seen' in (decodeChange(operation)?.head ?? {}))
-      return host.sleep(5).then(() => write(operation))
-    }
-    const waiting = { ...ROOT, hasGivenUp: () => false }
-    const writes = Array.from({ length: 30 }, (_, round) =>
-      (round % 3 ? put(1) : remove)(store, waiting, round),
-    )
-    await finish(host, Promise.all(writes))
-    assert.equal([...fences], [level === undefined])
+test('all concurrent writers of one object succeed, each with a fence', async () => {
+  const [host, store] = await open()
+  const write = host.write.bind(host)
+  const fences = new Set<boolean>()
+  host.write = (operation) => {
+    fences.add('seen' in (decodeChange(operation)?.head ?? {}))
+    return host.sleep(5).then(() => write(operation))
   }
+  const waiting = { ...ROOT, hasGivenUp: () => false }
+  const writes = Array.from({ length: 30 }, (_, round) =>
+    (round % 3 ? put(1) : remove)(store, waiting, round),
+  )
+  await finish(host, Promise.all(writes))
+  assert.equal([...fences], [true])
 })
 
 test.run()

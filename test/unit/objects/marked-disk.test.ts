@@ -73,7 +73,7 @@ test('two nodes never share a folder', async () => {
   assert.is(await outcomeOf(second.check(null)), 'ok')
 })
 
-test('a folder of 0.3.0 is marked only if the copies of its member are there', async () => {
+test('a folder without a marker is marked only if the copies of its member are there', async () => {
   const data = temporaryDirectory()
   mkdirSync(join(data, 'objects.d'))
   assert.match(await started(data, null, 'store'), 'not mounted')

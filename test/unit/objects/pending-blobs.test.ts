@@ -32,17 +32,11 @@ class Uploader extends FakeHost {
   }
 }
 
-for (const [featureLevel, writes] of [
-  [4, 500],
-  [5, 8],
-] as const) {
-  test(`at level ${featureLevel}, 500 uploads take ${writes} operations`, async () => {
-    const host = new Uploader()
-    host.limits = { ...host.limits, featureLevel }
-    await host.upload(500)
-    assert.is(host.writes, writes)
-  })
-}
+test('500 uploads take 8 operations', async () => {
+  const host = new Uploader()
+  await host.upload(500)
+  assert.is(host.writes, 8)
+})
 
 test('successive blobs are neighbours in the catalog, and are still placed evenly', () => {
   const host = new Uploader()

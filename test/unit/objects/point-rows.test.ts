@@ -5,7 +5,6 @@ import * as assert from 'uvu/assert'
 import type { StateReader } from '../../../backup/state-reader.ts'
 import { pointSource } from '../../../backup/undo/sources.ts'
 import { callAdmin } from '../../../client/admin/call.ts'
-import { invalid } from '../../../objects/errors.ts'
 import { ChunkReader } from '../../../objects/points/reading.ts'
 import { BackupLab } from '../../support/backup-lab.ts'
 import { SEED } from '../../support/seed.ts'
@@ -23,7 +22,7 @@ async function listed(state: StateReader, prefix: string): Promise<string[]> {
 
 test('the rows of each prefix are those of the stream, and an undo of a file needs no stream', async () => {
   const lab = await BackupLab.start()
-  const { read, rows } = ChunkReader.prototype
+  const { read } = ChunkReader.prototype
   try {
     const client = await lab.node.client()
     const sizes = Array.from(noise('sizes', 3000), (byte) => 8 * byte)
@@ -38,14 +37,6 @@ test('the rows of each prefix are those of the stream, and an undo of a file nee
     const all = await listed(stateOf(withoutSegments), '')
     assert.is(all.length, 3003)
 
-    // After the first page, the client has moved to a node that does not know the request.
-    let pages = 0
-    ChunkReader.prototype.rows = function (...args) {
-      return pages++ === 0 ? rows.apply(this, args) : Promise.reject(invalid('a', 'b', 'c'))
-    }
-    assert.equal([await listed(stateOf(point), ''), pages], [all, 2])
-
-    ChunkReader.prototype.rows = rows
     let chunks = 0
     ChunkReader.prototype.read = function (name) {
       chunks++
@@ -60,7 +51,7 @@ test('the rows of each prefix are those of the stream, and an undo of a file nee
     assert.match(await lab.raft('undo files photos/one --yes'), '1 to bring back')
     assert.is(chunks, 0)
   } finally {
-    Object.assign(ChunkReader.prototype, { read, rows })
+    Object.assign(ChunkReader.prototype, { read })
     await lab.node.stop()
   }
 })

@@ -188,7 +188,11 @@ const SITUATIONS: readonly Situation[] = [
   ['one full member of three', ALL, ({ fill }) => fill([3])],
   ['one small member of three', ALL, ({ describe }) => describe([3], { capacity: 12e6 })],
   ['two full members', [1, 4], ({ fill }) => fill([2, 3])],
-  ['two full members of 0.4.0', [1, 4], ({ fill, rooms }) => [fill([2, 3]), rooms.clear()]],
+  [
+    'two full members that do not answer',
+    [1, 4],
+    ({ fill, rooms }) => [fill([2, 3]), rooms.clear()],
+  ],
   ['full members without a kept copy', ALL, ({ fill }) => fill([2, 3]), [1]],
   ['marked members that have room again', ALL, ({ fill }) => fill([2, 3], { bytes: 5e6 })],
   ['a refused upload', [1, 4], ({ fill }) => fill([2, 3], { bytes: 5e6, refusedMsAgo: 6000 })],

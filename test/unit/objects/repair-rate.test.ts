@@ -10,6 +10,8 @@ import { FakeHost } from './fake-host.ts'
 
 const KIB = 1024
 const RATE = 1024 * KIB
+/** A chunk of this size gets a file of its own, so the bytes of each write are the chunk's. */
+const UNPACKED = 512 * KIB
 
 /**
  * Starts the background work of n1, which holds `held` chunks of this size and lacks `missing`
@@ -34,8 +36,7 @@ function start({
     isLeader: false,
     members: [1, 2].map((memberId) => ({ memberId, isReachable: true })),
   }
-  // At this level each chunk is a file, so that accesses can be counted.
-  host.limits = { ...host.limits, featureLevel: 4, repairBytesPerSecond: RATE, scrubIntervalMs }
+  host.limits = { ...host.limits, repairBytesPerSecond: RATE, scrubIntervalMs }
   host.ask = async () => data
   host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
   for (let at = 0; at < held + missing; at++) {
@@ -66,11 +67,11 @@ function repaired({ catalog }: FakeHost): number {
 }
 
 test('10 MiB of missing copies take ten seconds at 1 MiB a second', async () => {
-  const host = start({ missing: 40 })
+  const host = start({ size: UNPACKED, missing: 20 })
   await host.run(4900)
-  assert.is(repaired(host), 20)
+  assert.is(repaired(host), 10)
   await host.run(5000)
-  assert.equal([repaired(host), host.files.size, peakOf(host), host.warnings], [40, 40, RATE, []])
+  assert.equal([repaired(host), host.files.size, peakOf(host), host.warnings], [20, 20, RATE, []])
 })
 
 test('a tiny chunk counts as 64 KiB', async () => {
@@ -80,11 +81,11 @@ test('a tiny chunk counts as 64 KiB', async () => {
 })
 
 test('an idle time earns no burst', async () => {
-  const host = start({ held: 20, scrubIntervalMs: 60_000 })
+  const host = start({ size: UNPACKED, held: 10, scrubIntervalMs: 60_000 })
   await host.run(30_000)
   host.files.clear()
   await host.run(60_000)
-  assert.equal([host.files.size, peakOf(host)], [20, RATE])
+  assert.equal([host.files.size, peakOf(host)], [10, RATE])
 })
 
 test('scrubbing reads each copy in one burst, and nothing between two bursts', async () => {
@@ -140,10 +141,10 @@ test('an idle node lists no folder, and a new or deleted chunk costs only its ow
 })
 
 test('scrubbing shares the rate with repair, and does not starve it', async () => {
-  const host = start({ held: 20, missing: 20, scrubIntervalMs: 1000 })
+  const host = start({ size: UNPACKED, held: 10, missing: 10, scrubIntervalMs: 1000 })
   await host.run(15_000)
-  assert.ok(host.accesses.length > 50)
-  assert.equal([repaired(host), peakOf(host)], [40, RATE])
+  assert.ok(host.accesses.length > 25)
+  assert.equal([repaired(host), peakOf(host)], [20, RATE])
 })
 
 test.run()

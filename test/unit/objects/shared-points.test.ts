@@ -8,7 +8,7 @@ import { Dice } from '../../../node/testing/dice.ts'
 import { bytesOfPoints } from '../../../objects/admission.ts'
 import { checked } from '../../../objects/chunks/own-copies.ts'
 import { ChunkReader } from '../../../objects/points/reading.ts'
-import { takePoint } from '../../../objects/points/taking.ts'
+import { storedPoints, takePoint } from '../../../objects/points/taking.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import type { PointInfo } from '../../../protocol/points.ts'
 import { absent } from '../../sim/objects/cached-files.ts'
@@ -133,13 +133,19 @@ test('no object can name a segment, and a removed point is gone at once', async 
   assert.match(await host.checkWhole(point).then(String, String), 'is gone')
 })
 
-test('at feature level 4 a point is one blob, which stays readable', async () => {
+test('a point that was stored as one blob stays readable beside a new one', async () => {
   const host = new Points()
-  host.limits = { ...host.limits, featureLevel: 4 }
-  const old = await host.take()
+  const { snapshot } = host
+  const point = host.randomId()
+  host.change({ type: 'beginPoint', point, store: host.randomId() })
+  host.change({ type: 'renewPoint', point, isTaken: true })
+  const summary = { atMs: 0, reason: 'test', objects: 0, fingerprint: '', size: snapshot.length }
+  await host.store.transfers.write(point, [snapshot], async ({ blob }) =>
+    host.change({ type: 'storePoint', blob, summary }),
+  )
   assert.is(host.copies.size, 1)
-  host.limits = { ...host.limits, featureLevel: 5 }
-  for (const one of [await host.take(), old]) await host.checkWhole(one)
+  const [old] = storedPoints(host.catalog) as [PointInfo]
+  for (const one of [await host.take(), { ...old, snapshot }]) await host.checkWhole(one)
 })
 
 test.run()

@@ -69,7 +69,7 @@ function cluster(
     const bytes = new Uint8Array(0)
     attempts.set(bytes, attempt)
     spreader
-      .spread(new Layout(n1, members, { ...STORE, ...marks }, true), FILE, bytes, {
+      .spread(new Layout(n1, members, { ...STORE, ...marks }), FILE, bytes, {
         isOfApp,
         zones: zonesMin,
       })

@@ -1,6 +1,7 @@
 /**
  * Finds workerd, an optional peer dependency. Its cluster mode and its stored data are
- * experimental, so only the pinned version is used.
+ * experimental, so only the pinned version is used. docs/internals/workerd.md says what a later one
+ * needs.
  */
 import { createRequire } from 'node:module'
 import { ARCHIVE_ROOT } from '../../base/archive-root.ts'

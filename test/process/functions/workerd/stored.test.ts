@@ -5,13 +5,13 @@
  * test/fixtures/workerd-buckets is a backup over S3, made as the manual says. `WRITE_FIXTURE=1`
  * adds the one of a new version. Never rewrite one.
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WORKERD_VERSION } from '../../../../functions/workerd/binary.ts'
-import { cleanUp, eventually, ROOT } from '../../../support/process/harness.ts'
+import { cleanUp, eventually, ROOT, temporaryDirectory } from '../../../support/process/harness.ts'
 import { addUser, asAdmin, endpointOf, sdkClient } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, projectOf, STATEFUL_APP, startApps } from './app-cluster.ts'
 
@@ -24,6 +24,16 @@ async function start() {
     addUser(admin, 'backup', { write: [{ bucket: '*' }] }),
   )
   return { app, s3: sdkClient(await endpointOf(app.node), keys) }
+}
+
+/** Returns a copy of the stateful app whose alarms leave the note `rang`. */
+function withNotedAlarms(): string {
+  const folder = temporaryDirectory()
+  cpSync(STATEFUL_APP, folder, { recursive: true })
+  const code = readFileSync(join(folder, 'index.js'), 'utf8')
+  const noted = code.replace('alarm() {', "async alarm() { await this.env.NOTES.put('rang', '')")
+  writeFileSync(join(folder, 'index.js'), noted)
+  return folder
 }
 
 if (process.env.WRITE_FIXTURE) {
@@ -67,7 +77,9 @@ for (const file of readdirSync(FOLDER)) {
     )) {
       await s3.putObject({ Bucket, ...object, Body: Buffer.from(base64, 'base64') })
     }
-    await app.raft('deploy', STATEFUL_APP)
+    // A call to an object also sets its alarm anew, so the alarm must ring before the first call.
+    await app.raft('deploy', withNotedAlarms())
+    await app.until('arrived', (names) => names.includes('rang'))
     assert.is(await app.until('object-read/kept'), 'object')
     assert.is(await app.until('d1-read/kept'), 'd1')
     assert.equal(await app.until('r2-read/kept'), ['r2', { name: 'kept' }])

@@ -62,13 +62,11 @@ function runtimeFlags(child: string, unconfined: boolean, heapMb: number): strin
     const heap = `--v8-flags=--max-old-space-size=${heapMb}`
     return ['run', heap, '--allow-net', '--allow-env', `--allow-read=${child}`]
   }
-  const known = process.allowedNodeEnvironmentFlags
   const own = [...process.execArgv, ...(process.env.NODE_OPTIONS ?? '').split(/\s+/)]
   return [
-    known.has('--permission') ? '--permission' : '--experimental-permission',
+    '--permission',
     `--allow-fs-read=${child}`,
-    // Since Node 25 the network needs a permission.
-    ...(known.has('--allow-net') ? ['--allow-net'] : []),
+    '--allow-net',
     ...TRUST_FLAGS.filter((flag) => own.includes(flag)),
     `--max-old-space-size=${heapMb}`,
     // This limit applies to the responses that `fetch` receives.

@@ -27,15 +27,13 @@ export function allowBuiltIns(allowed: ReadonlySet<string> = BUILT_INS): void {
     const message = `the module "${specifier}" is not available to functions`
     throw Object.assign(new Error(message), { code: 'ERR_ACCESS_DENIED' })
   }
-  // A runtime without this hook has no module outside BUILT_INS either.
-  Module.registerHooks?.({
+  Module.registerHooks({
     resolve(specifier, context, next) {
       check(specifier)
       return next(specifier, context)
     },
   })
   const { getBuiltinModule } = process
-  if (getBuiltinModule === undefined) return
   process.getBuiltinModule = (specifier: string) => {
     check(specifier)
     return getBuiltinModule(specifier)

@@ -3,24 +3,26 @@
  * patches the built-in modules themselves, so the block holds however they are imported. Like the
  * permissions, it stops mistakes and not hostile code.
  */
-import { createRequire, isBuiltin, syncBuiltinESMExports } from 'node:module'
+import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { Server } from 'node:net'
+import type { DatabaseSync } from 'node:sqlite'
 import v8 from 'node:v8'
 import { MODULE_URL } from './load.ts'
-import { fileStatementIn, isFileName } from './sql-files.ts'
 
 /** V8 has flags that write logs, profiles, traces and dumps. */
 const WRITING_FLAG =
   /(?<!stack[-_])trace|log|prof|redirect|dump|file|path|dir|snapshot|print|output|gdb/
+
+/** The names of databases that are no file. The empty one is an anonymous temporary database. */
+const NO_FILE =
+  /^(|:memory:|file::memory:(\?cache=\w+)?|file:[\w.-]*\?(cache=\w+&)?mode=memory(&cache=\w+)?)$/
 
 type Check = (args: readonly unknown[]) => void
 
 const require = createRequire(MODULE_URL)
 
 export function guardFilesOnNode(): void {
-  if (isBuiltin('node:sqlite')) guardSqlite(require('node:sqlite'))
-  // Tracing writes a log file, which the permissions of Node 20 do not prevent.
-  guard(require('node:trace_events'), 'createTracing', () => deny('createTracing'))
+  guardSqlite(require('node:sqlite'))
   guard(v8, 'setHeapSnapshotNearHeapLimit', () => deny('setHeapSnapshotNearHeapLimit'))
   guard(v8, 'setFlagsFromString', ([flags]) => {
     if (WRITING_FLAG.test(String(flags))) deny(`the V8 flag ${flags}`)
@@ -47,41 +49,46 @@ export function guardFilesOnDeno(): void {
  * Refuses SQLite database files, backups, and SQL that names a file. Databases in memory keep
  * working.
  */
-function guardSqlite(sqlite: Record<string, unknown>): void {
-  const Database = sqlite.DatabaseSync as new (...args: unknown[]) => object
+function guardSqlite(sqlite: typeof import('node:sqlite')): void {
+  const { DatabaseSync: Database, constants } = sqlite
+  const { prototype } = Database
+  const { open, setAuthorizer } = prototype
+  const confined = new WeakSet<DatabaseSync>()
+  // A connection has one authorizer, so ours comes first and then asks that of the function.
+  prototype.setAuthorizer = function (this: DatabaseSync, own): void {
+    if (own !== null && typeof own !== 'function') return setAuthorizer.call(this, own)
+    setAuthorizer.call(this, (action, name, ...rest) => {
+      // VACUUM INTO attaches its file too. The name is null if it is computed.
+      if (action === constants.SQLITE_ATTACH && (name === null || !NO_FILE.test(name)))
+        deny('this ATTACH or VACUUM INTO statement')
+      return own === null ? constants.SQLITE_OK : own(action, name, ...rest)
+    })
+    confined.add(this)
+  }
+  const confine = prototype.setAuthorizer
+  // A database that is opened again keeps its authorizer.
+  prototype.open = function (this: DatabaseSync): void {
+    open.call(this)
+    if (!confined.has(this)) confine.call(this, null)
+  }
   const Guarded = new Proxy(Database, {
     construct(target, args, newTarget) {
       const name = args[0] instanceof Uint8Array ? Buffer.from(args[0]).toString() : String(args[0])
-      if (isFileName(name)) deny(`the database "${name}"`, '; use ":memory:"')
-      return Reflect.construct(target, args, newTarget)
+      if (!NO_FILE.test(name)) deny(`the database "${name}"`, '; use ":memory:"')
+      const database: DatabaseSync = Reflect.construct(target, args, newTarget)
+      if (database.isOpen) confine.call(database, null)
+      return database
     },
   })
-  for (const name of Object.keys(sqlite)) if (sqlite[name] === Database) sqlite[name] = Guarded
-  const { prototype } = Database
+  for (const [name, value] of Object.entries(sqlite))
+    if (value === Database) Reflect.set(sqlite, name, Guarded)
   prototype.constructor = Guarded
   guard(sqlite, 'backup', () => deny('a backup of a database'))
-  for (const method of ['exec', 'prepare']) guard(prototype, method, checkSql)
-  const { createTagStore } = prototype
-  if (createTagStore === undefined) return
-  // A tag store, SQLite's cache of tagged-template statements, bypasses `prepare`, so guard its
-  // methods too.
-  prototype.createTagStore = function (this: object, ...args: unknown[]): object {
-    const store = createTagStore.apply(this, args)
-    for (const method of ['all', 'get', 'iterate', 'run']) guard(store, method, checkSql)
-    return store
-  }
 }
 
-/** The first argument is a string, or the parts of a tagged template. */
-function checkSql([sql]: readonly unknown[]): void {
-  const statement = fileStatementIn(Array.isArray(sql) ? sql.join('?') : String(sql))
-  if (statement !== null) deny(`this ${statement} statement`)
-}
-
-/** Runs `check` before each call of the method, if the runtime has it. */
+/** Runs `check` before each call of the method. */
 function guard(owner: object, method: string, check: Check): void {
-  const original: unknown = Reflect.get(owner, method)
-  if (typeof original !== 'function') return
+  const original: () => unknown = Reflect.get(owner, method)
   const value = new Proxy(original, {
     apply(target, self, args) {
       check(args)

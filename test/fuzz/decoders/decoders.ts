@@ -383,5 +383,4 @@ export const EXEMPT: Readonly<Record<string, string>> = {
     'files: contract tests; their bytes have the row of SnapshotReading',
   'cli/demo/lifeline.ts': 'process ids that the demo wrote itself; anything else is left out',
   'cli/demo/demo-cluster.ts': 'log lines of processes that the demo started itself',
-  'functions/built-in/sql-files.ts#isFileName': 'one regular expression',
 }

@@ -2,12 +2,11 @@
 /** A function writes no file, by any route to any built-in module, and keeps what needs none. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
-import Module, { builtinModules, isBuiltin } from 'node:module'
+import { builtinModules, isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BUILT_INS } from '../../../../functions/built-in/built-ins.ts'
-import { fileStatementIn } from '../../../../functions/built-in/sql-files.ts'
 import { TYPESCRIPT } from '../../../runner/run-file.ts'
 import {
   cleanUp,
@@ -32,6 +31,7 @@ const EVALUATE = `export default {
     return new Response(await run().then(String, (error) => error.code ?? error.message))
   },
 }`
+const VACUUM = "db.prepare('vacuum into ?').run(file)"
 const DENIED = 'ERR_ACCESS_DENIED'
 
 const confined = suite('confinement of functions')
@@ -71,27 +71,25 @@ confined('every module of the list that this Node has is loaded', async () => {
   const code = `for (const name of ${JSON.stringify(usable)}) await import(name); return 'loaded'`
   assert.is(await evaluate(code), 'loaded')
   const unlisted = builtinModules.filter((name) => !BUILT_INS.has(name.replace(/^node:/, '')))
-  if (!('registerHooks' in Module)) assert.equal(unlisted, [])
   for (const name of unlisted) assert.is(await evaluate(`await import('${name}')`), DENIED)
 })
 
 confined('a module outside the list is refused on every route', () => {
-  const routes = 'registerHooks' in Module ? ROUTES : ['process.getBuiltinModule(name)']
   const program = `
     const { allowBuiltIns } = await import(${JSON.stringify(join(ROOT, 'functions/built-in/built-ins.ts'))})
     const require = (await import('node:module')).createRequire('file:///a.js')
     allowBuiltIns(new Set(['module', 'os']))
-    for (const name of ['node:os', 'node:dgram']) for (const load of [${routes.map((route) => `async () => ${route}`)}])
+    for (const name of ['node:os', 'node:dgram']) for (const load of [${ROUTES.map((route) => `async () => ${route}`)}])
       console.log(await load().then(() => 'loaded', (error) => error.code))`
   const args = ['--import', TYPESCRIPT, '--input-type=module', '-e', program]
   const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
-  const expected = ['loaded', DENIED].flatMap((outcome) => routes.map(() => outcome))
+  const expected = ['loaded', DENIED].flatMap((outcome) => ROUTES.map(() => outcome))
   assert.equal(stdout.trim().split('\n'), expected, stderr)
 })
 
 confined('traces, dumps of V8 and Unix sockets are refused', async () => {
   for (const code of [
-    "require('trace_events').createTracing({ categories: ['node'] })",
+    "require('trace_events').createTracing({ categories: ['node'] }).enable()",
     "(await import('node:v8')).setFlagsFromString('--trace-turbo-path=' + file)",
     "require('v8').setHeapSnapshotNearHeapLimit(1)",
     "require('net').createServer().listen(file)",
@@ -106,27 +104,6 @@ confined('traces, dumps of V8 and Unix sockets are refused', async () => {
   assert.is(await evaluate(harmless), 'false')
 })
 
-confined('SQL that names a file is told from SQL that does not', () => {
-  for (const sql of [
-    "attach '/a' as a",
-    "select 1; /* ; */ ATTACH DATABASE ':memory:' || '/../a' AS a",
-    "-- it's\nattach ? as a",
-    'select \'"\';\ufeffattach"/a"as a',
-  ]) {
-    assert.is(fileStatementIn(sql), 'ATTACH', sql)
-  }
-  for (const sql of ["VACUUM INTO '/a'", "select 1;vacuum main/**/into'/a'"]) {
-    assert.is(fileStatementIn(sql), 'VACUUM INTO', sql)
-  }
-  for (const sql of [
-    "attach ':memory:' as a",
-    "vacuum; insert into a values ('; attach x as y')",
-    'select attach from "; vacuum into" -- ; attach \'/a\' as a',
-  ]) {
-    assert.is(fileStatementIn(sql), null, sql)
-  }
-})
-
 confined('SQLite opens no file, and works in memory', async () => {
   for (const route of ROUTES) {
     const code = `const name = 'node:sqlite'; new (${route}).DatabaseSync(file)`
@@ -139,13 +116,23 @@ confined('SQLite opens no file, and works in memory', async () => {
     "db.exec(`attach '` + file + `' as a; create table a.t (a)`)",
     "db.prepare('vacuum into ?').run(file)",
     'await sqlite.backup(db, file)',
-    `(db.createTagStore?.() ?? { run: () => db.exec('vacuum into 1') }).run\`vacuum into \${file}\``,
+    `db.createTagStore().run\`vacuum into \${file}\``,
+    "db.prepare('attach ? as a').run(file)",
+    `db.exec("attach ':memory:' || '/..' || '" + file + "' as a")`,
+    `db.exec("select 1; vacuum main/**/into'" + file + "'")`,
+    `db.close(); db.open(); ${VACUUM}`,
+    `db.setAuthorizer(null); ${VACUUM}`,
+    `db.setAuthorizer(() => sqlite.constants.SQLITE_OK); ${VACUUM}`,
+    `{ const db = new sqlite.DatabaseSync('', { open: false }); db.open(); ${VACUUM} }`,
+    `{ const db = new (class extends sqlite.Database {})(':memory:'); ${VACUUM} }`,
   ]) {
     assert.is(await evaluate(`${open} ${code}`), DENIED, code)
   }
   const sum = `db.exec("attach ':memory:' as a; create table a.t (n); insert into t values (1), (2); vacuum")
       return db instanceof sqlite.DatabaseSync && db.prepare('select sum(n) as n from t').get().n`
   assert.is(await evaluate(`${open} ${sum}`), '3')
+  const own = "db.setAuthorizer(() => sqlite.constants.SQLITE_DENY); db.exec('select 1')"
+  assert.is(await evaluate(`${open} ${own}`), 'ERR_SQLITE_ERROR')
 })
 
 confined('on Deno there is no localStorage, and SQLite opens no file', async () => {

@@ -15,7 +15,7 @@ export interface Caller {
 export interface Visitor {
   readonly name: string
   readonly address: string
-  /** A short hash (`domainMark`) of each of the app's domains. A node of 0.4.0 sends none. */
+  /** A short hash (`domainMark`) of each of the app's domains. */
   readonly domains: readonly string[]
   /**
    * It is set for a visitor of `raft-p2p proxy`. `user` identifies the user, if its grants limit

@@ -5,11 +5,6 @@ import { NOTE_CHARS_MAX } from './notes.ts'
 
 /** The name of a domain's note is this prefix and the host name. */
 export const DOMAIN_NOTE = 'domain '
-/**
- * The feature level of the DNS challenge. Below it a leader would use the HTTP challenge, and
- * members would not route wildcard domains.
- */
-export const DNS_LEVEL = 5
 export const FAILURE_CHARS_MAX = 600
 
 const pem = text(NOTE_CHARS_MAX)

@@ -15,12 +15,12 @@ export interface HostPorts {
   /** A key that all members derive from the topic. */
   readonly sharedKey: string
   readonly electionMs: number
-  /** The secret for `loopbackKeysOf`. A node of 0.3.0 sends neither this nor the next field. */
-  readonly bucketSecret?: string
+  /** The secret for `loopbackKeysOf`. */
+  readonly bucketSecret: string
   /** The folder in the node's data directory that is meant for working files. */
-  readonly folder?: string
-  /** The members that are too far away for a LAN. A node of 0.4.0 does not send them. */
-  readonly distances?: readonly (readonly [member: number, rttMs: number])[]
+  readonly folder: string
+  /** The members that are too far away for a LAN. */
+  readonly distances: readonly (readonly [member: number, rttMs: number])[]
 }
 
 /** The admin tokens with which the records of functions were signed before the present one. */

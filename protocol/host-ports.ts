@@ -26,8 +26,7 @@ export const TUNNEL_HEAD_BYTES = 128
  * `SECRET FUNCTION ADDRESS MARK...`, padded to this size. ADDRESS is the caller's, and each MARK
  * stands for a domain that its requests may name.
  * For a caller of `raft-p2p proxy`, ADDRESS has the port at which that proxy serves S3, and a MARK
- * identifies a user whose grants limit which apps it may call. A host of 0.5.0 ignores that port,
- * and refuses all of a proxy's requests that have a MARK.
+ * identifies a user whose grants limit which apps it may call.
  */
 export const VISITOR_HEAD_BYTES = 192
 

@@ -57,8 +57,6 @@ export function volumeKeyOf(key: Uint8Array): { name: string; role: VolumeKeyRol
 export const isVolumeFile = (key: string): boolean =>
   /^(?:log|packs|manifests)\/\d+-[0-9a-f]{12}$/.test(key)
 
-/** From this feature level on, every member passes connections to a volume's primary. */
-export const VOLUMES_LEVEL = 7
 /** A client with a token offers this WebSocket subprotocol to get a link for those connections. */
 export const VOLUME_LINK_PROTOCOL = 'raft-p2p.volume-link'
 /** The service that begins the stream of such a connection, as in proxy.ts. A `Route` follows. */

@@ -1,7 +1,8 @@
 /**
- * `functions mend`: repairs a database that cannot be opened because its log has a gap. In 0.5.0, a
- * delayed write could overwrite a file into which several files of the log had been merged
- * (objects/databases/log-merger.ts). The changes that were only in that file are lost.
+ * `functions mend`: repairs a database that cannot be opened because its log has a gap. A log that
+ * was stored below feature level 6 may have one, where a delayed write has overwritten a file into
+ * which several files of the log had been merged (objects/databases/log-merger.ts). The changes
+ * that were only in that file are lost.
  */
 
 import { takePoint } from '../../client/admin/safety-point.ts'

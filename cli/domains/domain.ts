@@ -10,7 +10,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { domainText, domainWord, HOOK_ADVICE } from '../../diagnosis/domains.ts'
 import { hostNameIn } from '../../functions/build/names.ts'
-import { DNS_LEVEL, DOMAIN_NOTE, isDomain, withoutWildcard } from '../../protocol/domains.ts'
+import { DOMAIN_NOTE, isDomain, withoutWildcard } from '../../protocol/domains.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import type { DomainStatus } from '../../protocol/status.ts'
 import {
@@ -68,13 +68,7 @@ export const add: Run = async (invocation) => {
   const source = sourceOf(invocation, name)
   return withAccess(invocation, async (access) => {
     const { client } = access
-    const { reports = [], domains = [], featureLevel } = await client.status()
-    if ((isWildcard || chosen === 'dns') && featureLevel < DNS_LEVEL)
-      throw new CommandError(
-        'unsupported',
-        `wildcards and the DNS challenge need feature level ${DNS_LEVEL}, but the cluster is at ${featureLevel}`,
-        'Start or upgrade all members first',
-      )
+    const { reports = [], domains = [] } = await client.status()
     let newCaUrl: string | undefined
     let wasAutomatic = false
     await changeNote(client, DOMAIN_NOTE + name, async (text) => {

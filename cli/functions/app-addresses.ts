@@ -4,7 +4,6 @@ import { staysOnMachine } from '../../base/pure/loopback.ts'
 import type { Client } from '../../client/client.ts'
 import { isAway, type Target } from '../../client/locate/find-cluster.ts'
 import { domainUrl } from '../../diagnosis/domains.ts'
-import { ROAMING_LEVEL } from '../../protocol/users.ts'
 import type { Io } from '../command.ts'
 import { proxyFor } from '../proxy/running-proxy.ts'
 
@@ -18,8 +17,8 @@ export async function addressLines(
   app: string,
   urls: readonly string[],
 ): Promise<Text[]> {
-  const status = isAway(target) && urls.length > 0 ? await client.status() : null
-  if (!status || !(status.featureLevel >= ROAMING_LEVEL)) return urls.map((url) => `  ${url}`)
+  if (!isAway(target) || urls.length === 0) return urls.map((url) => `  ${url}`)
+  const status = await client.status()
   const { port, command } = await proxyFor(io, target, 'apps')
   const near = urls.filter((url) => URL.canParse(url) && !staysOnMachine(new URL(url).hostname))
   return [

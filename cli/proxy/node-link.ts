@@ -9,8 +9,8 @@ import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tu
 
 export interface LinkEnd {
   readonly reason: string
-  /** Set if the node has refused the credentials, or is too old to serve a proxy. */
-  readonly refusal?: 'unauthorised' | 'unsupported'
+  /** Set if the node has refused the credentials. */
+  readonly refusal?: 'unauthorised'
 }
 
 /**
@@ -18,8 +18,7 @@ export interface LinkEnd {
  * link gets no new connections. After `gone` ticks it is closed.
  */
 const SILENT_TICKS = { suspect: 2, gone: 8 }
-const CLOSE = { malformed: 1002, unauthorised: 4401 }
-const TOO_OLD = 'a proxy needs nodes of 0.5.0 or later, but the node that answers is older'
+const CLOSE_UNAUTHORISED = 4401
 
 export class NodeLink {
   /** The node at the other end. Null until its first report arrives. */
@@ -59,15 +58,10 @@ export class NodeLink {
     this.ended = new Promise((resolve) => {
       socket.onclose = ({ code, reason }) => {
         this.tunnels.cut()
-        // An older node reads the proxy's first message as a malformed frame of the client
-        // protocol.
-        if (code === CLOSE.malformed && this.node === null)
-          resolve({ reason: TOO_OLD, refusal: 'unsupported' })
-        else
-          resolve({
-            reason: reason || failure,
-            ...(code === CLOSE.unauthorised && { refusal: 'unauthorised' }),
-          })
+        resolve({
+          reason: reason || failure,
+          ...(code === CLOSE_UNAUTHORISED && { refusal: 'unauthorised' }),
+        })
       }
     })
   }

@@ -174,8 +174,7 @@ export class NodePool {
     for (const [url, { link }] of this.#addresses)
       if (link === undefined && !urls.includes(url)) this.#addresses.delete(url)
     for (const url of urls) {
-      const address = this.#addresses.get(url) ?? { failures: 0, idleTicks: 0 }
-      this.#addresses.set(url, address)
+      const address = this.#addresses.getOrInsert(url, { failures: 0, idleTicks: 0 })
       if (address.link !== undefined || this.#linksTo(address.nodeKey).length > 0) continue
       const pauseTicks = hasTime ? Math.min(2 ** address.failures, PAUSE_TICKS_MAX) : 0
       const protocols = 'protocols' in this.#access ? this.#access.protocols : []

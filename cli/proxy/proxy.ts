@@ -28,7 +28,6 @@ import { type Ports, recordProxy } from './running-proxy.ts'
 const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onMachine('a member', 'user add NAME --roaming')}\``
 const HINTS = {
   unauthorised: MAKE_A_TOKEN,
-  unsupported: 'Upgrade the nodes first',
   unreachable: null,
 }
 const POLL_MS = 100

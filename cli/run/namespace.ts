@@ -3,11 +3,10 @@
  * namespace too. So `run` starts itself again in one, in which the user keeps its id. The second
  * start also brings settings for glibc, which reads them only when a process starts.
  */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'
-import { CommandError, EXIT, type ExitCode, type Invocation } from '../command.ts'
+import { CommandError, type Invocation } from '../command.ts'
 import { ownCommand } from '../own-command.ts'
-import { onEndingSignal } from '../signals.ts'
 
 /** It is set after the second start, and names the variables that were added for that. */
 const INNER_VARIABLE = 'RAFT_P2P_RUN_IN_NAMESPACE'
@@ -50,24 +49,18 @@ export function givenEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(env).filter(([name]) => !added.includes(name)))
 }
 
-/** Returns null if this process is to do the work itself. */
-export function startAgain({ io, argv = [] }: Invocation): Promise<ExitCode> | null {
-  if (io.env[INNER_VARIABLE] !== undefined) return null
+/** It returns only in the second process, which does the work. */
+export function startAgain({ io, argv = [] }: Invocation): void {
+  if (io.env[INNER_VARIABLE] !== undefined) return
   const isRoot = process.getuid?.() === 0
   if (!isRoot) requireNamespace()
   const added = Object.keys(MALLOC).filter((name) => io.env[name] === undefined)
   const env = { ...MALLOC, ...io.env, [INNER_VARIABLE]: added.join(' ') }
   const command = ownCommand(...argv).flat()
-  // From Node 22.15 on, the second process replaces this one.
-  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never }
-  if (isRoot) return execve?.(process.execPath, command, env) ?? null
-  execve?.('/usr/bin/env', ['env', 'unshare', ...UNSHARE, ...command], env)
-  const words = [...UNSHARE, 'setpriv', '--pdeathsig', 'KILL', ...command]
-  const child = spawn('unshare', words, { env, stdio: 'inherit' })
-  onEndingSignal(() => child.kill('SIGTERM'))
-  return new Promise((resolve, reject) =>
-    child.once('error', reject).once('exit', (code) => resolve(code ?? EXIT.error)),
-  )
+  // The second process replaces this one. `env` finds `unshare` on the PATH.
+  const { execve } = process as Required<NodeJS.Process>
+  if (isRoot) execve(process.execPath, command, env)
+  else execve('/usr/bin/env', ['env', 'unshare', ...UNSHARE, ...command], env)
 }
 
 function requireNamespace(): void {

@@ -3,13 +3,12 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { Client } from '../../client/client.ts'
 import { localNodes, type Target } from '../../client/locate/find-cluster.ts'
 import { leaseMsFor } from '../../functions/workerd/cluster/lease.ts'
 import { USER_TOKEN_PREFIX } from '../../protocol/users.ts'
-import { VOLUMES_LEVEL, volumeGrantsOf } from '../../protocol/volumes.ts'
+import { volumeGrantsOf } from '../../protocol/volumes.ts'
 import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
@@ -37,8 +36,7 @@ export const run: Run = async (invocation) => {
   await requireNoNodeWithin(invocation, given.folder)
   if (given.isService)
     return (await import('../service/volume-install.ts')).installVolume(invocation, given)
-  const second = startAgain(invocation)
-  if (second !== null) return second
+  startAgain(invocation)
   if (isMissing(given, { env: invocation.io.env }))
     throw new CommandError(
       'not-found',
@@ -96,14 +94,7 @@ async function runVolume(
   { name, command, mappings, isLocal, ...given }: RunArguments,
   { client, target }: { readonly client: Client; readonly target: Target },
 ): Promise<void> {
-  const { featureLevel, electionMs = 0 } = await client.status()
-  if (featureLevel > 0 && featureLevel < VOLUMES_LEVEL) {
-    throw new CommandError(
-      'unsupported',
-      'run needs raft-p2p 0.7.0 or later on all members, but one is older',
-      advice`See their versions with: ${onCluster('status')}`,
-    )
-  }
+  const { electionMs = 0 } = await client.status()
   const stop = new AbortController()
   onEndingSignal(() => stop.abort())
   const say = (line: string): void => void io.stderr.write(`${name}: ${escapeControls(line)}\n`)

@@ -1,7 +1,7 @@
 /**
  * Compresses a response body as its Content-Encoding says (gzip, deflate or br), as Cloudflare's
- * runtime does, where a function sees uncompressed bodies. A function written for version 0.1.0
- * compresses its responses itself, so a body whose first bytes look compressed goes out unchanged.
+ * runtime does, where a function sees uncompressed bodies. A function may also compress its
+ * responses itself, so a body whose first bytes look compressed goes out unchanged.
  */
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'

@@ -1,6 +1,7 @@
 /**
  * Works on a database as a local file, with SQLite in WebAssembly, which is the same on every
- * runtime. workerd's own SQLite refuses VACUUM, and holds a transaction in memory.
+ * runtime. workerd's own SQLite refuses VACUUM, and holds a transaction in memory. Deno's
+ * `node:sqlite` lacks the math functions that a schema may use.
  */
 import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import type { Database } from 'node-sqlite3-wasm'

@@ -1,7 +1,6 @@
 /** Chooses the engine of a function's next version, for `deploy` and `dev`. */
 
 import { UsageError } from '../../base/command-error.ts'
-import { USERS_LEVEL } from '../../protocol/users.ts'
 import type { Plan } from '../build/project/plan.ts'
 import { hostsOf } from '../host/presence.ts'
 import type { Access } from '../serving/access.ts'
@@ -14,27 +13,21 @@ export interface Destination {
   /** The engine of the deployed version, or null for a new function. */
   readonly deployed: Engine | null
   readonly hasWorkerd: boolean
-  readonly featureLevel: number
 }
-
-/** A function on workerd reaches the store as a user of its own. */
-const WORKERD_LEVEL = USERS_LEVEL
 
 /** Describes a new cluster on this machine. */
 export function localDestination(): Destination {
   const hasWorkerd = typeof findWorkerd() === 'string'
-  return { deployed: null, hasWorkerd, featureLevel: WORKERD_LEVEL }
+  return { deployed: null, hasWorkerd }
 }
 
 export async function destinationOf(access: Access, present: FunctionRecord): Promise<Destination> {
-  const [hosts, { featureLevel }] = await Promise.all([hostsOf(access), access.client.status()])
+  const hosts = await hostsOf(access)
   return {
     deployed:
       present.version === 0 && present.bindings.workerd === undefined ? null : engineOf(present),
     hasWorkerd:
       hosts.length === 0 ? localDestination().hasWorkerd : hosts.every((host) => host.hasWorkerd),
-    // A node of 0.1.0 reports no level.
-    featureLevel: featureLevel ?? 1,
   }
 }
 
@@ -45,20 +38,15 @@ export async function destinationOf(access: Access, present: FunctionRecord): Pr
 export function chooseEngine(
   { name, config, workerdProducts }: Pick<Plan, 'name' | 'config' | 'workerdProducts'>,
   flag: Engine | null,
-  { deployed, hasWorkerd, featureLevel }: Destination,
+  { deployed, hasWorkerd }: Destination,
 ): Engine {
   const isNeeded = workerdProducts.length > 0
-  const isPreferred = config !== null && hasWorkerd && featureLevel >= WORKERD_LEVEL
+  const isPreferred = config !== null && hasWorkerd
   const engine = flag ?? deployed ?? (isNeeded || isPreferred ? 'workerd' : 'built-in')
   if (engine === 'built-in' && isNeeded) {
     const found = flag === null ? 'it is deployed on the built-in engine' : '--engine is built-in'
     throw new UsageError(
       `${name} needs workerd for ${workerdProducts.join(', ')}, but ${found}: pass --engine workerd`,
-    )
-  }
-  if (engine === 'workerd' && featureLevel < WORKERD_LEVEL) {
-    throw new UsageError(
-      `a function on workerd needs feature level ${WORKERD_LEVEL}, but the cluster has level ${featureLevel}: upgrade all members first`,
     )
   }
   return engine

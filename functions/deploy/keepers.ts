@@ -16,10 +16,6 @@ import { prefixOfStore } from '../workerd/data-paths.ts'
 import { givenIdOf, haveOtherIds } from './database-ids.ts'
 import { counterpartIn, missingKeeperNote, usesOf, withEnv } from './shared-data.ts'
 
-/** From this feature level every host knows shared bindings. */
-const SHARING_LEVEL = 5
-const NEEDS_UPGRADE = `needs feature level ${SHARING_LEVEL}, so upgrade all nodes first`
-
 export interface Situation {
   readonly access: Access
   readonly project: Project
@@ -68,11 +64,8 @@ async function choose(
     )
     return one
   }
-  const isSupported = async (): Promise<boolean> =>
-    (await access.client.status()).featureLevel >= SHARING_LEVEL
   const [named] = wanted ? offersOf(store, others, wanted) : []
   if (named !== undefined && named.keeper !== present.name) {
-    if (!(await isSupported())) throw new UsageError(`--share-with ${NEEDS_UPGRADE}`)
     if (await hasData(access, present.name, store))
       notes.add(`The earlier ${text} of ${present.name} stays: --share-with none returns to it.`)
     return sharing(named)
@@ -96,10 +89,9 @@ async function choose(
       : rest.length > 0
         ? `${rest[0]?.keeper} has such a one too`
         : doubtOf(first, situation)
-  const canShare = await isSupported()
-  if (reason === null && canShare) return sharing(first)
+  if (reason === null) return sharing(first)
   notes.add(
-    `The ${text} is not shared with the function ${first.keeper}: ${canShare ? reason : `that ${NEEDS_UPGRADE}`}. To use the data of ${first.keeper}, deploy again with --share-with ${first.keeper}`,
+    `The ${text} is not shared with the function ${first.keeper}: ${reason}. To use the data of ${first.keeper}, deploy again with --share-with ${first.keeper}`,
   )
   return null
 }
@@ -143,13 +135,14 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   const { declared, kept, keeper } = offer
   if ([declared, kept].some((one) => one.type === 'd1' && one.isUnnamed))
     return 'only a database_name or a real database_id is shared'
-  // 0.4.0 stored no `database_id`, and 0.5.0 none that is only a placeholder, so the owner's
-  // wrangler file may have another id.
+  // A stored version may lack its `database_id` or its placeholder, so the owner's wrangler file
+  // may have another id.
   if (givenIdOf(declared) !== undefined && !haveSameId(offer))
     return `the deployed version of ${keeper} does not tell its database_id`
   // The environments of a project are often copies of one section, with the same name and
   // placeholder id, and must not share data for that. A bucket has only a name, which proves enough
-  // unless its owner was deployed by 0.4.0, where each environment had its own bucket.
+  // unless its owner's stored version has no `origin`: each environment of those has its own
+  // bucket.
   const isProven =
     declared.type === 'r2' ? originOf(keeper, others) !== undefined : idOf(declared) !== undefined
   const sibling = others.find(
@@ -163,7 +156,7 @@ function doubtOf(offer: SharedStore, { project, others }: Situation): string | n
   if (hasEnvironments && !isProven && originOf(keeper, others) === undefined)
     return `${keeper} may be another environment of this project`
   // A project that is deployed under several names, as for a test, has separate data for each. A
-  // version of 0.4.0 does not record which project it came from.
+  // stored version without `origin` does not tell which project it came from.
   const own = project.config?.name ?? project.name
   const isTwin =
     (own !== project.name && originOf(keeper, others) === undefined) ||

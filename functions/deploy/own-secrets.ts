@@ -115,9 +115,9 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
   return { plan: planWithout(plan, left), code: codeWithout(code, left), warnings }
 }
 
-/** A revoked user has no keys, and an old cluster lacks users or that operation. */
+/** A revoked user has no keys. */
 function noneIfRefused(error: unknown): null {
-  if (error instanceof RaftError && ['bad-request', 'unsupported'].includes(error.code)) return null
+  if (error instanceof RaftError && error.code === 'bad-request') return null
   throw error
 }
 

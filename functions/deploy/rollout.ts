@@ -6,7 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { hostsOf, type Presence } from '../host/presence.ts'
 import type { Access } from '../serving/access.ts'
-import { engineOf, type FunctionRecord, runsOnFirstRelease } from '../store/record.ts'
+import type { FunctionRecord } from '../store/record.ts'
 
 export interface HostOutcome {
   readonly node: string
@@ -66,33 +66,26 @@ export function outcomeOf(
     urls,
     reason: reason || null,
   })
-  const shared = [`${url}/fn/${record.name}/`]
-  // Scripts written for raft-p2p 0.1.0 expect the first URL to be the one under /fn/, so a function
-  // that 0.1.0 could run reports that URL.
-  const fitsFirstRelease =
-    runsOnFirstRelease(record) && record.port === null && record.hosts.length === 0
-  if (functions === undefined) {
-    return fitsFirstRelease
-      ? outcome(shared, '')
-      : outcome([], 'it runs raft-p2p 0.1.0: upgrade it')
-  }
   const status = functions[record.name]
   if (status === undefined) return null
   if ((status.version ?? 0) >= record.version) {
-    // A host of 0.2.0 knows no workerd. It runs a stub that asks for an upgrade in place of the
-    // function, and reports success for that.
-    if (engineOf(record) === 'workerd' && host.hasWorkerd === undefined) {
-      return outcome([], 'it runs raft-p2p 0.2.0, which cannot use workerd: upgrade it')
-    }
     const isShared = all.some((other) => holdsPortFor(other, host, record))
     const problems = status.problems.filter(
       (problem) => !(isShared && problem.startsWith(`port ${record.port} is in use`)),
     )
-    return outcome(fitsFirstRelease ? shared : status.urls, problems.join('; '))
+    return outcome(
+      isPlainModule(record) ? [`${url}/fn/${record.name}/`] : status.urls,
+      problems.join('; '),
+    )
   }
   if (!status.failed || status.failed.version < record.version) return null
   const stays = status.version === null ? '' : `version ${status.version} stays, because `
   return outcome([], `${stays}this one does not start: ${status.failed.reason}`)
+}
+
+/** A small single module without a port or host name is reported with its URL under /fn/. */
+function isPlainModule({ bundle, crons, port, hosts }: FunctionRecord): boolean {
+  return bundle === null && crons.length <= 1 && port === null && hosts.length === 0
 }
 
 /**
@@ -104,5 +97,5 @@ function holdsPortFor(other: Presence, host: Presence, { name, port }: FunctionR
   // machine, because any host can report 127.0.0.1. Two hosts on one machine listen on different
   // ports, so an equal `url` means `host` itself or a host on another machine.
   const wanted = `${host.url.replace(/\d+$/, `${port}`)}/`
-  return other.url !== host.url && other.functions?.[name]?.urls.includes(wanted) === true
+  return other.url !== host.url && other.functions[name]?.urls.includes(wanted) === true
 }

@@ -77,7 +77,7 @@ export async function rolloutOfCode(
   )
 }
 
-/** Returns null if no host has seen the server fail. Hosts up to 0.6.0 do not start it. */
+/** Returns null if no host has seen the server fail. */
 async function failureIn(
   access: Access,
   { name, version }: FunctionRecord,
@@ -87,7 +87,7 @@ async function failureIn(
   for (let isPending = true; isPending && performance.now() < endMs;) {
     isPending = false
     for (const { node, functions } of await hostsOf(access)) {
-      const own = functions?.[name]
+      const own = functions[name]
       const start = Number(own?.version) >= version ? own?.start : undefined
       if (start === 'pending') isPending = true
       else if (start !== undefined) return { node, ...start }

@@ -19,7 +19,6 @@ import {
   REPORTED_FUNCTIONS_MAX,
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
-import { REKEYING_LEVEL } from '../../protocol/users.ts'
 import {
   type Access,
   accessOf,
@@ -28,14 +27,7 @@ import {
   keepLease,
 } from '../serving/access.ts'
 import { pageUrls } from '../store/page-urls.ts'
-import {
-  decodeRecordText,
-  engineOf,
-  type FunctionRecord,
-  keyOf,
-  nameIn,
-  sealRecord,
-} from '../store/record.ts'
+import { decodeRecordText, engineOf, type FunctionRecord, keyOf, nameIn } from '../store/record.ts'
 import { functionNames, storedAt } from '../store/versions.ts'
 import { prepareAccount } from '../workerd/account.ts'
 import { findWorkerd } from '../workerd/binary.ts'
@@ -70,6 +62,9 @@ export interface HostParts extends FunctionSettings {
   readonly mend?: (name: string, id: string) => void
 }
 
+/** The part of the host's presence that never changes. */
+type Machine = Omit<Presence, 'functions'>
+
 const RECONNECT_MS = 500
 const LOADED_POLL_MS = 50
 const CLOSE_MS_MAX = 2000
@@ -100,14 +95,11 @@ export class FunctionHost {
   /** Whether the functions were last loaded by stale reads. */
   #isLastKnown = false
   #isDrill = false
-  #markLoaded = (): void => {}
-  readonly #loaded = new Promise<void>((resolve) => {
-    this.#markLoaded = resolve
-    setTimeout(resolve, LOAD_MS_MAX).unref()
-  })
+  readonly #loaded = Promise.withResolvers<void>()
 
   constructor(parts: HostParts) {
     this.#parts = parts
+    setTimeout(this.#loaded.resolve, LOAD_MS_MAX).unref()
     this.#engine = new WorkerdEngine(
       () => this.#client as Client,
       this.#functions,
@@ -119,7 +111,7 @@ export class FunctionHost {
       mayCall: (user, name) => callers.mayCall(user, name),
       functions: this.#functions,
       trustedProxies: parts.trustedProxies ?? [],
-      loaded: async () => this.#isLoaded || this.#loaded.then(() => this.#isLoaded),
+      loaded: async () => this.#isLoaded || this.#loaded.promise.then(() => this.#isLoaded),
       changed: () => this.#changed(),
     })
   }
@@ -219,14 +211,13 @@ export class FunctionHost {
    */
   async #reportAlways(
     access: Access,
-    presence: Presence,
+    presence: Machine,
     lease: number,
     signal: AbortSignal,
   ): Promise<never> {
     for (;;) {
-      const changed = new Promise<void>((resolve) => {
-        this.#wakeReporter = resolve
-      })
+      const { promise: changed, resolve } = Promise.withResolvers<void>()
+      this.#wakeReporter = resolve
       signal.throwIfAborted()
       await announce(access, { ...presence, functions: this.#statuses }, lease).then(
         () => changed,
@@ -246,13 +237,12 @@ export class FunctionHost {
    * Follows the cluster's functions, and reconnects after each failure. The functions keep
    * answering while it reconnects.
    */
-  async #followAlways(presence: Presence, entrance: Entrance): Promise<void> {
+  async #followAlways(presence: Machine, entrance: Entrance): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const round = linkedSignal(this.#stop.signal)
       const { signal } = round
       try {
         const access = await this.#connect()
-        await this.#signAnew(access)
         let reporting: Promise<never> | undefined
         const report = (): Promise<never> =>
           (reporting ??= reportToNode(access, () => this.#report(entrance), signal))
@@ -281,22 +271,9 @@ export class FunctionHost {
     }
   }
 
-  /**
-   * After a token rotation, signs the functions' stored records with the new admin token. It signs
-   * only those that this host accepted before. From feature level 4 the nodes do that.
-   */
-  async #signAnew({ client, adminToken }: Access): Promise<void> {
-    if ((await client.status()).featureLevel >= REKEYING_LEVEL) return
-    for (const { deployment } of this.#functions.values()) {
-      const { record, revision, access } = deployment
-      if (access.adminToken === adminToken) continue
-      await client.cas(keyOf(record.name), { revision }, sealRecord(record, adminToken))
-    }
-  }
-
   async #follow(
     access: Access,
-    presence: Presence,
+    presence: Machine,
     lease: number,
     signal: AbortSignal,
   ): Promise<void> {
@@ -335,7 +312,7 @@ export class FunctionHost {
       await this.#load(name, access, signal, reading)
     }
     this.#isLoaded = true
-    this.#markLoaded()
+    this.#loaded.resolve()
   }
 
   /**

@@ -110,9 +110,7 @@ export class FunctionLogs {
   }
 
   #fileOf(name: string): LogFile {
-    const file = this.#files.get(name) ?? new LogFile(this.#pathOf(name))
-    this.#files.set(name, file)
-    return file
+    return this.#files.getOrInsertComputed(name, () => new LogFile(this.#pathOf(name)))
   }
 
   /**

@@ -12,13 +12,11 @@ export interface Presence {
   readonly node: string
   readonly url: string
   /** Whether the host can run functions on workerd. */
-  readonly hasWorkerd?: boolean
+  readonly hasWorkerd: boolean
   /** Whether the host keeps every server running, because its idle time is 0. */
-  readonly keepsServers?: boolean
-  /** A host before 0.6.0 finds assets only among the keys. */
-  readonly readsAssetFiles?: true
-  /** The status of each function, by name. A host of 0.1.0 does not report them. */
-  readonly functions?: Readonly<Record<string, FunctionStatus>>
+  readonly keepsServers: boolean
+  /** The status of each function, by name. */
+  readonly functions: Readonly<Record<string, FunctionStatus>>
 }
 
 export interface FunctionStatus {
@@ -45,6 +43,7 @@ export const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 /** Writes this host's key. Resolves with its revision. */
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
   const key = `${HOSTS_PREFIX}${presence.node}`
+  // Without `readsAssetFiles`, a command of 0.7.0 would store all assets among the keys.
   const value = encrypt({ ...presence, readsAssetFiles: true }, key, access.adminToken)
   return (await access.client.put(key, value, { lease })).revision
 }

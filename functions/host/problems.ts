@@ -64,7 +64,7 @@ function withoutKeeper(
   )
 }
 
-/** Rejects when the signal aborts. A report that fails is dropped: an older node refuses each. */
+/** Rejects when the signal aborts. A report that fails is dropped, because it is repeated soon. */
 export async function reportToNode(
   { client }: Access,
   find: () => HostReport,

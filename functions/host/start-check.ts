@@ -22,11 +22,10 @@ export class StartCheck {
    * ran gets its error.
    */
   hasListened = false
+  readonly #released = Promise.withResolvers<void>()
+  readonly released = this.#released.promise
   /** Lets the visitors go on, as when another version is served. */
-  release = (): void => {}
-  readonly released = new Promise<void>((resolve) => {
-    this.release = resolve
-  })
+  readonly release = this.#released.resolve
 
   constructor(start: Promise<ServerStart>, hasPredecessor: boolean, changed: () => void) {
     const late = pause(START_CHECK_MS_MAX, UNKNOWN, { ref: false })

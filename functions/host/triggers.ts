@@ -107,8 +107,8 @@ async function followChanges(prefix: string, parts: TriggerParts): Promise<void>
 /**
  * Resumes from the stored cursor, which points just past the finished work. It has the form
  * `FROM SKIP PREFIX`: a revision, the number of its changes to skip, and the watched prefix. If the
- * history has dropped changes from there on, it moves the cursor and returns. Hosts up to 0.6.0
- * store no prefix, and point at the last handled event even if its revision is finished.
+ * history has dropped changes from there on, it moves the cursor and returns. A stored cursor may
+ * lack the prefix, and then points at the last handled event even if its revision is finished.
  */
 async function deliverChanges(
   prefix: string,

@@ -6,7 +6,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/node.ts'
-import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import type { EarlierTokens } from '../../protocol/host-answers.ts'
 import { appTokenOf } from '../../protocol/host-ports.ts'
 
@@ -63,21 +62,14 @@ export function tokenOfFunction(access: Access, name: string): string {
   return access.confinesApps ? appTokenOf(name, access.adminToken) : access.writeToken
 }
 
-/**
- * Apps are confined only from the feature level ACCESS_LEVEL on, because an older member would
- * refuse the token of a function's user.
- */
 async function adminAccessOf(client: Client): Promise<{ token: string; confinesApps: boolean }> {
   const { token, isStrict = false } = await tokenOf(client, 'admin')
-  return { token, confinesApps: isStrict && (await client.status()).featureLevel >= ACCESS_LEVEL }
+  return { token, confinesApps: isStrict }
 }
 
-/** Returns the admin tokens from before a rotation. A node before 0.4.0 reports none. */
+/** Returns the admin tokens from before a rotation. */
 export async function earlierTokensOf({ client }: Pick<Access, 'client'>): Promise<EarlierTokens> {
-  return (await callAdmin(client, 'functions.earlier-tokens', {}).catch((error) => {
-    if (error?.code !== 'bad-request') throw error
-    return { trusted: [], retired: [] }
-  })) as EarlierTokens
+  return await callAdmin(client, 'functions.earlier-tokens', {})
 }
 
 /** Grants a lease for keys that must not outlive this process. */

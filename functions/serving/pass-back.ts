@@ -153,7 +153,7 @@ function filtered(outgoing: ServerResponse, filter: BodyFilter | null): Writable
 }
 
 /**
- * Sends the response head at once, by an empty write: on Node 20 `flushHeaders` garbles bytes
+ * Sends the response head at once, by an empty write: on Node and Deno `flushHeaders` garbles bytes
  * beyond ASCII. On Bun only `flushHeaders` works.
  */
 function sendHead(outgoing: ServerResponse): void {

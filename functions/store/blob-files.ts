@@ -15,8 +15,6 @@ import { askFiles } from '../../client/file-requests.ts'
 import { askRepeatedly, listPages, versionOf } from '../../client/files/requests.ts'
 import { ASSETS_BUCKET, appPartAt } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { hostsOf } from '../host/presence.ts'
-import type { Access } from '../serving/access.ts'
 import { type BlobId, fileKey, filesPrefix } from './blobs.ts'
 
 export interface Upload extends BlobId {
@@ -25,21 +23,11 @@ export interface Upload extends BlobId {
   readonly isAsset?: true
 }
 
-/** From this feature level every member's host can read an asset from a file. */
+/** The feature level with which assets were first stored as files. */
 export const ASSET_FILES_LEVEL = 6
 /** Each upload holds its whole file in memory. */
 const PARALLEL_UPLOADS = 4
 const bucket = ASSETS_BUCKET
-
-/**
- * Whether every host can read assets from files. The feature level is not enough, because a host
- * that runs apart from a node does not count towards it.
- */
-export async function canReadFiles(access: Access): Promise<boolean> {
-  const { featureLevel } = await access.client.status()
-  if (featureLevel < ASSET_FILES_LEVEL) return false
-  return (await hostsOf(access)).every((host) => host.readsAssetFiles)
-}
 
 /** A late put is harmless, because a file's key names its content. */
 export async function storeFiles(
@@ -93,7 +81,6 @@ export async function deleteFilesExcept(
   needed: readonly BlobId[],
   requireLock: () => Promise<void>,
 ): Promise<void> {
-  if ((await client.status()).featureLevel < ASSET_FILES_LEVEL) return
   const kept = new Set(needed.map((blob) => fileKey(name, blob)))
   const query = { bucket, prefix: filesPrefix(name), listsVersions: true }
   try {

@@ -61,13 +61,12 @@ export interface Bindings {
   /** For each binding that throws when it is used, the name of Cloudflare's product. */
   readonly unavailable?: Variables
   /**
-   * Whether a request may run on the machine that has its database. A version that raft-p2p 0.4.0
-   * has deployed never allows that.
+   * Whether a request may run on the machine that has its database.
    */
   readonly mayMove?: true
   /** What `deploy` recognised, if the project had no wrangler file that gave it a name. */
   readonly recognised?: 'files' | 'code'
-  /** The name in the wrangler file of a version with a database or bucket, from 0.5.0 on. */
+  /** The name in the wrangler file of a version with a database or bucket. */
   readonly origin?: string
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
@@ -84,7 +83,7 @@ export type Stopped =
       readonly point: number
       readonly command: string
       readonly isWhole?: true
-      /** It is set for a vacuum or an import. To a host of 0.4.0 that looks like a restore. */
+      /** It is set for a vacuum or an import. */
       readonly isPause?: true
     }
 
@@ -127,7 +126,7 @@ export interface FunctionRecord {
   readonly hosts: readonly string[]
   /** The prefix of the keys whose changes go to the `changed` handler, or null. */
   readonly watch: string | null
-  /** How often a failed `scheduled` or `changed` runs again. Hosts before 0.6.0 ignore it. */
+  /** How often a failed `scheduled` or `changed` runs again. */
   readonly retries?: number | undefined
   readonly settings: Variables
   /** Encrypted in the store. */
@@ -135,7 +134,7 @@ export interface FunctionRecord {
   /** The `HOST:PORT` on its own machine that it may reach on workerd. */
   readonly allowed?: readonly string[] | undefined
   readonly memoryMb?: number | undefined
-  /** It starts without a request, and is never stopped as idle. Hosts before 0.6.0 ignore it. */
+  /** It starts without a request, and is never stopped as idle. */
   readonly keepsRunning?: true | undefined
   readonly deployedAt: string
   /** While it is set, no host runs the function. */
@@ -148,17 +147,6 @@ export interface FunctionRecord {
  */
 export const CODE_BYTES_MAX = 900_000
 export const NO_BINDINGS: Bindings = { vars: {}, kv: {}, assets: null }
-/**
- * A host of 0.1.0 knows no bundles, bindings or multiple crons. For a function version that uses
- * any of these, it is given this stub, which answers 503.
- */
-const REFUSAL = {
-  code: `const text = 'this version of the function needs raft-p2p 0.2.0: upgrade this node'
-console.error(text)
-export default { fetch: () => new Response(text + '\\n', { status: 503 }) }`,
-  cron: null,
-  watch: null,
-}
 const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/
 
 export function isFunctionName(name: string): boolean {
@@ -172,8 +160,8 @@ export function isBinding({ kv, assets, unavailable, workerd }: Bindings, key: s
 }
 
 /**
- * Returns `replaces` if it is valid. A command before 0.6.0 copies the field unchanged into its own
- * deploys, where it is wrong.
+ * Returns `replaces` if it is valid. A stored record may have the field of an earlier deploy, which
+ * is wrong for it.
  */
 export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord['replaces'] {
   return replaces?.version === codeOf - 1 ? replaces : undefined
@@ -221,8 +209,8 @@ export function keyOfPending(name: string): string {
 }
 
 /**
- * Returns the name under which `Client.schedule` runs this cron. A function's only cron gets the
- * same name as on a host of 0.1.0.
+ * Returns the name under which `Client.schedule` runs this cron. A function's only cron has the
+ * function's key as its name.
  */
 export function scheduleNameOf({ name, crons }: FunctionRecord, cron: Cron): string {
   return crons.length === 1 ? keyOf(name) : `${keyOf(name)}/${cron.expression}`
@@ -240,7 +228,7 @@ export function nameIn(key: string): string | null {
 /** Encrypts the secrets and signs the record. `adminToken` must be the cluster's current one. */
 export function sealRecord(record: FunctionRecord, adminToken: string): string {
   const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
-  const json = JSON.stringify({ ...storedForm(record), secrets })
+  const json = JSON.stringify({ ...record, secrets })
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
@@ -278,33 +266,16 @@ export function openWithAny(
 }
 
 /**
- * Whether a host of 0.1.0 can run the version. Bindings need no check, because a version with
- * bindings always has a bundle.
- */
-export function runsOnFirstRelease({ bundle, crons }: FunctionRecord): boolean {
-  return bundle === null && crons.length <= 1
-}
-
-type Later = Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
-/**
- * The stored form of a record, which version 0.1.0 can read too. The fields that 0.1.0 does not
- * know are not lost when its command line changes a setting or rolls back, because it keeps unknown
- * fields.
+ * A record as it is read. Records up to 0.7.0 have a nested form: the only schedule is in `cron`,
+ * and a version with a bundle or several schedules has its real fields in `later`.
  */
 type Stored = Omit<FunctionRecord, 'bundle' | 'bindings' | 'crons' | 'port' | 'hosts'> &
-  Partial<Pick<FunctionRecord, 'port' | 'hosts'>> & {
-    readonly cron: string | null
-    readonly later?: Later
+  Partial<FunctionRecord> & {
+    readonly cron?: string | null
+    readonly later?: Pick<FunctionRecord, 'code' | 'bundle' | 'bindings' | 'crons' | 'watch'>
   }
 
-function storedForm(record: FunctionRecord): Stored {
-  const { code, bundle, bindings, crons, watch, ...rest } = record
-  if (runsOnFirstRelease(record))
-    return { ...rest, code, cron: crons[0]?.expression ?? null, watch }
-  return { ...rest, ...REFUSAL, later: { code, bundle, bindings, crons, watch } }
-}
-
-function recordFrom({ cron, later, ...rest }: Stored): FunctionRecord {
+function recordFrom({ cron = null, later, ...rest }: Stored): FunctionRecord {
   const crons = cron === null ? [] : [{ text: cron, expression: cron }]
   return { bundle: null, bindings: NO_BINDINGS, crons, port: null, hosts: [], ...rest, ...later }
 }

@@ -1,7 +1,6 @@
 /**
- * A function's secret is text or bytes. Both are stored as strings, because version 0.1.0 can load
- * nothing else: bytes are base64 after a marker line. A text that happens to begin with the marker
- * is stored as bytes.
+ * A function's secret is text or bytes. Both are stored as strings: bytes are base64 after a marker
+ * line. A text that happens to begin with the marker is stored as bytes.
  */
 
 /**

@@ -9,10 +9,7 @@ import { loadBlob } from './blobs.ts'
 import type { FunctionRecord } from './record.ts'
 
 export interface Source {
-  /**
-   * One ES module. In a version for workerd it is a stub that asks for an upgrade, which only a
-   * host of 0.2.0 runs.
-   */
+  /** One ES module. It is not used in a version for workerd. */
   readonly code: string
   /**
    * A version 3 source map as JSON, with paths relative to the project. Null when the code is as

@@ -10,7 +10,7 @@ import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
 import { manifestIn } from '../bindings/asset-manifest.ts'
 import type { Access } from '../serving/access.ts'
-import { canReadFiles, deleteFilesExcept, storeFiles, type Upload } from './blob-files.ts'
+import { deleteFilesExcept, storeFiles, type Upload } from './blob-files.ts'
 import { type BlobId, blobsPrefix, CHUNK_BYTES, chunkKeys, loadBlob, mayBeFile } from './blobs.ts'
 import type { FunctionRecord } from './record.ts'
 
@@ -58,7 +58,7 @@ export async function whileHeld(
 
 /**
  * Stores the large assets of a large site as files, and all other blobs as keys. Where files cannot
- * be stored or read, a site that fits among the keys goes there, as it did before 0.6.0.
+ * be stored, a site that fits among the keys goes there.
  */
 export async function upload(
   access: Access,
@@ -91,7 +91,6 @@ async function tryFiles(
   files: readonly Upload[],
   { signal }: Held,
 ): Promise<Text | null> {
-  if (!(await canReadFiles(access))) return 'a member or a host is older than 0.6.0'
   try {
     await storeFiles(access.client, name, files, signal)
     return null

@@ -129,8 +129,8 @@ export function addVersion(
 }
 
 /**
- * Writes the record by compare-and-swap, and calls `change` again on a conflict: nodes, and 0.1.0's
- * command line, write without the deploy lock. The caller must hold that.
+ * Writes the record by compare-and-swap, and calls `change` again on a conflict: nodes write
+ * without the deploy lock. The caller must hold that.
  */
 export async function writeVersion(
   access: Access,

@@ -42,7 +42,7 @@ export type Store =
       /** Its `database_id`, unless that is no real UUID. */
       readonly id?: string
       /**
-       * A `database_id` that is no real UUID, from 0.6.0 on. Different ones mean different
+       * A `database_id` that is no real UUID. Different ones mean different
        * databases, but equal ones prove nothing.
        */
       readonly placeholder?: string

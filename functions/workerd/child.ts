@@ -45,7 +45,7 @@ export class WorkerdChild {
    * needed.
    */
   readonly ended: Promise<string>
-  #end = (_reason: string): void => {}
+  readonly #end: (reason: string) => void
   #folder: WorkFolder | null = null
   readonly #failure = new AbortController()
   #child: ChildProcess | null = null
@@ -53,9 +53,9 @@ export class WorkerdChild {
   #problem: string | null = null
 
   constructor() {
-    this.ended = new Promise<string>((resolve) => {
-      this.#end = resolve
-    }).finally(() => {
+    const { promise, resolve } = Promise.withResolvers<string>()
+    this.#end = resolve
+    this.ended = promise.finally(() => {
       this.files.close()
       // The removal is not awaited, because thousands of files take seconds, which would delay a
       // takeover.

@@ -19,11 +19,10 @@ import { decodeRecordText } from '../store/record.ts'
 import { bucketOf } from './account.ts'
 import type { Functions } from './bindings/server.ts'
 import { getFile, type Path, putFile } from './files.ts'
-import { dropsWithoutKeys } from './inside/sql-effects.ts'
 
 interface Script {
   readonly sql: string
-  /** Replaces `sql`, which then is `NEEDS_UPGRADE`. */
+  /** A command of 0.7.0 sends a dry run or a table rebuild here, and a placeholder in `sql`. */
   readonly guardedSql?: string
 }
 
@@ -34,8 +33,6 @@ export type DatabaseRequest =
   | { readonly type: 'applied'; readonly table: string }
   /** It answers with false if the migration was applied before. */
   | ({ readonly type: 'migrate'; readonly table: string; readonly name: string } & Script)
-  /** Only the commands of 0.3.0 and 0.4.0 send it. */
-  | { readonly type: 'export' }
 
 export interface Database {
   /** The name of its function. */
@@ -50,20 +47,14 @@ type Step =
 
 interface Failure {
   readonly message: string
-  readonly maybeApplied?: boolean
+  readonly maybeApplied: boolean
 }
 
 class InDoubtError extends Error {}
 
-/** The commands up to 0.5.0 search a host's message for these words. */
 const IN_DOUBT = 'the request may have been applied'
 
 export const REQUESTS_PREFIX = `${FUNCTIONS_PREFIX}.requests/`
-/**
- * Up to version 0.4.0 a host would commit a dry run, and lose rows in a table rebuild. It gets this
- * word in place of such SQL, and quotes it in a syntax error.
- */
-const NEEDS_UPGRADE = 'raft_p2p_needs_upgrade'
 
 /**
  * Runs a request at most once, and returns its answer. It fails if no host takes it within
@@ -82,7 +73,7 @@ export async function askDatabase(
   const path = pathOf(target, key)
   const lease = await grantLease(client)
   const progress = { key: `${key}/progress`, lease }
-  const bytes = encodeJson({ ...guarded(request), progress })
+  const bytes = encodeJson({ ...request, progress })
   // On a slow link, the command's --timeout must also extend the time that a transfer may stall.
   const stallMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT)
   const end = linkedSignal(signal)
@@ -122,12 +113,6 @@ function failAfterRun(error: unknown): never {
   throw Object.assign(new CommandError(code, text), { maybeApplied: true })
 }
 
-function guarded(request: DatabaseRequest): DatabaseRequest {
-  if (!('sql' in request)) return request
-  const isNew = (request.type === 'execute' && request.isDryRun) || dropsWithoutKeys(request.sql)
-  return isNew ? { ...request, sql: NEEDS_UPGRADE, guardedSql: request.sql } : request
-}
-
 async function follow(
   events: AsyncIterable<WatchEvent>,
   advance: (chars: number) => void,
@@ -165,17 +150,7 @@ async function untilAnswered(
       )
 }
 
-function errorOf(failure: Failure, code = 'command-failed'): CommandError {
-  const { message } = failure
-  // A host up to 0.5.0 sends only the message.
-  const isOlderHost = failure.maybeApplied === undefined
-  if (isOlderHost && message.includes(NEEDS_UPGRADE))
-    return new CommandError(
-      'unsupported',
-      'a dry run, and DROP TABLE with foreign keys off, need a version after 0.4.0, but the node of the database has an older one. Nothing was changed',
-      'Upgrade all nodes that run functions',
-    )
-  const maybeApplied = failure.maybeApplied ?? message.includes(IN_DOUBT)
+function errorOf({ message, maybeApplied }: Failure, code = 'command-failed'): CommandError {
   return Object.assign(new CommandError(code, message), { maybeApplied })
 }
 

@@ -3,11 +3,12 @@ import { createHmac } from 'node:crypto'
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { onAbort } from '../../client/signals.ts'
+import { loopbackKeysOf } from '../../protocol/host-ports.ts'
 import { type BlobId, loadBlob } from '../store/blobs.ts'
 import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
-import { bucketOf } from './account.ts'
+import { bucketOf, userOf } from './account.ts'
 import { findWorkerd } from './binary.ts'
 import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
@@ -80,8 +81,8 @@ export class WorkerdEngine {
     // A drill (a test restore of a backup) has the real secrets of outside services, and an object
     // that a request wakes may run its alarm. So nothing that a function does in a drill may leave
     // the cluster.
-    const { isDrill = false, featureLevel } = await link.admin().status()
-    const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill, featureLevel })
+    const { isDrill = false } = await link.admin().status()
+    const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill })
     const membership = isStateful(bindings.workerd)
       ? await this.#membershipOf(record, child, output)
       : null
@@ -163,7 +164,7 @@ export class WorkerdEngine {
     membership: Membership,
     output: Output,
   ): Promise<Struct> {
-    const { s3, sharedKey } = await this.#link.ports()
+    const { s3, sharedKey, bucketSecret } = await this.#link.ports()
     const key = createHmac('sha256', sharedKey).update(name).digest('hex')
     const advertise = await membership.join(output.peerPort, key)
     // `undo` first marks the function as stopped, and then looks for instances in the registry.
@@ -171,7 +172,7 @@ export class WorkerdEngine {
     // other.
     if (isStoppedIn((await this.#link.admin().get(keyOf(name))) ?? ''))
       throw new Error('it has been stopped')
-    const { accessKey, secretKey } = await this.#link.bucketKeysOf(name)
+    const { accessKey, secretKey } = loopbackKeysOf(userOf(name), bucketSecret)
     const endpoint = await serveBucket({
       port: s3,
       child,

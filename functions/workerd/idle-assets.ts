@@ -136,8 +136,10 @@ export class IdleAssets {
   }
 
   #bytesOf(file: BlobId, closed: Promise<unknown>): Promise<Uint8Array> {
-    const open = this.#open.get(file.hash) ?? { bytes: cachedBlob(file, this.#load), users: 0 }
-    this.#open.set(file.hash, open)
+    const open = this.#open.getOrInsertComputed(file.hash, () => ({
+      bytes: cachedBlob(file, this.#load),
+      users: 0,
+    }))
     open.users++
     void closed.then(() => --open.users === 0 && this.#open.delete(file.hash))
     return open.bytes

@@ -7,9 +7,8 @@ import { connect, type Socket } from 'node:net'
 import { WebSocket } from 'ws'
 import { callAdmin } from '../../client/admin/call.ts'
 import { Client } from '../../client/client.ts'
-import { askFiles } from '../../client/file-requests.ts'
 import type { HostPorts } from '../../protocol/host-answers.ts'
-import { type BucketKeys, loopbackKeysOf, TUNNEL_HEAD_BYTES } from '../../protocol/host-ports.ts'
+import { TUNNEL_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import { userOf } from './account.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -45,14 +44,6 @@ export class NodeLink {
     }
     const options = { WebSocket: AsUser, followLeader: false, caller: `function ${name}` }
     return new Client([`ws://${LOOPBACK}:${this.#ports?.clients}`], options)
-  }
-
-  /** Returns the function's keys for the S3 port on loopback. Call `ports` first. */
-  async bucketKeysOf(name: string): Promise<BucketKeys> {
-    const user = userOf(name)
-    const secret = this.#ports?.bucketSecret
-    if (secret !== undefined) return loopbackKeysOf(user, secret)
-    return (await askFiles(this.admin(), 'credentials', { user })).head
   }
 
   /** Connects to a loopback address of another member's machine. */

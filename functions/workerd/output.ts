@@ -37,20 +37,14 @@ export class Output {
   readonly #main: string | undefined
   readonly #sourceMap: string | null
   #lookup: SourceLookup | undefined
-  #listensForPeers = (_port: number): void => {}
-  readonly peerPort = new Promise<number>((resolve) => {
-    this.#listensForPeers = resolve
-  })
-  #listens = (): void => {}
+  readonly #peerPort = Promise.withResolvers<number>()
+  readonly peerPort = this.#peerPort.promise
+  readonly #listening = Promise.withResolvers<void>()
   /** Resolves when the process has loaded the code, and listens. */
-  readonly listening = new Promise<void>((resolve) => {
-    this.#listens = resolve
-  })
-  #failsOnFile = (_error: string): void => {}
+  readonly listening = this.#listening.promise
+  readonly #fileError = Promise.withResolvers<string>()
   /** Resolves with the system's error when the process cannot use one of its files. */
-  readonly fileError = new Promise<string>((resolve) => {
-    this.#failsOnFile = resolve
-  })
+  readonly fileError = this.#fileError.promise
   #lastLogged: string | null = null
   #startErrors: string[] | null = []
 
@@ -73,8 +67,8 @@ export class Output {
 
   add(raw: string, isCut = false): void {
     const entry = (isCut ? cutEntryIn(raw) : decodeJsonObject(Buffer.from(raw))) ?? {}
-    if (entry.event === 'listen' && entry.socket === CONTROL_SOCKET) this.#listens()
-    if (entry.event === 'listen-cluster') return this.#listensForPeers(Number(entry.port))
+    if (entry.event === 'listen' && entry.socket === CONTROL_SOCKET) this.#listening.resolve()
+    if (entry.event === 'listen-cluster') return this.#peerPort.resolve(Number(entry.port))
     if (entry.event === 'listen') return
     // A service worker prints plain lines, which may happen to be JSON.
     const {
@@ -93,7 +87,7 @@ export class Output {
         : ownMessage(`${message}`, level)
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
-    if (fileError !== undefined) this.#failsOnFile(fileError)
+    if (fileError !== undefined) this.#fileError.resolve(fileError)
     const [, unopened] = (isOwn && GAP.exec(`${message}`)) || []
     if (unopened !== undefined) this.metGap(unopened)
     if (shown === null) return

@@ -10,14 +10,12 @@ const UNCAUGHT_MS = 3000
 
 export class StartLog {
   readonly #lines: string[] = []
-  #giveUp = (): void => {}
+  readonly #hopeless = Promise.withResolvers<void>()
   /** Resolves a little after the first uncaught error. */
-  readonly hopeless = new Promise<void>((resolve) => {
-    this.#giveUp = resolve
-  })
+  readonly hopeless = this.#hopeless.promise
 
   add(line: string): void {
-    if (line.startsWith('Uncaught')) setTimeout(this.#giveUp, UNCAUGHT_MS).unref()
+    if (line.startsWith('Uncaught')) setTimeout(this.#hopeless.resolve, UNCAUGHT_MS).unref()
     if (!OWN_FRAME.test(line) && this.#lines.push(line) > LINES_MAX) this.#lines.shift()
   }
 

@@ -88,9 +88,8 @@ export class AppConnections {
   }
 
   async #toMember(memberId: number, address: string): Promise<Duplex | null> {
-    const slots = this.#slots.get(memberId) ?? new Shares<Slot>()
+    const slots = this.#slots.getOrInsertComputed(memberId, () => new Shares<Slot>())
     const slot = {} as Slot
-    this.#slots.set(memberId, slots)
     slots.set(slot, address)
     const evicted = slots.size > VISITORS_MAX ? slots.evictFor(slot) : null
     if (evicted !== null) this.#parts.crowded('on the way to other members', slots.largest)

@@ -79,9 +79,9 @@ export class Upkeep {
   }
 
   #nextEntry(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve
-    })
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#wake = resolve
+    return promise
   }
 
   #isBaseDue(): boolean {

@@ -74,7 +74,6 @@ export function FileRemoval(props: {
       setDeleted(at - kept)
       const some = all.slice(at, at + KEYS_AT_ONCE)
       const versions = some.flatMap(({ version }) => version ?? [])
-      // A node before 0.6.0 lists no versions.
       const request = {
         bucket,
         keys: some.map(({ key }) => key),

@@ -103,8 +103,7 @@ async function readAll(client: Client, known: Map<string, Deployed>, options: Re
     if (deployed?.revision !== revision) {
       const sealed = (await client.getBytes(key, options)) ?? toBytes('')
       const stored = decodeJsonObject(sealed.subarray(sealed.indexOf(LINE_FEED) + 1))
-      // If the record has a `later` object, its fields override the outer ones, which exist for
-      // hosts of version 0.1.0.
+      // A record of the nested form has its real fields in `later` (functions/store/record.ts).
       const record = stored && { ...stored, ...(stored.later as object) }
       deployed = { name, revision, record }
       known.set(name, deployed)

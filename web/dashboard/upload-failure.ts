@@ -3,8 +3,6 @@ import { RaftError } from '../../client/client.ts'
 
 /** These error codes concern only one file, so the next upload may succeed. */
 const REFUSALS = ['bad-request', 'unauthorised', 'quota', 'disk-full', 'compare-failed']
-const MAY_REPLACE =
-  'Not stored: this node runs an earlier version, which might replace a file unasked. Upgrade it, or open the dashboard of an upgraded node'
 
 export interface Failure {
   readonly text: string
@@ -20,7 +18,6 @@ export function failureOf(error: unknown): Failure {
   if (maybeApplied)
     return { text: `Stored whole or not at all; check the folder: ${message}`, endsAll: true }
   if (code === 'aborted') return CANCELLED
-  if (code === 'unsupported') return { text: MAY_REPLACE, endsAll: true }
   if (!REFUSALS.includes(code))
     return { text: `Not stored: the upload was interrupted (${message})`, endsAll: true }
   const why = code === 'compare-failed' ? 'a file of this name has appeared meanwhile' : message

@@ -38,7 +38,7 @@ const EXTERNAL = Symbol('external')
 /**
  * An esbuild plugin for text, data and WebAssembly files. As in wrangler, a glob is matched against
  * the import specifier, and `*` crosses slashes. Failing that, it is matched against the file's
- * path like a line of .gitignore, on which projects for raft-p2p 0.2.0 may rely.
+ * path like a line of .gitignore.
  */
 export function ruleModules(
   { root, rules }: Rules,
@@ -133,7 +133,10 @@ function pathPattern(glob: string): RegExp {
   return new RegExp(`^${segments.join('')}$`)
 }
 
-/** Escapes a text for a regular expression. */
+/**
+ * Escapes a text for a regular expression, also for a filter of esbuild. That is matched in Go,
+ * which refuses the `\u` escapes of `RegExp.escape`.
+ */
 export function literal(text: string): string {
   return text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&')
 }
@@ -147,11 +150,6 @@ function isFileType(type: string | undefined): type is FileType {
  * cannot import.
  */
 function inlined(path: string, type: 'Data' | 'CompiledWasm'): string {
-  return `function bytesOf(text) {
-      const bytes = new Uint8Array(text.length)
-      for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
-      return bytes
-    }
-    const bytes = bytesOf(atob('${readFileSync(path, 'base64')}'))
+  return `const bytes = Uint8Array.fromBase64('${readFileSync(path, 'base64')}')
     export default ${type === 'Data' ? 'bytes.buffer' : 'new WebAssembly.Module(bytes)'}`
 }

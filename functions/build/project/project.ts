@@ -162,8 +162,8 @@ function hasBindings({ vars, kv, assets, workerd }: Bindings): boolean {
 }
 
 /**
- * A small single module that needs no bundling goes into the function's record as it is, so that
- * machines with raft-p2p 0.1.0 run it too.
+ * A small single module that needs no bundling goes into the function's record as it is, where the
+ * dashboard can show it.
  */
 function fitsInRecord({ source, compatibility }: Code): boolean {
   return (

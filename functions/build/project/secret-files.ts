@@ -44,7 +44,7 @@ const PUBLIC_KEY = /-----BEGIN (CERTIFICATE|[A-Z ]{0,20}PUBLIC KEY)/
  * Matches a topic. A random one has only one letter case, which tells it from a piece of base64.
  */
 const TOPIC = /(?<![A-Za-z\d])(rp1[a-z\d]{58}|RP1[A-Z\d]{58}|rp1phrase:[\w%])/
-/** `backup init` before 0.6.0 wrote such a key, which has no checksum. */
+/** A backup key without a checksum, which still opens its backups. */
 const HEX_KEY = /^\W*([\da-f]{64})\s*$/
 /** 32 bytes in base64url end in one of 16 characters. */
 const TOKEN = String.raw`[\w-]{42}[AEIMQUYcgkosw048](?![\w-])`

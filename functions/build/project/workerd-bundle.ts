@@ -20,13 +20,9 @@ const TYPES: Readonly<Record<ModuleRule['type'], WorkerdModule['type']>> = {
   Data: 'data',
   CompiledWasm: 'wasm',
 }
-/** A host of 0.2.0 knows no engines, and runs this in place of the modules. */
-const UPGRADE_STUB = `const text = 'this version of the function runs on workerd: upgrade raft-p2p on this node'
-console.error(text)
-export default { fetch: () => new Response(text + '\\n', { status: 503 }) }`
 
 export function workerdSource(workerd: WorkerdSource, sourceMap: string | null): Source {
-  return { code: UPGRADE_STUB, sourceMap, workerd }
+  return { code: '', sourceMap, workerd }
 }
 
 /** Adds to `warnings`, and throws as `compile` does. */

@@ -17,11 +17,6 @@ export interface NodeRecord {
 }
 
 export const RECORDS_PREFIX = 'v1/nodes/'
-/**
- * From this feature level on, every host ignores the expiry time in a record. Those of 0.3.0 do
- * not.
- */
-const TIMELESS_LEVEL = 4
 
 /**
  * Sets the expiry of a record, unless that is marked as expired. The text is edited, because the
@@ -63,7 +58,6 @@ export class NodeRecords {
   readonly #client: () => Client
   readonly #bucket: string
   #known = new Map<string, NodeRecord>()
-  #isTimeless = false
 
   constructor(client: () => Client, bucket: string) {
     this.#client = client
@@ -85,10 +79,8 @@ export class NodeRecords {
     return records.filter(({ isExpired }) => !isExpired)
   }
 
-  /** Whether the bucket has this version of the record, and no host needs a newer time in it. */
+  /** Whether the bucket has this version of the record. */
   async isCurrent(key: string, etag: string): Promise<boolean> {
-    this.#isTimeless ||= (await this.#client().status()).featureLevel >= TIMELESS_LEVEL
-    if (!this.#isTimeless) return false
     const files = await listFiles(this.#client(), { bucket: this.#bucket, key })
     return files.some((file) => file.key === key && file.etag === etag)
   }

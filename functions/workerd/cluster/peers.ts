@@ -61,12 +61,11 @@ export class Peers {
 
   /** Counts an instance of this host. Each call must be matched by a call of `leave`. */
   enter(name: string): NodeRecords {
-    const known = this.#functions.get(name) ?? {
+    const known = this.#functions.getOrInsertComputed(name, () => ({
       records: new NodeRecords(this.#link.admin, bucketOf(name)),
       count: 0,
-    }
+    }))
     known.count++
-    this.#functions.set(name, known)
     return known.records
   }
 

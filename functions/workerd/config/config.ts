@@ -62,7 +62,7 @@ export function planOf(
   version: Version,
   source: WorkerdSource,
   assetSettings: string,
-  { isOffline = false, featureLevel = 1 } = {},
+  { isOffline = false } = {},
 ): Plan {
   const bindings = version.bindings.workerd as WorkerdBindings
   const targets = new Map<string, Target>()
@@ -87,7 +87,7 @@ export function planOf(
     name: 'assets',
     assets: { path: FOLDERS.assets, config: assetSettings, userWorker: APP },
   }
-  const main = mainModuleOf(source, bindings, featureLevel)
+  const main = mainModuleOf(source, bindings)
   const config = {
     logging: { structuredLogging: true },
     extensions: [

@@ -1,8 +1,8 @@
 /**
  * A server's bundle contains its *adapter*, our code that runs the server's program inside workerd.
- * The adapter of 0.5.0 cannot start the program without calling the program's request handler, so a
- * line that returns before that call is patched in when the bundle is loaded. That is safe, because
- * the text of a released adapter never changes.
+ * The first adapter, which stored bundles of 0.5.0 have, cannot start the program without calling
+ * the program's request handler, so a line that returns before that call is patched in when the
+ * bundle is loaded. That is safe, because the text of a released adapter never changes.
  */
 import type { WorkerdModule, WorkerdSource } from '../../store/source.ts'
 import { SERVER_CLASS, START_URL } from '../server-program.ts'

@@ -7,11 +7,6 @@ import { SERVER_CLASS } from '../server-program.ts'
 
 export const BACKGROUND_EXTENSION = 'raft-p2p:background'
 export const REPORT_ENTRYPOINT = 'raftP2pReport'
-/**
- * From this feature level an alarm's retries may be stored in a key of the object. An earlier host
- * would show that key in the object's lists.
- */
-const RETRY_KEY_LEVEL = 6
 
 /**
  * Returns the function's compatibility flags, with the one that this module needs for Workflows.
@@ -28,7 +23,6 @@ export function flagsOf(
 export function mainModuleOf(
   { modules: [main], exports }: WorkerdSource,
   { classes, workflows }: WorkerdBindings,
-  featureLevel: number,
 ): WorkerdModule | null {
   if (main?.type !== 'esModule') return null
   const path = JSON.stringify(`./${main.name}`)
@@ -45,12 +39,11 @@ export function mainModuleOf(
   for (const name of exports) wrappers.set(name, (given) => `asEntrypoint(${given})`)
   for (const { className } of workflows)
     wrappers.set(className, (given) => `asWorkflow(${given}, AsyncLocalStorage)`)
-  const withoutSql = featureLevel >= RETRY_KEY_LEVEL ? 'key' : 'memory'
   for (const { className, hasSql } of classes)
     wrappers.set(
       className,
       (given) =>
-        `classWithCauses(withAnnouncedDeletes(withAlarmRetries(${given}, '${hasSql ? 'table' : withoutSql}')))`,
+        `classWithCauses(withAnnouncedDeletes(withAlarmRetries(${given}, '${hasSql ? 'table' : 'key'}')))`,
     )
   wrappers.set(SERVER_CLASS, (given) => `asServer(${given})`)
   for (const [at, [className, wrap]] of [...wrappers].entries()) {

@@ -153,9 +153,7 @@ export class FileGuard {
   }
 
   #facetChanged(id: string, path: string, isWal: boolean): void {
-    const facets = this.#facets.get(id) ?? new Map<string, Facet>()
-    const facet = facets.get(path) ?? { known: null }
-    this.#facets.set(id, facets.set(path, facet))
+    const facet = this.#facets.getOrInsert(id, new Map()).getOrInsert(path, { known: null })
     const present = databaseAt(path)
     const isSame = facet.known !== null && facet.known.identity === present?.identity
     if (facet.known !== null && !isSame) void this.#confirmFacet(facet)

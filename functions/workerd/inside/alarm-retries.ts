@@ -52,10 +52,7 @@ const TABLE = '__raft_p2p_alarm_retry'
 const KEY = TABLE
 
 /** Where an object's next attempt is kept. */
-type RetryStore = 'table' | 'key' | 'memory'
-
-/** The next attempts that are kept in memory, by the ids of their objects. */
-const unstored = new Map<string, Attempt>()
+type RetryStore = 'table' | 'key'
 
 /**
  * The `atMs` of each attempt that has begun and not ended, by the id of its object. As a module
@@ -114,10 +111,7 @@ class Retries {
   }
 
   async run(handler: Handler, { scheduledTime: atMs }: AlarmInfo): Promise<void> {
-    const stored =
-      this.#place === 'table'
-        ? this.#loadRow()
-        : (unstored.get(this.#id) ?? (await this.#storage.get(KEY)))
+    const stored = this.#place === 'table' ? this.#loadRow() : await this.#storage.get(KEY)
     // After another instance has taken the object over, workerd gives an overdue alarm the time of
     // an earlier one. So the stored attempt also belongs to this alarm if its time is later, but
     // has passed.
@@ -156,8 +150,6 @@ class Retries {
   }
 
   #store(next: Attempt | null): void {
-    unstored.delete(this.#id)
-    if (this.#place === 'memory' && next !== null) return void unstored.set(this.#id, next)
     if (this.#place !== 'table')
       return void (next === null ? this.#storage.delete(KEY) : this.#storage.put(KEY, next))
     const { sql } = this.#storage

@@ -15,7 +15,7 @@ import { queryLine } from '../placement/query-line.ts'
 import { type Progress, progressLine } from '../progress-line.ts'
 import { patient, setMoving } from './d1-patience.ts'
 import { type Guard, transact } from './foreign-keys.ts'
-import { dump, quotedName } from './sql-dump.ts'
+import { quotedName } from './sql-dump.ts'
 import { changesWithoutKeys, tablesDroppedBy } from './sql-effects.ts'
 import { errorAt, stepsOf } from './sql-script.ts'
 import { statementsOf } from './sql-statements.ts'
@@ -50,8 +50,6 @@ function counting({ DATABASE }: Env, database: string): Env {
     dump: (...options) => DATABASE.get(id).dump(...options),
     async run(...args) {
       const results = await DATABASE.get(id).run(...args)
-      // An instance of 0.4.0 does not report its address, so no requests are moved to it
-      // (../placement/).
       if (results.owner !== undefined) console.log(queryLine({ database, owner: results.owner }))
       return results
     },
@@ -68,10 +66,7 @@ export class D1Database extends Bundled {
     const wanted: DatabaseRequest & { progress?: Progress } = await request.json()
     this.#progress = wanted.progress
     this.#done = 0
-    const { storage } = this.ctx
     try {
-      if (wanted.type === 'export')
-        return new Response(new Blob(Array.from(dump(storage.sql), (one) => this.#counted(one))))
       return Response.json(await this.#answer(wanted))
     } catch (error) {
       return new Response((error as Error).message, { status: 400 })
@@ -147,7 +142,7 @@ export class D1Database extends Bundled {
     )
   }
 
-  async #answer(wanted: Exclude<DatabaseRequest, { type: 'export' }>): Promise<unknown> {
+  async #answer(wanted: DatabaseRequest): Promise<unknown> {
     if (wanted.type === 'execute') {
       const result = await this.#execute(wanted.guardedSql ?? wanted.sql, wanted.isDryRun)
       if (result === null) throw new Error('the SQL must have a statement, but has none')

@@ -1,6 +1,6 @@
 /**
  * Runs inside workerd around the Durable Object in which a server's program runs
- * (server/server.ts), whichever release has built the server's bundle. It counts the ends of the
+ * (server/server.ts), whichever adapter the server's stored bundle has. It counts the ends of the
  * program, and for a server that is kept running it also starts and fences it.
  *
  * Example: n1 runs the server, and is cut off, or its host freezes. Its lease expires, and n2

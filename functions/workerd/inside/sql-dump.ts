@@ -1,5 +1,5 @@
 /**
- * Writes a database as SQL, in `d1 export` and inside workerd. workerd's own export rounds integers
+ * Writes a database as SQL, for `d1 export`. workerd's own export rounds integers
  * beyond 2^53, and changes a text that has both a line break and `\n`.
  */
 import { CommandError } from '../../../base/command-error.ts'
@@ -107,6 +107,5 @@ function textOf(bytes: Uint8Array): string {
 }
 
 function hexOf(bytes: Uint8Array): string {
-  const hex = (bytes as Uint8Array & { toHex?(): string }).toHex?.()
-  return `X'${hex ?? Buffer.from(bytes).toString('hex')}'`
+  return `X'${bytes.toHex()}'`
 }

@@ -40,13 +40,6 @@ export function keysSetBy(statement: string): boolean | null {
   return value === undefined ? null : /^(on|yes|true)$/.test(value) || Number(value) > 0
 }
 
-/** Whether the SQL drops a table, and relies on foreign keys being off. */
-export function dropsWithoutKeys(script: string): boolean {
-  if (!/foreign_keys/i.test(script) || !/\bDROP\b/i.test(script)) return false
-  const all = Array.from(statementsOf(script), ({ sql }) => sql)
-  return all.some((one) => keysSetBy(one) === false) && tablesDroppedBy(all).length > 0
-}
-
 /** Whether the SQL turns foreign keys off, and has a statement that could fire their actions. */
 export function changesWithoutKeys(script: string): boolean {
   if (!/\b(DROP|DELETE|REPLACE|UPDATE)\b/i.test(script)) return false

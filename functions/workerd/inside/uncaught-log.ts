@@ -8,8 +8,8 @@ import { UNCAUGHT_LINE } from '../uncaught-line.ts'
 import { fullStackOf } from './causes.ts'
 
 /**
- * A server's adapter logs uncaught errors itself, because it also runs on older hosts that lack
- * this file. It sets this global to say so.
+ * A server's adapter, which is a part of its stored bundle, logs uncaught errors itself. It sets
+ * this global to say so.
  */
 export const LOGS_ITSELF = Symbol.for('raft-p2p.logsUncaught')
 /**

@@ -103,7 +103,7 @@ function targetOf(methods: object): object {
   return Object.setPrototypeOf(new RpcTarget(), own)
 }
 
-/** Its methods are those that workerd's binding calls, also from an instance of 0.4.0 or 0.5.0. */
+/** Its methods are those that workerd's binding calls. */
 export class Engine extends DurableObject {
   readonly #ctx: State
   readonly #env: Env
@@ -249,7 +249,7 @@ export class Engine extends DurableObject {
       this.#idleChecks++
       this.#workflow.tick()
       if (!this.#mayClose) continue
-      // If this fails, as at an instance of 0.4.0, the Workflow keeps its own alarm.
+      // If this fails, the Workflow keeps its own alarm.
       if (!isLeaving) await this.#shareAlarm().catch(() => {})
       await ctx.storage.sync()
       if (this.#mayClose) return close(CLOSED)

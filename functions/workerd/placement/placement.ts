@@ -215,7 +215,7 @@ export class Placement {
   async #measure(): Promise<void> {
     this.#measuredMs = performance.now()
     try {
-      const { distances = [] } = await this.#parts.link.ports()
+      const { distances } = await this.#parts.link.ports()
       if (distances.length > 0) await this.#count()
       // Congestion on the link inflates single measurements, so the lowest one is kept.
       this.#distances = new Map(

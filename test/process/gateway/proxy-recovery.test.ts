@@ -1,6 +1,6 @@
 // timeout: 500 s
 // long
-/** `raft-p2p proxy` and roaming tokens through sleep, rotation, lost links and older nodes. */
+/** `raft-p2p proxy` and roaming tokens through sleep, rotation and lost links. */
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -21,7 +21,6 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { startProxy } from '../../support/process/proxy.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { fileWith } from '../etcd/programs.ts'
 
 /** A node ends a link after 60 s of silence. */
@@ -174,27 +173,6 @@ test('on a laptop, an administrator who renews their own token gets it, with its
   })
   assert.is((await running.ended()).code, 0, running.stdout)
   assert.match(running.stdout, /raft-p2p context add .* --token user\./)
-})
-
-const withRelease = haveRelease('0.4.0') ? test : test.skip
-withRelease('a node of 0.4.0 is named as too old, and no other failure is', async () => {
-  const { node, url } = await startHome({ cli: releaseCli('0.4.0') })
-  const said = []
-  for (const line of [
-    `proxy --connect ${url}`,
-    'proxy',
-    `user add laptop --roaming --connect ${url}`,
-  ])
-    said.push((await onLaptop(...line.split(' '), '--topic', TOPIC, '--timeout=3s')).stderr)
-  const token = `user.${'a'.repeat(43)}.YQ.${'a'.repeat(44)}`
-  for (const command of ['proxy', 'list'])
-    said.push((await onLaptop(command, '--connect', url, '--token', token, '--timeout=3s')).stderr)
-  for (const text of said) assert.match(text, /^raft-p2p: .*0\.5\.0/m, text)
-  await node.kill()
-  assert.not.match(
-    (await onLaptop('proxy', '--connect', url, '--topic', TOPIC, '--timeout=1s')).stderr,
-    '0.5.0',
-  )
 })
 
 test('after a sleep the old connections are reset, and the first new one is served', async () => {

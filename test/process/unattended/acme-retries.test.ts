@@ -10,8 +10,7 @@ import * as assert from 'uvu/assert'
 import { splice } from '../../../base/streams.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import { BUILD } from '../../support/process/disk-cluster.ts'
-import { CLI, cleanUp, eventually } from '../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { cleanUp, eventually } from '../../support/process/harness.ts'
 import { areInstalled, fileWith } from '../etcd/programs.ts'
 import { type AppNode, startApps } from '../functions/workerd/app-cluster.ts'
 import { startPebble } from './pebble.ts'
@@ -161,41 +160,33 @@ for (const runtime of ['node', 'bun', 'deno'] as const)
     assert.match(stderr, 'the proxy at 127.0.0.1:14002 must open a tunnel, but has answered 407')
   })
 
-const withRelease = haveRelease('0.4.0') ? withPebble : test.skip
-withRelease(
-  "the renewal window replaces a certificate of 0.4.0 early, with that release's account",
-  async () => {
-    const asked = [] as string[]
-    const replaced = [] as unknown[]
-    const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
-    const { app, ca, count } = await start(
-      (path, { replaces }) => {
-        if (path === '/order-plz') replaced.push(replaces)
-        if (replaces) return [409, problem('alreadyReplaced')]
-        if (!path.startsWith('/ari/')) return false
-        const from = asked.push(path.slice(5)) === 1 ? -2 : 100
-        return [200, { suggestedWindow: { start: inHours(from), end: inHours(from + 1) } }, '3600']
-      },
-      { cli: releaseCli('0.4.0') },
-    )
-    await app.raft(...ADD)
-    assert.match((await app.attempt([...ADD, '--challenge', 'dns'])).stderr, 'need feature level 5')
-    const { serial } = await visit('https://app.test/', { ca })
-    await app.killAll()
-    const { node } = app.with({ cli: CLI })
-    const plan = await eventually(
-      'the second window',
-      () => node.running.events.filter(({ event }) => event === 'domain.renewal-planned')[1],
-    )
-    assert.ok(`${plan.renewAt}` > inHours(99) && `${plan.renewAt}` < inHours(101))
-    assert.is.not((await visit('https://app.test/', { ca })).serial, serial)
-    assert.match(
-      Buffer.from(`${asked[0]?.split('.')[1]}`, 'base64url').toString('hex'),
-      serial.toLowerCase(),
-    )
-    assert.equal(replaced.filter(Boolean), [asked[0]])
-    assert.equal([count(ISSUED), count('accounts in memory'), asked.length], [2, 1, 2])
-  },
-)
+withPebble('the renewal window replaces a certificate early, with the same account', async () => {
+  const asked = [] as string[]
+  const replaced = [] as unknown[]
+  const inHours = (hours: number) => new Date(Date.now() + hours * HOUR_MS).toISOString()
+  const { app, ca, count } = await start((path, { replaces }) => {
+    if (path === '/order-plz') replaced.push(replaces)
+    if (replaces) return [409, problem('alreadyReplaced')]
+    if (!path.startsWith('/ari/')) return false
+    const from = asked.push(path.slice(5)) === 1 ? -2 : 100
+    return [200, { suggestedWindow: { start: inHours(from), end: inHours(from + 1) } }, '3600']
+  })
+  await app.raft(...ADD)
+  const { serial } = await visit('https://app.test/', { ca })
+  await app.killAll()
+  const { node } = app.with({})
+  const plan = await eventually(
+    'the second window',
+    () => node.running.events.filter(({ event }) => event === 'domain.renewal-planned')[1],
+  )
+  assert.ok(`${plan.renewAt}` > inHours(99) && `${plan.renewAt}` < inHours(101))
+  assert.is.not((await visit('https://app.test/', { ca })).serial, serial)
+  assert.match(
+    Buffer.from(`${asked[0]?.split('.')[1]}`, 'base64url').toString('hex'),
+    serial.toLowerCase(),
+  )
+  assert.equal(replaced.filter(Boolean), [asked[0]])
+  assert.equal([count(ISSUED), count('accounts in memory'), asked.length], [2, 1, 2])
+})
 
 test.run()

@@ -2,7 +2,7 @@
 // long
 /**
  * A small public server in front of one home: many connections from one address, bodies without
- * progress, wrong host names and a removed app. `TEST_RELEASE=0.4.0` runs that release's nodes.
+ * progress, wrong host names and a removed app.
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'

@@ -16,18 +16,14 @@ import {
   cleanUp,
   eventually,
   NodeProcess,
-  Running,
   raft,
-  TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
 import { treeOf } from './random-calls.ts'
 
 const mounted = mayMount() ? test : test.skip
 const asRoot = process.getuid?.() === 0 ? mounted : test.skip
-const withRelease = haveRelease('0.6.0') ? mounted : test.skip
 test.after.each(cleanUp)
 
 const at = ({ node }: Machine, line: string) =>
@@ -311,37 +307,6 @@ mounted('an export, an undo from a backup and a restored cluster have the same f
   await again.says('is the primary')
   assert.equal(await again.ask('/tree'), tree)
 })
-
-withRelease(
-  '0.6.0 restores a backup with a volume, which runs again after the upgrade',
-  async () => {
-    const [first] = (await machinesOf(1, 1)) as [Machine]
-    first.start()
-    await first.says('is the primary')
-    const tree = await fill(first, 1)
-    const target = `${temporaryDirectory()}/backups --no-encryption`
-    await ok(first, `backup init ${target}`)
-    await ok(first, `backup run ${target}`)
-    await Promise.all([first.run.kill(), first.node.kill()])
-
-    const cli = releaseCli('0.6.0')
-    const data = temporaryDirectory()
-    const command = [process.execPath, cli, ...`backup restore ${target} --data ${data}`.split(' ')]
-    const restore = new Running({ command, env: { RAFT_P2P_TOPIC: TOPIC } })
-    assert.is((await restore.ended()).code, 0, restore.tail())
-    const old = new NodeProcess({ ...first.node.options, data, cli })
-    await old.ready()
-    assert.is((await old.status()).featureLevel, 6)
-    await old.stop()
-
-    const node = new NodeProcess({ ...first.node.options, data })
-    await node.ready()
-    const again = new Machine(node, [first.port, first.target])
-    again.start()
-    await again.says('is the primary')
-    assert.equal(await again.ask('/tree'), tree)
-  },
-)
 
 mounted('an undo is refused if its point has lost a chunk, and a backup repairs that', async () => {
   const [first] = await pair()

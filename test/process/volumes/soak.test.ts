@@ -146,7 +146,7 @@ const FAULTS: Record<string, (site: Site, kind: Kind) => Promise<unknown>> = {
   },
   'volumes move': (site, kind) =>
     eventually('a move', () => command(site, `volumes move ${kind}`, /needs a current replica/)),
-  // This is the order of `service restart`. No earlier release has `run`, so the build stays.
+  // This is the order of `service restart`. The build stays the same.
   'rolling restart': async () => {
     for (const site of sites) {
       const { node, runs } = site

@@ -1,15 +1,10 @@
 /** Only what an administrator has signed for a name is run under that name. */
+import { createHmac } from 'node:crypto'
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { decrypt, encrypt } from '../../../functions/store/cipher.ts'
-import {
-  type FunctionRecord,
-  NO_BINDINGS,
-  nameIn,
-  openRecord,
-  sealRecord,
-} from '../../../functions/store/record.ts'
+import { NO_BINDINGS, nameIn, openRecord, sealRecord } from '../../../functions/store/record.ts'
 
 const TOKEN = 'the admin token'
 const record = {
@@ -37,19 +32,22 @@ records('one that was signed comes back, for its own name and token only', () =>
   assert.is(openRecord('hello', sealed, 'another token'), null)
 })
 
-records('a host of 0.1.0 sees a schedule only if it would run the version correctly', () => {
-  const [daily, hourly] = ['0 3 * * *', '0 * * * *'].map((text) => ({ text, expression: text }))
-  const bundle = { hash: 'ab', sizeBytes: 1 }
+const [daily, hourly] = ['0 3 * * *', '0 * * * *'].map((text) => ({ text, expression: text }))
+const bundle = { hash: 'ab', sizeBytes: 1 }
+
+records('records of the nested form are read', () => {
+  const { bundle: _, bindings, crons, port, hosts, ...first } = record
+  const secrets = encrypt(record.secrets, 'functions/hello', TOKEN)
+  const later = { code: '', bundle, bindings, crons: [daily, hourly], watch: 'b/' }
   const cases = [
-    [{ crons: [daily] }, '0 3 * * *'],
-    [{ crons: [daily, hourly] }, null],
-    [{ crons: [daily], bundle }, null],
+    [{ cron: null }, {}],
+    [{ cron: '0 3 * * *', port, hosts }, { crons: [daily] }],
+    [{ code: 'a stub', cron: null, watch: null, later }, later],
   ] as const
-  for (const [more, cron] of cases) {
-    const sealed = sealRecord({ ...record, ...more } as FunctionRecord, TOKEN)
-    const stored = JSON.parse(sealed.slice(sealed.indexOf('\n')))
-    assert.equal([stored.cron, stored.code === record.code], [cron, cron !== null])
-    assert.equal(openRecord('hello', sealed, TOKEN), { ...record, ...more })
+  for (const [stored, read] of cases) {
+    const json = JSON.stringify({ ...first, secrets, ...stored })
+    const signature = createHmac('sha256', TOKEN).update(`raft-p2p function\n${json}`).digest('hex')
+    assert.equal(openRecord('hello', `${signature}\n${json}`, TOKEN), { ...record, ...read })
   }
 })
 

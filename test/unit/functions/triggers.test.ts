@@ -83,7 +83,7 @@ for (const [watch, others] of [
     assert.is(await db.get(MISSED), null)
   })
 
-test('a cursor of 0.6.0, which points at a finished revision, is no gap', async () => {
+test('a stored cursor without a prefix, which points at a finished revision, is no gap', async () => {
   await db.put(PLACE, `${(await together('p/a')).revision} 1`)
   await flood()
   await db.put('p/b', '')

@@ -90,7 +90,7 @@ export class BunSocket {
   subscribe(topic: string): void {
     if (this.#isClosed) return
     const { subscribers } = this.#topics
-    subscribers.set(topic, (subscribers.get(topic) ?? new Set<BunSocket>()).add(this))
+    subscribers.getOrInsert(topic, new Set()).add(this)
     this.#subscribed.add(topic)
   }
 

@@ -56,10 +56,7 @@ function serve(listeners: Listeners, args: readonly unknown[]): object {
   const addr = { transport: 'tcp', hostname, port: port || 8000 }
   const remove = listeners.add(addr.port, async (request) => {
     const remoteAddr = { transport: 'tcp', hostname: addressOf(request), port: 0 }
-    let complete = (): void => {}
-    const completed = new Promise<void>((resolve) => {
-      complete = resolve
-    })
+    const { promise: completed, resolve: complete } = Promise.withResolvers<void>()
     // To notice the end of a body, it must be piped through a stream, which costs a copy and loses
     // its Content-Length. So that is done only if the handler reads `completed`.
     let isFollowed = false
@@ -85,10 +82,7 @@ function serve(listeners: Listeners, args: readonly unknown[]): object {
     socket?.dispatchEvent(new Event('open'))
     return response
   })
-  let finish = (): void => {}
-  const finished = new Promise<void>((resolve) => {
-    finish = resolve
-  })
+  const { promise: finished, resolve: finish } = Promise.withResolvers<void>()
   const shutdown = async (): Promise<void> => {
     remove()
     finish()

@@ -11,16 +11,14 @@ export type Handler = (request: Request) => Promise<Response>
 
 export class Listeners {
   readonly #all = new Map<Handler, number>()
-  #added = (): void => {}
+  readonly #first = Promise.withResolvers<void>()
   /** Resolves when the first server listens. */
-  readonly first = new Promise<void>((resolve) => {
-    this.#added = resolve
-  })
+  readonly first = this.#first.promise
 
   /** Returns the function that removes the server. */
   add(port: number, handler: Handler): () => void {
     this.#all.set(handler, port)
-    this.#added()
+    this.#first.resolve()
     if (this.#all.size > 1) {
       console.warn(
         `the program listens on the ports ${[...this.#all.values()].join(' and ')}, but only ${this.#all.get(this.chosen as Handler)} gets requests. The setting PORT chooses another`,

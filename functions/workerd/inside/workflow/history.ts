@@ -1,6 +1,6 @@
 /**
  * What one Workflow stores in its Durable Object. The keys and fields are those of workerd's
- * bundled engine, which 0.4.0 and 0.5.0 run, so each engine continues what the other has begun:
+ * bundled engine, which has written the stored histories of 0.4.0 and 0.5.0:
  *
  *     meta                  the Workflow, with its status
  *     s:TYPE:COUNT:NAME     a step: the COUNT-th of that type and name

@@ -82,7 +82,7 @@ export class Rollback {
 
 /**
  * Returns the steps that have been rolled back. It reads the log, because workerd's bundled
- * Workflows engine, which earlier releases ran, keeps no other record of them.
+ * Workflows engine, which has written some stored histories, keeps no other record of them.
  */
 function undoneSteps(history: History): Set<string | undefined> {
   const undone = new Set<string | undefined>()

@@ -312,8 +312,8 @@ export class Run implements Link {
 
   #waitForEvent(open: (type: StepType, first: () => object) => Call, options: unknown): void {
     const { type, timeout } = Object(options)
-    // Cloudflare treats a timeout of 0 as the default. Our earlier releases did not, so programs
-    // may use 0 to poll.
+    // Cloudflare treats a timeout of 0 as the default. Here it times out at once, so programs may
+    // use 0 to poll.
     const timeoutMs = timeout === 0 ? 0 : msOf(timeout || '24 hours')
     const first = (): object => ({ deadline: this.#history.now() + timeoutMs, eventType: type })
     open('waitForEvent', first).wait = { type, timeoutMs }

@@ -228,13 +228,13 @@ runtime('a stream is cancelled when its caller leaves', async () => {
   assert.equal(await caller().notes(1), ['cancelled'])
 })
 
-runtime('as in 0.1.0, a body may be compressed already, or be a stream of Node', async () => {
+runtime('a body may be compressed already, or be a stream of Node', async () => {
   for (const route of ['gzip', 'br', 'readable']) {
     assert.is((await caller().ask(route)).body, 'by hand')
   }
 })
 
-runtime('as in 0.1.0, WebAssembly takes a Response', async () => {
+runtime('WebAssembly takes a Response', async () => {
   assert.is((await caller().ask('wasm')).body, 'true')
 })
 

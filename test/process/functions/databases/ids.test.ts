@@ -1,15 +1,16 @@
 // timeout: 400 s
 // long
-/** Which bindings are one database, also beside versions that a release has deployed. */
+/** Which bindings are one database, also beside stored versions that lack ids. */
 import { randomUUID } from 'node:crypto'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, Running } from '../../../support/process/harness.ts'
-import { haveRelease, type Release, releaseCli } from '../../../support/release.ts'
+import { accessOf } from '../../../../functions/serving/access.ts'
+import { addVersion } from '../../../../functions/store/versions.ts'
+import { cleanUp } from '../../../support/process/harness.ts'
+import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import type { AppNode } from '../workerd/app-cluster.ts'
 import { call, sqlApp, startNodes } from './sql-app.ts'
 
-const withReleases = haveRelease('0.4.0') && haveRelease('0.5.0') ? test : test.skip
 const STAGING = ['--env', 'staging']
 let app: AppNode
 test.before(async () => {
@@ -28,10 +29,15 @@ function staged(name: string, [id, other]: (string | undefined)[], more = {}): s
   return sqlApp(name, { database_name: name, database_id: id }, { env, ...more })
 }
 
-async function deployWith(release: Release, ...words: string[]): Promise<void> {
-  const args = ['deploy', ...words, '--data', `${app.node.options.data}`]
-  const running = new Running({ command: [process.execPath, releaseCli(release), ...args] })
-  assert.is((await running.ended(120_000)).code, 0, running.stderr)
+/** Stores the app's version again without these fields of its bindings, at any depth. */
+function storeWithout(name: string, ...fields: string[]): Promise<unknown> {
+  const kept = (key: string, value: unknown) => (fields.includes(key) ? undefined : value)
+  return asAdmin(app.node, async (admin) =>
+    addVersion(await accessOf(admin), name, ({ codeOf: _, ...present }) => ({
+      ...present,
+      bindings: JSON.parse(JSON.stringify(present.bindings, kept)),
+    })),
+  )
 }
 
 async function warnings(...args: string[]): Promise<string> {
@@ -40,10 +46,11 @@ async function warnings(...args: string[]): Promise<string> {
   return stderr
 }
 
-withReleases('a reset of staging leaves the production that 0.4.0 has deployed', async () => {
+test('a reset of staging leaves a production that is stored without ids', async () => {
   const more = { r2_buckets: [{ binding: 'FILES', bucket_name: 'files' }] }
   const project = staged('shop', [randomUUID(), randomUUID()], more)
-  await deployWith('0.4.0', project)
+  await app.raft('deploy', project)
+  await storeWithout('shop', 'id', 'origin', 'mayMove')
   await fill('shop')
   await app.ask(call('r2', 'put', 'logo', 'abc'), 'shop')
   await app.raft('deploy', project, ...STAGING)
@@ -59,9 +66,11 @@ withReleases('a reset of staging leaves the production that 0.4.0 has deployed',
   assert.is(await app.ask(call('r2', 'head', 'logo'), 'shop-staging'), null)
 })
 
-withReleases('apps that 0.5.0 has joined keep their data, and are warned', async () => {
+test('apps that are stored as joined, without placeholders, keep their data, and are warned', async () => {
   const project = staged('blog', ['production-id', 'staging-id'])
-  for (const flags of [[], STAGING]) await deployWith('0.5.0', project, ...flags)
+  await app.raft('deploy', project)
+  await app.raft('deploy', project, ...STAGING, '--share-with', 'blog')
+  for (const name of ['blog', 'blog-staging']) await storeWithout(name, 'placeholder')
   await fill('blog')
   const warning = /blog-staging uses the D1 database blog of blog, although .* --share-with none/
   for (const flags of [STAGING, []])

@@ -108,7 +108,7 @@ for (const [bytes, outcome, kept] of [
   [1, /keeps all later writes/, 130],
   [1000, /goes back to that time/, 0],
 ] as const) {
-  test(`a log in which 0.5.0 has replaced a merged batch opens, with rows of ${bytes} bytes`, () =>
+  test(`a log in which a late write has replaced a merged batch opens, with rows of ${bytes} bytes`, () =>
     asAdmin(app.node, async (admin) => {
       const insert = (times: number) =>
         app.ask(call('repeat', `INSERT INTO notes VALUES (zeroblob(${bytes}))`, times), 'shop')

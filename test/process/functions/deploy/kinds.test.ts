@@ -1,14 +1,13 @@
 // timeout: 300 s
 // long
-/** A deployed app stays a site or a server, whichever release has deployed it. */
+/** A deployed app stays a site or a server. */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
-import { cleanUp, http, Running, temporaryDirectory } from '../../../support/process/harness.ts'
+import { cleanUp, http, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { haveRelease, type Release, releaseCli } from '../../../support/release.ts'
 import { type AppNode, startApps } from '../workerd/app-cluster.ts'
 
 const SERVER = 'require("node:http").createServer((_, out) => out.end("served")).listen(3000)'
@@ -28,23 +27,6 @@ async function deploy(port: number, ...args: string[]): Promise<{ said: string; 
   const { status, text } = await http(url, '/lib/web.js')
   assert.ok(status === 404 || text === 'served', `${status} ${text}`)
   return { said: stderr, text: (await http(url, '/')).text }
-}
-
-const RELEASED: readonly (readonly [Release, answer: string])[] = [
-  ['0.5.0', 'home'],
-  ['0.6.0', 'served'],
-]
-
-for (const [release, answer] of RELEASED) {
-  if (!haveRelease(release)) continue
-  test(`a folder with a Procfile stays what ${release} made of it`, async () => {
-    const folder = writeFiles(temporaryDirectory(), EITHER)
-    const { data, env = {} } = app.node.options
-    const command = [process.execPath, releaseCli(release), 'deploy', folder, '--data', `${data}`]
-    const running = new Running({ command, env })
-    assert.is((await running.ended(120_000)).code, 0, running.stderr)
-    assert.is((await deploy(await freePort(), folder)).text, answer)
-  })
 }
 
 test('a first deploy says which kind it took, and the advised flag changes that', async () => {

@@ -8,10 +8,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../../client/client.ts'
-import { accessOf } from '../../../../functions/serving/access.ts'
 import { deleteFilesExcept, storeFiles } from '../../../../functions/store/blob-files.ts'
 import { idOfBlob, loadBlob } from '../../../../functions/store/blobs.ts'
-import { encrypt } from '../../../../functions/store/cipher.ts'
 import { decodeMessage } from '../../../../protocol/objects.ts'
 import { freePort } from '../../../support/free-port.ts'
 import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
@@ -75,29 +73,17 @@ async function restart(app: AppNode): Promise<void> {
   await app.node.running.waitForEvent('functions', ({ text }) => /served at/.test(`${text}`))
 }
 
-step('a host that reads no files keeps the assets among the keys, until it is gone', async () => {
+step('large assets are files, which every node serves, also after a rollback', async () => {
   const options = async (name: string, ...more: string[]) => ({
     listen: `127.0.0.1:${await freePort()}`,
     args: ['--name', name, ...more],
   })
   const all = [await options('n1'), await options('n2'), await options('n3', '--capacity', '0')]
   ;[n1, n2, n3] = (await startApps(all)) as [AppNode, AppNode, AppNode]
-  const key = 'functions/.hosts/old'
-  await admin(async (db) => {
-    await eventually('level 6', async () => (await db.status()).featureLevel >= 6)
-    const site = { version: 99, urls: [], failed: null, problems: [] }
-    const host = { node: 'old', url: 'http://127.0.0.1:1', hasWorkerd: true, functions: { site } }
-    await db.put(key, encrypt(host, key, (await accessOf(db)).adminToken))
-  })
-  const { stderr } = await n1.attempt(['deploy', 'site', siteOf(0)])
-  await admin((db) => db.delete(key))
-  assert.match(stderr, 'holds the assets in memory, because a member or a host is older')
-  const before = await bytesInKeys('site')
-  assert.ok(before > 4 * MIB, `${before}`)
-
+  await n1.raft('deploy', 'site', siteOf(0))
   const told = await n1.raft('deploy', 'site', siteOf(1))
   assert.match(told, /4\.1 MiB of assets are files in the bucket fn\.assets\./)
-  assert.ok((await bytesInKeys('site')) < 200_000, 'only the own photo of version 0 is left')
+  assert.ok((await bytesInKeys('site')) < 200_000, 'the photos are not among the keys')
   for (const app of [n1, n2, n3]) await expectVersion(app, 'site', 1)
   await n1.raft('deploy', 'site', '--rollback')
   await expectVersion(n3, 'site', 0)

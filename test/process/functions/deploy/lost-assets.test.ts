@@ -3,7 +3,6 @@
 /** A large site in a snapshot file, and its assets when they are lost in some way. */
 import { hash, randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -18,7 +17,6 @@ import {
 } from '../../../support/process/harness.ts'
 import { asAdmin, chunkFilesOf } from '../../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../../support/release.ts'
 import { story } from '../../../support/story.ts'
 import { type AppNode, startApps } from '../workerd/app-cluster.ts'
 
@@ -29,16 +27,14 @@ const FILES = {
   ...Object.fromEntries(PHOTOS.map((bytes, at) => [`${at}.jpg`, bytes])),
 }
 const file = join(temporaryDirectory(), 'snapshot.raft')
-const oldFile = join(temporaryDirectory(), 'old.raft')
 const step = story(test)
 let first: AppNode
 
 test.after(cleanUp)
 
-async function restore(input: string, ...more: string[]) {
+async function restore(input: string, ...flags: string[]) {
   const data = join(temporaryDirectory(), 'data')
-  const cli = more.includes('old') ? releaseCli('0.6.0') : BUILD.cli
-  const flags = more.filter((one) => one !== 'old')
+  const { cli } = BUILD
   const command = [
     ...(cli ? [process.execPath, cli] : runtimeCommand('node')),
     'snapshot',
@@ -92,9 +88,6 @@ step('a snapshot file brings the keys and the whole site back', async () => {
   const saved = JSON.parse(await first.raft('snapshot', 'save', file, '--json'))
   const bytes = readFileSync(file)
   assert.equal([saved.bytes, saved.sha256], [bytes.length, hash('sha256', bytes)])
-  await asAdmin(first.node, async (admin) =>
-    writeFile(oldFile, (await admin.snapshot({ readsLevel: 6 })).chunks),
-  )
   await first.killAll()
   const restored = await restore(file)
   const app = await restored.start()
@@ -124,18 +117,6 @@ step('a damaged asset costs only itself', async () => {
   assert.match(stderr, 'the snapshot lacks 1 large asset of site')
   await app.killAll()
 })
-
-if (haveRelease('0.6.0'))
-  step(
-    '0.6.0 restores a snapshot of its level; the photos then get an error until a deploy',
-    async () => {
-      const app = await (await restore(oldFile, 'old')).start()
-      assert.equal(await missingAt(app), [...PHOTOS.keys()])
-      await app.raft('deploy', 'site', writeFiles(temporaryDirectory(), FILES))
-      await eventually('the photos', async () => (await missingAt(app)).length === 0)
-      await app.killAll()
-    },
-  )
 
 step('assets that were deleted, or whose chunks are gone from the disk, get an error', async () => {
   const restored = await restore(file)

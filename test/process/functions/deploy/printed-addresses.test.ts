@@ -56,7 +56,7 @@ for (const words of ['hono', 'itty', 'plain plain.js']) {
   })
 }
 
-withPorts('a module without routes prints what 0.1.0 has printed', async () => {
+withPorts('a module without routes prints its URL under /fn/', async () => {
   const output = await site.run('raft-p2p deploy any any.js')
   assert.is(output, 'deployed any, version 1\n  http://127.0.0.1:7791/fn/any/\n')
   await assertAnswer(output)

@@ -17,7 +17,6 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../../support/release.ts'
 import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cluster.ts'
 
 const TIMERS = `const run = crypto.randomUUID()
@@ -102,12 +101,9 @@ test('an app that is kept running is not stopped as idle, on either engine', asy
   assert.equal(app.instancePids, pids)
 })
 
-test('--functions-idle 0 starts a server that 0.5.0 has deployed', async () => {
-  if (!haveRelease('0.5.0')) return
+test('--functions-idle 0 starts a server without a request', async () => {
   const [app] = (await startApps([{ ...BUILD, args: ['--functions-idle', '0'] }])) as [AppNode]
-  const args = ['deploy', 'timers', serverOf(TIMERS), '--data', `${app.node.options.data}`]
-  const deploy = new Running({ command: [process.execPath, releaseCli('0.5.0'), ...args] })
-  assert.is((await deploy.ended(120_000)).code, 0, deploy.stderr)
+  await app.raft('deploy', 'timers', serverOf(TIMERS))
   await nextRun([app], new Set())
   assert.not.match(app.log, 'visited')
   assert.is(await app.ask('', 'timers'), 1)

@@ -9,7 +9,6 @@ import * as current from '../../../../client/node.ts'
 import { NodeRecords } from '../../../../functions/workerd/cluster/node-records.ts'
 import { cleanUp, eventually, http } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
-import { haveRelease, importRelease } from '../../../support/release.ts'
 import { type AppNode, isRunning, projectOf, startApps } from '../workerd/app-cluster.ts'
 
 const APP = `import { DurableObject } from 'cloudflare:workers'
@@ -78,14 +77,10 @@ test('an awake app writes next to nothing, and still notices that its record has
   assert.ok((await n1.until('', undefined, 'idle')) >= 7)
 })
 
-test('so do locks, elections, jobs and keep-alives over HTTP, also of a released client', async () => {
+test('so do locks, elections, jobs and keep-alives over HTTP', async () => {
   const [app] = (await startApps([{}])) as [AppNode]
   const url = await app.node.url()
-  const released = haveRelease('0.4.0')
-    ? await importRelease<typeof current>('0.4.0', 'client/node.js')
-    : current
   const db = await current.connect(url)
-  const old = await released.connect(url)
   const { lease } = await db.grantLease(10_000)
   const keepAlive = () =>
     http(url, '/v1/leases/keepalive', { method: 'POST', body: JSON.stringify({ lease }) })
@@ -95,11 +90,11 @@ test('so do locks, elections, jobs and keep-alives over HTTP, also of a released
     // It runs until the client is closed.
     db.schedule('rare', '0 0 29 2 *', () => {}).catch(() => {})
     const idle = () => pause(12_000).then(() => expectQuiet(app))
-    await db.lock('new', () => old.lock('old', () => db.once('job', idle)))
+    await db.lock('held', () => db.once('job', idle))
     assert.equal([signal.aborted, (await keepAlive()).status], [false, 200])
   } finally {
     clearInterval(timer)
-    for (const client of [db, old]) client.close()
+    db.close()
   }
 })
 

@@ -170,11 +170,7 @@ export async function startApps(
           ({ length }) => length,
           () => 0,
         )
-    return eventually(
-      'all hosts',
-      async () => (await count()) === all.length && (await admin.status()).featureLevel >= 3,
-      90_000,
-    )
+    return eventually('all hosts', async () => (await count()) === all.length, 90_000)
   })
   return apps
 }

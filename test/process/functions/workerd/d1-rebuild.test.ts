@@ -6,9 +6,9 @@ import { spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
-import { cleanUp, eventually } from '../../../support/process/harness.ts'
+import { cleanUp, eventually, Running } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../../support/release.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const project = projectOf(
@@ -248,14 +248,25 @@ test('the dry run of a deploy names a class that it would delete', async () => {
   assert.match(await app.raft('functions'), 'chat  version 1')
 })
 
-if (haveRelease('0.4.0'))
-  test('a node of 0.4.0 runs neither a rebuild nor a dry run', async () => {
-    app = (await startApps([{ cli: releaseCli('0.4.0') }]))[0] as AppNode
-    await app.raft('deploy', project)
-    assert.is((await execute(SCHEMA)).code, 0)
-    assert.match((await execute(OFF + USERS)).stderr, 'Upgrade all nodes')
-    assert.match((await execute('DELETE FROM users', '--dry-run')).stderr, 'Upgrade all nodes')
-    await expectRows(ALL)
+if (haveRelease(LAST_RELEASE))
+  test('a dry run and a rebuild work between the last release and this one', async () => {
+    const cli = releaseCli(LAST_RELEASE)
+    const byRelease = async (sql: string, ...flags: string[]) => {
+      const words = ['d1', 'execute', 'DB', sql, ...flags, '--data', `${app.node.options.data}`]
+      return new Running({ command: [process.execPath, cli, ...words] }).ended(120_000)
+    }
+    for (const [host, run] of [
+      [{ cli }, execute],
+      [{}, byRelease],
+    ] as const) {
+      app = (await startApps([host]))[0] as AppNode
+      await app.raft('deploy', project)
+      assert.is((await run(SCHEMA)).code, 0)
+      assert.is((await run(OFF + USERS)).code, 0)
+      assert.is((await run(REMOVE, '--dry-run')).code, 0)
+      await expectRows(ALL)
+      assert.is((await run('SELECT added FROM users')).code, 0)
+    }
   })
 
 test.run()

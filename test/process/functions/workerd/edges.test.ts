@@ -8,7 +8,6 @@ import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../../support/release.ts'
 import { type AppNode, projectOf, startApps } from './app-cluster.ts'
 
 const STATEFUL = `import { DurableObject } from 'cloudflare:workers'
@@ -104,20 +103,6 @@ test('without SQL, the retries of an alarm outlast a deploy, and show in no list
   await app.raft('functions', 'set', 'stateful', 'ROUND', 'second')
   const [line] = await eventually('the next retry', () => /alarm second .*/.exec(app.log))
   assert.match(line, /^alarm second [2-6] A,a A,a a A,a$/, app.log)
-})
-
-test('a host of 0.5.0 that takes such an object over finds only its own keys', async () => {
-  if (!haveRelease('0.5.0')) return
-  const old = { cli: releaseCli('0.5.0') }
-  const [newer, ...older] = (await startApps([{}, old, old])) as [AppNode, ...AppNode[]]
-  await newer.raft('deploy', projectOf('stateful', STATEFUL, BINDINGS))
-  await newer.until('')
-  await eventually('a retry', () => newer.log.includes('alarm first 1'))
-  await newer.killAll()
-  const [line] = await eventually('the next retry', () =>
-    /alarm first .*/.exec(older.map(({ log }) => log).join('\n')),
-  )
-  assert.match(line, /^alarm first \d A,a A,a a A,a$/)
 })
 
 test.run()

@@ -1,11 +1,11 @@
 // timeout: 600 s
 // long
-/** Workflows that a release has begun finish after the upgrade, whichever engine it had. */
+/** Workflows that the last release has begun finish after the upgrade. */
 import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, NodeProcess } from '../../../support/process/harness.ts'
-import { haveRelease, releaseCli } from '../../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../../support/release.ts'
 import { AppNode, projectOf, startApps } from '../workerd/app-cluster.ts'
 
 const CODE = `import { WorkflowEntrypoint } from 'cloudflare:workers'
@@ -62,51 +62,48 @@ const COMPLETING = [
 
 test.after.each(cleanUp)
 
-for (const release of ['0.4.0', '0.5.0', '0.6.0'] as const) {
-  const withRelease = haveRelease(release) ? test : test.skip
-  withRelease(`Workflows that ${release} has begun finish`, async () => {
-    const [old] = (await startApps([{ cli: releaseCli(release) }])) as [AppNode]
-    let app = old
-    const said = (id: string): unknown[] =>
-      [...new Set([old, app])]
-        .flatMap(({ log }) => [...log.matchAll(new RegExp(`old: ${id} says (.*)`, 'g'))])
-        .map(([, text]) => text)
-    const says = (id: string, text: string) =>
-      eventually(
-        () => `${id} says ${text}:\n${app.log}`,
-        () => said(id).includes(text) || pause(200, false),
-        90_000,
-      )
-    const statusOf = (id: string, wanted: string) =>
-      app.until(`status,${id}`, ({ status }) => status === wanted, 'old')
-    const workflows = [{ name: 'flow', binding: 'FLOW', class_name: 'Flow' }]
-    await old.raft('deploy', projectOf('old', CODE, { workflows }))
-    for (const id of [...COMPLETING, 'undoes']) await old.ask(`create,${id}`, 'old')
-    for (const id of ['waits', 'paused', 'sleeps', 'retries']) await statusOf(id, 'waiting')
-    for (const path of ['pause,paused', 'sendEvent,early']) await old.ask(path, 'old')
-    await says('busy', 'busy')
-    await says('undoes', 'undo b broken')
-    await statusOf('ended', 'complete')
-    // The loop leaves a wait behind that has lost its race.
-    await pause(3000)
-    await old.raft('put', 'apps/old/upgraded', 'yes')
-    await old.killAll()
+const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
+withRelease(`Workflows that ${LAST_RELEASE} has begun finish`, async () => {
+  const [old] = (await startApps([{ cli: releaseCli(LAST_RELEASE) }])) as [AppNode]
+  let app = old
+  const said = (id: string): unknown[] =>
+    [...new Set([old, app])]
+      .flatMap(({ log }) => [...log.matchAll(new RegExp(`old: ${id} says (.*)`, 'g'))])
+      .map(([, text]) => text)
+  const says = (id: string, text: string) =>
+    eventually(
+      () => `${id} says ${text}:\n${app.log}`,
+      () => said(id).includes(text) || pause(200, false),
+      90_000,
+    )
+  const statusOf = (id: string, wanted: string) =>
+    app.until(`status,${id}`, ({ status }) => status === wanted, 'old')
+  const workflows = [{ name: 'flow', binding: 'FLOW', class_name: 'Flow' }]
+  await old.raft('deploy', projectOf('old', CODE, { workflows }))
+  for (const id of [...COMPLETING, 'undoes']) await old.ask(`create,${id}`, 'old')
+  for (const id of ['waits', 'paused', 'sleeps', 'retries']) await statusOf(id, 'waiting')
+  for (const path of ['pause,paused', 'sendEvent,early']) await old.ask(path, 'old')
+  await says('busy', 'busy')
+  await says('undoes', 'undo b broken')
+  await statusOf('ended', 'complete')
+  // The loop leaves a wait behind that has lost its race.
+  await pause(3000)
+  await old.raft('put', 'apps/old/upgraded', 'yes')
+  await old.killAll()
 
-    const { cli: _, ...options } = old.node.options
-    app = new AppNode(new NodeProcess(options), old.url)
-    await app.node.running.waitForEvent('functions', undefined, 90_000)
-    await app.until('resume,paused', undefined, 'old')
-    for (const id of ['waits', 'paused', 'loops', 'listens'])
-      await app.ask(`sendEvent,${id}`, 'old')
-    for (const id of COMPLETING) await says(id, 'last')
-    await says('undoes', 'undo a broken')
-    for (const id of COMPLETING) {
-      assert.is((await statusOf(id, 'complete')).output, 'first', id)
-      assert.is(said(id).lastIndexOf('first'), 0, id)
-    }
-    assert.is((await statusOf('undoes', 'errored')).error.message, 'broken')
-    assert.equal(said('undoes'), ['first', ...[...'cbba'].map((name) => `undo ${name} broken`)])
-  })
-}
+  const { cli: _, ...options } = old.node.options
+  app = new AppNode(new NodeProcess(options), old.url)
+  await app.node.running.waitForEvent('functions', undefined, 90_000)
+  await app.until('resume,paused', undefined, 'old')
+  for (const id of ['waits', 'paused', 'loops', 'listens']) await app.ask(`sendEvent,${id}`, 'old')
+  for (const id of COMPLETING) await says(id, 'last')
+  await says('undoes', 'undo a broken')
+  for (const id of COMPLETING) {
+    assert.is((await statusOf(id, 'complete')).output, 'first', id)
+    assert.is(said(id).lastIndexOf('first'), 0, id)
+  }
+  assert.is((await statusOf('undoes', 'errored')).error.message, 'broken')
+  assert.equal(said('undoes'), ['first', ...[...'cbba'].map((name) => `undo ${name} broken`)])
+})
 
 test.run()

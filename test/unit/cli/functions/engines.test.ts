@@ -33,18 +33,15 @@ engines('the flag decides, then the deployed version, then the project and the h
     [module, null, { deployed: 'workerd' }, 'workerd'],
     [project, null, {}, 'workerd'],
     [project, null, { hasWorkerd: false }, 'built-in'],
-    [project, null, { featureLevel: 2 }, 'built-in'],
     [project, null, { deployed: 'built-in' }, 'built-in'],
     [project, 'built-in', { deployed: 'workerd' }, 'built-in'],
     [stateful, null, { hasWorkerd: false }, 'workerd'],
     [stateful, 'workerd', { deployed: 'built-in' }, 'workerd'],
     [stateful, null, { deployed: 'built-in' }, /for D1, .* pass --engine workerd/],
     [stateful, 'built-in', {}, /but --engine is built-in/],
-    [stateful, null, { featureLevel: 2 }, /needs feature level 3/],
   ]
   for (const [plan, flag, more, wanted] of cases) {
-    const choose = () =>
-      chooseEngine(plan, flag, { deployed: null, hasWorkerd: true, featureLevel: 3, ...more })
+    const choose = () => chooseEngine(plan, flag, { deployed: null, hasWorkerd: true, ...more })
     if (wanted instanceof RegExp) assert.throws(choose, wanted)
     else assert.is(choose(), wanted)
   }

@@ -54,7 +54,7 @@ entries('a folder without main takes the module of its deploy script, or warns',
   assert.match(await refusalOf({ 'wrangler.jsonc': { name: 'app' } }), '"main" is missing')
 })
 
-entries("a rule matches the import's text, or the file's path as in 0.2.0", async () => {
+entries("a rule matches the import's text, or the file's path", async () => {
   for (const glob of ['*/texts/**', '../texts/*', 'texts/**', './texts/a*', 'texts/']) {
     const { source } = await build({
       'wrangler.jsonc': { ...APP, main: file, rules: [{ type: 'Text', globs: [glob] }] },

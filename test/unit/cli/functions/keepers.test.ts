@@ -14,7 +14,6 @@ const A = randomUUID()
 const B = randomUUID()
 /** It stands for a cluster in which the new function has no bucket yet. */
 const client = {
-  status: async () => ({ featureLevel: 5 }),
   admin: () => Promise.reject({ code: 'not-found' }),
 }
 const d1 = (database_id?: string, database_name = 'main', binding = 'DB') => ({

@@ -1,6 +1,6 @@
 /**
  * Project folders as people have them. released-projects.test.ts compares their deploys with those
- * of the releases. A recorded folder must not change: add another one.
+ * of the last release. A recorded folder must not change: add another one.
  */
 import type { ProjectFiles } from '../../../support/project-files.ts'
 
@@ -8,8 +8,6 @@ export interface ProjectFolder {
   readonly files: ProjectFiles
   /** The folder within the project that is deployed. */
   readonly inner?: string
-  /** A release has published these files, and that was a fault (rule 68). */
-  readonly leaked?: readonly string[]
 }
 
 const SERVER = 'require("node:http").createServer().listen(3000)\n'
@@ -84,7 +82,6 @@ export const PROJECT_FOLDERS: Readonly<Record<string, ProjectFolder>> = {
       'heroku/routes.js': '',
       'heroku/login.json': {},
     },
-    leaked: ['heroku/login.json', 'heroku/routes.js', 'heroku/run.js'],
   },
   'a site with a Procfile for a missing file': { files: { ...PAGES, Procfile: 'web: node a.js' } },
   'a site with a Procfile for PHP': { files: { ...PAGES, Procfile: 'web: heroku-php-apache2' } },

@@ -9,7 +9,13 @@ const record = { ...known, hosts: [], crons: [] } as unknown as FunctionRecord
 function hostAt(url: string, hasPort: boolean) {
   const urls = hasPort ? [url.replace(/\d+$/, '8080/')] : []
   const problems = hasPort ? [] : ['port 8080 is in use on this machine']
-  return { node: url, url, functions: { app: { version: 1, failed: null, urls, problems } } }
+  return {
+    node: url,
+    url,
+    hasWorkerd: true,
+    keepsServers: false,
+    functions: { app: { version: 1, failed: null, urls, problems } },
+  }
 }
 
 test('a port is no failure if a node on the same machine serves the function there', () => {
@@ -21,13 +27,6 @@ test('a port is no failure if a node on the same machine serves the function the
   assert.is(stateBeside('http://a:41000', false), 'failed', 'another program has it')
   assert.is(stateBeside('http://b:41000', true), 'failed', 'another machine')
   assert.is(stateBeside('http://a:7790', true), 'failed', 'another machine of the same name')
-})
-
-test('a host of 0.2.0 does not count as serving a version for workerd', () => {
-  const onWorkerd = { ...record, bindings: { ...NO_BINDINGS, workerd: {} } } as FunctionRecord
-  const host = hostAt('http://a:7790', true)
-  assert.match(`${outcomeOf(host, onWorkerd, [])?.reason}`, 'it runs raft-p2p 0.2.0')
-  assert.is(outcomeOf({ ...host, hasWorkerd: true }, onWorkerd, [])?.state, 'serving')
 })
 
 test.run()

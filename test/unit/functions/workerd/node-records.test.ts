@@ -68,13 +68,10 @@ test('only a mere renewal of the stored record stays out of the bucket', async (
   assert.is(await second(textOf(2), undefined, 'other'), null)
 })
 
-test('renewals are stored while a host of 0.3.0 may read their time', async () => {
-  let featureLevel = 3
+test('a record is current while the bucket has its ETag', async () => {
   const admin = async () => encodeMessage({ files: [{ key: 'a', etag: '1' }], next: null })
-  const client = { admin, status: async () => ({ featureLevel }) } as unknown as Client
+  const client = { admin } as unknown as Client
   const records = new NodeRecords(() => client, 'fn-a')
-  assert.not(await records.isCurrent('a', '1'))
-  featureLevel = 4
   assert.equal(
     [await records.isCurrent('a', '1'), await records.isCurrent('a', '2')],
     [true, false],

@@ -40,7 +40,7 @@ test('a count is exact only if its request has overlapped no other', () => {
   assert.equal([first().isExact, second()], [false, { queries: [], isExact: false }])
 })
 
-test('no request moves for a version of 0.4.0, or for one that may depend on its machine', () => {
+test('no request moves for a version without mayMove, or for one that may depend on its machine', () => {
   const DB = { type: 'd1', database: 'main' }
   const moves = (more: object, env = {}, allowed: string[] = []) =>
     isPlaceable({ allowed, bindings: { workerd: { env: { DB, ...env } }, ...more } } as never)

@@ -7,7 +7,7 @@
  *   mixed    the same, and 1 s into each fault a second node is cut off for 3 s, or loses its disk
  *   deploy   a new version after COUNT objects were used (12,000)
  *
- * `TEST_RELEASE=0.5.0` measures that release instead.
+ * `TEST_RELEASE=0.7.0` measures that release instead.
  */
 import { renameSync, rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'

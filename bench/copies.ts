@@ -1,6 +1,6 @@
 /**
  * Counts how often three real nodes copy each byte of a large value, and where (copy-counter.mjs).
- * `npx tsx bench/copies.ts` after `npm run build`. `TEST_RELEASE=0.4.0` measures that release
+ * `npx tsx bench/copies.ts` after `npm run build`. `TEST_RELEASE=0.7.0` measures that release
  * instead. The DHT is private: nothing leaves this machine.
  */
 import { randomBytes } from 'node:crypto'

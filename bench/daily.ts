@@ -4,7 +4,7 @@
  *   unshare -rn sh -c 'ip link set lo up && npx tsx bench/daily.ts'
  *
  *   --files LIST     the sizes of the libraries; by default 1500,18000,180000
- *   --against LIST   releases, and `peers` for rclone with MinIO and restic; by default both
+ *   --against LIST   `peers` for rclone with MinIO and restic, the default, and the last release
  *   --skip LIST      leaves out the jobs that begin with these words: get, backup, restore
  *
  * A library is a folder of photos of 17 kB, the least that takes a chunk. The largest needs 13 GB
@@ -49,7 +49,7 @@ const { values } = parseArgs({
   options: {
     files: { type: 'string', default: '1500,18000,180000' },
     skip: { type: 'string', default: '' },
-    against: { type: 'string', default: '0.5.0,peers' },
+    against: { type: 'string', default: 'peers' },
   },
 })
 // The bytes that are sent are those of all of `lo`.

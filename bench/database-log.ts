@@ -1,6 +1,6 @@
 /**
- * What small writes to a large D1 database cost the replicated state and a takeover, on one node of
- * 0.4.0 and of this build. `npx tsx bench/database-log.ts [writes]` after `npm run build`.
+ * What small writes to a large D1 database cost the replicated state and a takeover, on one node.
+ * `npx tsx bench/database-log.ts [writes]` after `npm run build`.
  */
 import {
   call,
@@ -12,15 +12,14 @@ import {
 import { signalAll } from '../test/process/functions/workerd/app-cluster.ts'
 import { cleanUp } from '../test/support/process/harness.ts'
 import { asAdmin } from '../test/support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../test/support/release.ts'
 
 process.env.RAFT_P2P_DHT = 'off'
 const WRITES = Number(process.argv[2] ?? 20_000)
 /** A write stores about 2.3 kB, so that no snapshot becomes due. */
 const MEGABYTES = Math.ceil(WRITES / 400)
 
-async function measure(build: { readonly cli?: string }): Promise<object> {
-  const [app] = await startNodes(build)
+async function measure(): Promise<object> {
+  const [app] = await startNodes({})
   const sql = (text: string): Promise<unknown> => app.until(call('sql', text), undefined, 'big')
   const takeoverMs = async (): Promise<number> => {
     const startMs = performance.now()
@@ -45,6 +44,4 @@ async function measure(build: { readonly cli?: string }): Promise<object> {
 }
 
 console.log(`${WRITES} writes to a database of ${MEGABYTES} MB`)
-if (haveRelease('0.4.0'))
-  console.log('0.4.0', await measure({ cli: releaseCli('0.4.0') }).finally(cleanUp))
-console.log('this build', await measure({}).finally(cleanUp))
+console.log(await measure().finally(cleanUp))

@@ -46,7 +46,7 @@ const ROUNDS = 5
 const FILE_BYTES = 96e6
 const SMALL_BYTES = 20 * 1024
 const BLOB_CHUNKS = 500
-/** This is longer than the minute after which 0.3.0 listed all files. */
+/** This is long enough to include any upkeep that runs once a minute. */
 const IDLE_MS = 70_000
 
 process.env.RAFT_P2P_DHT = 'private'

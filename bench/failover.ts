@@ -7,7 +7,6 @@
  *   --trials 20             of each
  *   --election 1000         the election timeout in ms; the heartbeat is a tenth of it
  *   --writers 1             over HTTP
- *   --release 0.2.0         alternates with a cluster of that release
  *   --trace                 what the nodes said during each gap, in ms since the blow
  *
  * The DHT is private: nothing leaves this machine.
@@ -22,7 +21,6 @@ import {
   put,
   startCluster,
 } from '../test/support/process/harness.ts'
-import { haveRelease, RELEASES, type Release, releaseCli } from '../test/support/release.ts'
 import { withRange } from './figures.ts'
 
 type Mode = 'kill' | 'stop'
@@ -128,30 +126,21 @@ function show(node: NodeProcess, from: number, blowMs: number): void {
   }
 }
 
-async function started(name: string, cli?: string) {
+async function measure(mode: Mode): Promise<void> {
   const args = ['--election', `${electionMs}ms`, '--heartbeat', `${Math.round(electionMs / 10)}ms`]
-  const nodes = startCluster(3, { args, ...(cli !== undefined && { cli }) })
+  const nodes = startCluster(3, { args })
   await agreed(nodes)
   const client = await connect(await Promise.all(nodes.map((node) => node.url())))
-  return { name, nodes, client, results: [] as number[][] }
-}
-
-async function measure(mode: Mode): Promise<void> {
-  const sides = [await started('this build')]
-  if (release !== null) sides.push(await started(release, releaseCli(release)))
+  const results: number[][] = []
   for (let count = 0; count < trials; count++) {
-    for (const { nodes, client, results } of sides) {
-      const apart = sleep(mode === 'kill' ? APART_MS / sides.length : 0)
-      results.push(await trial(nodes, client, mode))
-      await apart
-    }
+    const apart = sleep(mode === 'kill' ? APART_MS : 0)
+    results.push(await trial(nodes, client, mode))
+    await apart
   }
-  for (const { name, client, results } of sides) {
-    await client.close()
-    for (const [way, through] of WAYS.entries()) {
-      const gapsMs = results.map((gaps) => gaps[way] as number)
-      console.log(`${mode}, ${name}, ${through}: ${withRange(gapsMs, 0)} ms`)
-    }
+  await client.close()
+  for (const [way, through] of WAYS.entries()) {
+    const gapsMs = results.map((gaps) => gaps[way] as number)
+    console.log(`${mode}, ${through}: ${withRange(gapsMs, 0)} ms`)
   }
 }
 
@@ -166,9 +155,4 @@ const electionMs = Number(option('election') ?? 1000)
 const modes: readonly Mode[] =
   mode === 'both' ? ['kill', 'stop'] : [mode === 'stop' ? mode : 'kill']
 const writers = Number(option('writers') ?? 1)
-const release = option('release') as Release | null
-if (release !== null && !(release in RELEASES && haveRelease(release)))
-  throw new Error(
-    `--release must be one of ${Object.keys(RELEASES)} in the history, but is "${release}"`,
-  )
 for (const one of modes) await measure(one).finally(cleanUp)

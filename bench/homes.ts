@@ -11,7 +11,7 @@
  *   loss     the same, and 0.1 % of the packets are lost
  *   leader   puts in a home with two members, after the far one has become leader
  *
- * `TEST_RELEASE=0.4.0` measures that release instead.
+ * `TEST_RELEASE=0.7.0` measures that release instead.
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,10 +1,10 @@
 /**
- * What idle nodes cost, beside a release at the same time. Run it after `npm run build`, as
+ * What idle nodes cost, beside the last release at the same time. Run it after `npm run build`, as
  * `npx tsx bench/idle.ts [part] [rounds]`. Nothing leaves this machine.
  *
- *   asleep   three nodes without apps, and with five stateful ones that sleep; beside 0.3.0
- *   empty    one node with S3 and functions, as `start` runs it; beside 0.6.0 and MinIO
- *   awake    the same with ten stateful apps that stay awake; beside 0.6.0
+ *   asleep   three nodes without apps, and with five stateful ones that sleep
+ *   empty    one node with S3 and functions, as `start` runs it; also beside MinIO
+ *   awake    the same with ten stateful apps that stay awake
  *
  * The default is `asleep`, whose apps sleep after 30 s instead of five minutes. CPU time and memory
  * are the sums of all nodes, hosts and instances. `empty` takes `minio` from the PATH, and needs a
@@ -19,7 +19,7 @@ import {
   startApps,
 } from '../test/process/functions/workerd/app-cluster.ts'
 import { CLI, cleanUp, temporaryDirectory } from '../test/support/process/harness.ts'
-import { haveRelease, type Release, releaseCli } from '../test/support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../test/support/release.ts'
 import { median } from './figures.ts'
 import { cpuMs, memoryMb } from './machine.ts'
 import { startSingleMinio } from './objects/minio.ts'
@@ -103,13 +103,13 @@ async function measure(title: string, sides: readonly Side[], settleMs: number):
 }
 
 /**
- * Starts a cluster of this build and one of the release. PSS divides a page among the processes
+ * Starts a cluster of this build and one of the last release. PSS divides a page among the processes
  * that map it, so each cluster runs its own copy of Node.
  */
-async function startBoth(release: Release, size: number, args: string[]): Promise<AppNode[][]> {
-  if (!haveRelease(release)) throw new Error(`release ${release} is missing`)
+async function startBoth(size: number, args: string[]): Promise<AppNode[][]> {
+  if (!haveRelease(LAST_RELEASE)) throw new Error(`release ${LAST_RELEASE} is missing`)
   const clusters: AppNode[][] = []
-  for (const cli of [CLI, releaseCli(release)]) {
+  for (const cli of [CLI, releaseCli(LAST_RELEASE)]) {
     const node = join(temporaryDirectory(), 'node')
     copyFileSync(process.execPath, node)
     // The shell replaces the runtime, which is the first word of the command.
@@ -132,7 +132,7 @@ async function deploy(clusters: readonly AppNode[][], names: readonly string[]):
 }
 
 async function asleep(): Promise<void> {
-  const clusters = await startBoth('0.3.0', 3, ['--functions-idle', '3s'])
+  const clusters = await startBoth(3, ['--functions-idle', '3s'])
   const names = NAMES.slice(0, 5)
   await measure('no apps', clusters.map(sideOf), 40_000)
   await deploy(clusters, names)
@@ -151,15 +151,19 @@ async function asleep(): Promise<void> {
 
 async function empty(): Promise<void> {
   const { pid } = await startSingleMinio()
-  const sides = (await startBoth('0.6.0', 1, SINGLE)).map(sideOf)
+  const sides = (await startBoth(1, SINGLE)).map(sideOf)
   sides.push({ pids: () => [pid], commitIndex: async () => 0 })
-  await measure('no apps: this build, 0.6.0 and MinIO', sides, 120_000)
+  await measure(`no apps: this build, ${LAST_RELEASE} and MinIO`, sides, 120_000)
 }
 
 async function awake(): Promise<void> {
-  const clusters = await startBoth('0.6.0', 1, [...SINGLE, '--functions-idle', '1h'])
+  const clusters = await startBoth(1, [...SINGLE, '--functions-idle', '1h'])
   await deploy(clusters, NAMES)
-  await measure('ten apps that are awake: this build and 0.6.0', clusters.map(sideOf), 120_000)
+  await measure(
+    `ten apps that are awake: this build and ${LAST_RELEASE}`,
+    clusters.map(sideOf),
+    120_000,
+  )
 }
 
 const run = { asleep, empty, awake }[PART]

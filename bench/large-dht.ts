@@ -6,7 +6,7 @@
  * Each round starts three homes together and runs two commands in a fourth. Times are medians, and
  * include the start of the process. The idle traffic is counted in the last round, from a minute
  * after the commands. `--private` names the DHT with `--bootstrap`, instead of using the public
- * DHT's settings. `TEST_RELEASE=0.6.0` measures that release instead.
+ * DHT's settings. `TEST_RELEASE=0.7.0` measures that release instead.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'

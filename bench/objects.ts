@@ -2,7 +2,7 @@
  * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [calls] [large]
  * [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
- *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage or a release
+ *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage or the last release
  *   small    objects of `--kib`, likewise
  *   calls    the system calls of a PUT of 20 KiB, likewise; it needs root, perf and tracefs
  *   large    each node's peak memory for one object of `--megabytes`
@@ -12,7 +12,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { cleanUp, NodeProcess, Running } from '../test/support/process/harness.ts'
 import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
-import { haveRelease, RELEASES, type Release, releaseCli } from '../test/support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../test/support/release.ts'
 import { cpuMs, memoryMb, quiet } from './machine.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'
@@ -56,9 +56,11 @@ const peers = values.against.split(',')
 function startPeer(name: string): Promise<Side> {
   if (name === 'minio') return startMinio()
   if (name === 'garage') return startGarage()
-  if (name in RELEASES && haveRelease(name as Release))
-    return startS3Cluster(3, { cli: releaseCli(name as Release) })
-  throw new Error(`--against takes minio, garage or a release that can be built, not "${name}"`)
+  if (name === LAST_RELEASE && haveRelease(name))
+    return startS3Cluster(3, { cli: releaseCli(name) })
+  throw new Error(
+    `--against takes minio, garage, or ${LAST_RELEASE} in a full clone, not "${name}"`,
+  )
 }
 
 async function besidePeers(): Promise<Side[]> {

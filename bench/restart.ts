@@ -8,7 +8,7 @@
  *   --json      one object instead of lines
  *
  * The DHT is private: nothing leaves this machine. Compared with reading the same number of bytes
- * from the same disk in this run. `TEST_RELEASE=0.4.0` measures that release instead.
+ * from the same disk in this run. `TEST_RELEASE=0.7.0` measures that release instead.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { parseArgs } from 'node:util'

@@ -4,8 +4,8 @@
  * [deploys,writes,takeover]` after `npm run build`. It needs root, iproute2 and nftables. Nothing
  * leaves this machine.
  *
- * The part `releases` runs only if it is named: durable writes in turns with 0.3.0 and 0.4.0. A
- * third argument scales its counts.
+ * The part `cpu` runs only if it is named: the CPU time of durable writes, in turns with the last
+ * release. A third argument scales its counts.
  */
 import { Agent, get } from 'node:http'
 import { join } from 'node:path'
@@ -30,7 +30,7 @@ import {
   temporaryDirectory,
 } from '../test/support/process/harness.ts'
 import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../test/support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../test/support/release.ts'
 import { median, withRange } from './figures.ts'
 import { cpuMs } from './machine.ts'
 import { inTurns } from './objects/turns.ts'
@@ -158,8 +158,8 @@ async function writes(apps: readonly AppNode[]): Promise<void> {
 }
 
 /** The object lives on the leader's machine. Each CPU time is the sum over the three machines. */
-async function releases(): Promise<void> {
-  const names = ['0.3.0', '0.4.0'] as const
+async function cpuOfWrites(): Promise<void> {
+  const names = [LAST_RELEASE]
   const sides: { apps: AppNode[]; url: string }[] = []
   const write = async (url: string, callers: number, count: number): Promise<number> => {
     const { ok, failed } = await load(Array(callers).fill(url), count * scale)
@@ -242,7 +242,7 @@ try {
     if (parts.includes('writes') && areInstalled('minio')) await writes(apps)
     await cleanUp()
   }
-  if (parts.includes('releases')) await releases().finally(cleanUp)
+  if (parts.includes('cpu')) await cpuOfWrites().finally(cleanUp)
   if (parts.includes('takeover')) await takeover()
 } finally {
   await cleanUp()

@@ -11,7 +11,7 @@ import {
   Running,
   temporaryDirectory,
 } from '../../test/support/process/harness.ts'
-import { haveRelease, RELEASES, type Release, releaseCli } from '../../test/support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../test/support/release.ts'
 import { startSingleMinio } from '../objects/minio.ts'
 
 export type Job =
@@ -51,9 +51,8 @@ const POLL_MS = 200
 export function startSide(name: string, folders: Folders): Promise<Side> {
   if (name === 'this') return startOurs(name, CLI, folders)
   if (name === 'peers') return startPeers(folders)
-  if (name in RELEASES && haveRelease(name as Release))
-    return startOurs(name, releaseCli(name as Release), folders)
-  throw new Error(`--against takes peers or a release that can be built, but has "${name}"`)
+  if (name === LAST_RELEASE && haveRelease(name)) return startOurs(name, releaseCli(name), folders)
+  throw new Error(`--against takes peers, or ${LAST_RELEASE} in a full clone, but has "${name}"`)
 }
 
 async function run(command: readonly string[], env: NodeJS.ProcessEnv): Promise<void> {

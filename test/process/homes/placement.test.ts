@@ -15,7 +15,6 @@ import {
   type RuntimeName,
 } from '../../support/process/harness.ts'
 import { natLabAllowed } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { story } from '../../support/story.ts'
 import { type AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.ts'
 import { buildTown, HOMES, removeTowns } from './three-homes.ts'
@@ -244,14 +243,6 @@ onNode('no write is repeated or lost when the owner is redeployed, cut off or ki
 
 for (const runtime of ['bun', 'deno'] as const)
   inLab(`${SAME_VIEW}, on ${runtime}`, async () => checkSameView(await startOn(runtime)))
-
-const withRelease = haveRelease('0.4.0') ? inLab : test.skip
-withRelease('a host of 0.4.0 neither sends nor gets requests', async () => {
-  const { apps } = await start([{ cli: releaseCli('0.4.0') }])
-  assert.is(await runners(apps, apps[1], thrice('page')), '222')
-  assert.is(await runners(apps, apps[0], thrice('page?db=B')), '111')
-  assert.is(await runners(apps, apps[1], thrice('page?db=B')), '233')
-})
 
 test('on a LAN each node runs its own requests', async () => {
   await removeTowns()

@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import type { Operation } from '../../sim/history.ts'
 import { checkLinearizable } from '../../sim/linear/linearizable.ts'
 import {
@@ -15,7 +16,7 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { type NatHost, natLabAllowed } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, RELEASED_LEVEL, releaseCli } from '../../support/release.ts'
 import { followerCalls } from './follower-calls.ts'
 import { buildTown, HOMES, removeTowns } from './three-homes.ts'
 
@@ -75,9 +76,9 @@ function startCallers(urls: readonly string[]): () => Promise<Operation[]> {
   }
 }
 
-const withRelease = haveRelease('0.6.0') ? inLab : test.skip
+const withRelease = haveRelease(LAST_RELEASE) ? inLab : test.skip
 withRelease(
-  'it is linearizable under kills and partitions, beside 0.6.0 and after the upgrade',
+  'it is linearizable under kills and partitions, beside the last release and after the upgrade',
   async () => {
     const town = await buildTown()
     const directories = town.hosts.map(() => temporaryDirectory())
@@ -85,7 +86,7 @@ withRelease(
       const args = ['--expect', '3', '--no-lan']
       return (town.hosts[at] as NatHost).start({ ...build, data: directories[at] as string, args })
     }
-    const nodes = [startAt(0, { cli: releaseCli('0.6.0') }), startAt(1), startAt(2)]
+    const nodes = [startAt(0, { cli: releaseCli(LAST_RELEASE) }), startAt(1), startAt(2)]
     await agreed(nodes)
     const stop = startCallers(await Promise.all(nodes.map((node) => node.url())))
     const suffer = async (level: number): Promise<void> => {
@@ -106,10 +107,10 @@ withRelease(
         await agreed(nodes)
       }
     }
-    await suffer(6)
+    await suffer(RELEASED_LEVEL)
     await nodes[0]?.kill()
     nodes[0] = startAt(0)
-    await suffer(7)
+    await suffer(FEATURE_LEVEL)
     const history = await stop()
     const done = history.filter(({ op, status }) => op === 'put' && status === 'ok')
     assert.ok(done.length > 200, `only ${done.length} writes were acknowledged`)

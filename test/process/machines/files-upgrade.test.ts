@@ -1,21 +1,21 @@
 // timeout: 400 s
 // long
-/** A file store that the real 0.1.0 wrote is upgraded one machine at a time. */
+/** A file store that the last release wrote is upgraded one machine at a time. */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
-import { haveRelease, releaseExample } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseExample } from '../../support/release.ts'
 import { hashOf, STORE_FOLDER, StoreMachine } from './file-store.ts'
 
 const upgrade = suite('the upgrade of a file store')
 upgrade.after(cleanUp)
 
 upgrade('all files stay, and both versions work together', async () => {
-  if (!haveRelease('0.1.0')) return
+  if (!haveRelease(LAST_RELEASE)) return
   const place = temporaryDirectory()
-  const old = join(releaseExample('0.1.0', 'files', temporaryDirectory()), 'files.js')
+  const old = join(releaseExample(LAST_RELEASE, 'files', temporaryDirectory()), 'files.js')
   const current = join(STORE_FOLDER, 'files.js')
   // With snapshots, a new machine has to read the catalog of an old one whole.
   const options = {
@@ -51,8 +51,7 @@ upgrade('all files stay, and both versions work together', async () => {
   await writeAndRead('old')
   const first = await renew(0)
   await writeAndRead('mixed')
-  // Old members could not apply it.
-  assert.is(await create(first), 501)
+  assert.is(await create(first), 201)
   for (const [program, machine] of [
     [old, first],
     [current, machines[1]],
@@ -78,7 +77,7 @@ upgrade('all files stay, and both versions work together', async () => {
 
   await renew(1)
   await renew(2)
-  await eventually('a conditional write', async () => [201, 412].includes(await create(first)))
+  await eventually('a conditional write', async () => (await create(first)) === 412)
   await writeAndRead('new')
 })
 

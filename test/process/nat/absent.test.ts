@@ -21,11 +21,10 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { formCluster } from './homes.ts'
 import { rateOf, TESTED_BUILD } from './traffic.ts'
 
-const inLab = natLabAllowed() && haveRelease('0.4.0') ? test : test.skip
+const inLab = natLabAllowed() ? test : test.skip
 const TO_DHT = 'udp dport 49737'
 const labs: NatLab[] = []
 
@@ -40,9 +39,8 @@ const restartElsewhere: Act = (node, host) => {
   host.move()
   node.restart()
 }
-const ABSENCES: Record<string, { leave: Act; back: Act; build?: { cli: string } }> = {
+const ABSENCES: Record<string, { leave: Act; back: Act }> = {
   'a restart at a new address': { leave: kill, back: restartElsewhere },
-  'the same of 0.4.0': { leave: kill, back: restartElsewhere, build: { cli: releaseCli('0.4.0') } },
   sleep: {
     leave: (node) => node.running.signal('SIGSTOP'),
     back: (node) => node.running.signal('SIGCONT'),
@@ -73,8 +71,7 @@ inLab('DHT requests fall to about the idle rate, and every kind of return links'
   const pairs = []
   for (const [name, absence] of Object.entries(ABSENCES)) {
     const hosts = await pairOf('keep')
-    const builds = [TESTED_BUILD, absence.build ?? TESTED_BUILD]
-    const { nodes } = await formCluster(hosts, [], () => ({ args, ...builds.shift() }))
+    const { nodes } = await formCluster(hosts, [], () => ({ args, ...TESTED_BUILD }))
     pairs.push({ name, hosts, nodes: nodes as [NodeProcess, NodeProcess], ...absence })
   }
   const measure = async (hosts: readonly NatHost[]): Promise<number[]> => {

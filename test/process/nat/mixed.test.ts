@@ -1,7 +1,7 @@
 // timeout: 200 s
 // long
 /**
- * Homes with other runtimes, with 0.1.0, and with a DHT that is too small to tell the kind of a
+ * Homes with other runtimes, with the last release, and with a DHT that is too small to tell the kind of a
  * router.
  */
 import { test } from 'uvu'
@@ -13,12 +13,12 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 import { formCluster, hasCarriers } from './homes.ts'
 
 const isAllowed = natLabAllowed()
 const inLab = isAllowed ? test : test.skip
-const withRelease = isAllowed && haveRelease('0.1.0') ? test : test.skip
+const withRelease = isAllowed && haveRelease(LAST_RELEASE) ? test : test.skip
 let lab: NatLab | undefined
 
 test.after.each(async () => {
@@ -36,11 +36,11 @@ inLab('an open server on Node relays between a home on Bun and a home on Deno', 
 })
 
 withRelease(
-  'with one DHT node two homes punch, and link directly to a server of 0.1.0',
+  'with one DHT node two homes punch, and link directly to a server of the last release that does not',
   async () => {
     lab = await createNatLab(['open', 'keep', 'keep'], 1)
     const [server, ...homes] = lab.hosts as [NatHost, ...NatHost[]]
-    const old = server.start({ cli: releaseCli('0.1.0') })
+    const old = server.start({ cli: releaseCli(LAST_RELEASE), args: ['--no-punch'] })
     const nodes = homes.map((home) => home.start())
     await agreed([old, ...nodes])
     for (const node of nodes) await hasCarriers(node, 'direct punched')

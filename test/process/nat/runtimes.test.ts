@@ -1,6 +1,6 @@
 // timeout: 400 s
 // long
-/** Homes behind routers link by hole punching on every runtime, also with Node of 0.6.0. */
+/** Homes behind routers link by hole punching on every runtime, also with the last release. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -12,7 +12,7 @@ import {
   type RuntimeName,
 } from '../../support/process/harness.ts'
 import { createNatLab, type NatLab, natLabAllowed } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 import { formCluster, hasCarriers, Writer } from './homes.ts'
 
 const inLab = natLabAllowed() ? test : test.skip
@@ -54,10 +54,10 @@ for (const runtimes of [
     },
   )
 
-const withRelease = haveRelease('0.6.0') ? inLab : test.skip
-withRelease('Bun behind random ports and Deno link with a node of 0.6.0', async () => {
+const withRelease = haveRelease(LAST_RELEASE) ? inLab : test.skip
+withRelease('Bun behind random ports and Deno link with a node of the last release', async () => {
   lab = await createNatLab(['keep', 'random', 'keep'])
-  const options = [{ cli: releaseCli('0.6.0') }, {}, {}]
+  const options = [{ cli: releaseCli(LAST_RELEASE) }, {}, {}]
   const { nodes } = await formCluster(
     lab.hosts,
     ['node', 'bun', 'deno'],

@@ -10,10 +10,9 @@ import {
   type NatLab,
   natLabAllowed,
 } from '../../support/process/nat-lab.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { nft, TESTED_BUILD } from './traffic.ts'
 
-const inLab = natLabAllowed() && haveRelease('0.4.0') ? test : test.skip
+const inLab = natLabAllowed() ? test : test.skip
 const FIREWALL =
   'table inet wall { chain i { type filter hook input priority 0; iifname "eth0" tcp dport 7700 drop; }; }'
 let lab: NatLab
@@ -24,17 +23,12 @@ test.after.each(async () => {
 })
 
 /** Starts two machines in turn, and returns once the second has said why it waits. */
-async function held(
-  kind: NatKind,
-  more: string[],
-  build: { cli?: string } = {},
-  peer: string[] = [],
-) {
+async function held(kind: NatKind, more: string[], peer: string[] = []) {
   lab = await createNatLab([kind, kind])
   const [one, two] = lab.hosts as [NatHost, NatHost]
   for (const host of lab.hosts) nft(host.prefix, FIREWALL)
   const args = ['--expect', '1', ...more]
-  const first = one.start({ args, ...build })
+  const first = one.start({ args })
   await first.ready()
   const second = two.start({ args: [...args, ...peer], ...TESTED_BUILD })
   const { text } = await second.running.waitForEvent('founding.held')
@@ -67,18 +61,14 @@ inLab('heard by mDNS: it waits without a limit, names the machine, and joins lat
   await joinsOnceOpen(pair)
 })
 
-inLab('the first is 0.4.0, and blocks nobody once it is gone', async () => {
-  const { first, second, text } = await held('open', ['--dht', 'off'], { cli: releaseCli('0.4.0') })
-  assert.match(text, /at most 10 minutes.* ws:..10.78.0.101:7700 answers by mDNS/)
+inLab('the first blocks nobody once it is gone', async () => {
+  const { first, second } = await held('open', ['--dht', 'off'])
   await first.kill()
   await second.ready()
 })
 
 inLab('named by --peer', async () => {
-  const pair = await held('open', ['--dht', 'off', '--no-lan'], {}, [
-    '--peer',
-    'ws://10.78.0.101:7700',
-  ])
+  const pair = await held('open', ['--dht', 'off', '--no-lan'], ['--peer', 'ws://10.78.0.101:7700'])
   assert.match(pair.text, 'No node answers at --peer ws://10.78.0.101:7700')
   await joinsOnceOpen(pair)
 })

@@ -1,7 +1,7 @@
 /**
  * What all machines agree on: the files with their chunks, and the machines that store them. Each
  * machine runs it, on its own copy. The state and the results of `add`, `remove` and `place` must
- * stay as they are: old logs and members of 0.1.0 have them.
+ * stay as they are: stored logs have them.
  */
 import { createHash } from 'node:crypto'
 import { defineMachine } from 'raft-p2p'
@@ -47,9 +47,7 @@ export function catalogOf(onChange) {
     commands: {
       add,
       remove,
-      /**
-       * Compare-and-swap; null is no file. Members of 0.1.0 lack it, so it needs feature level 2.
-       */
+      /** Compare-and-swap; null is no file. */
       swap(state, name, stamp, file) {
         if (stampOf(find(state, name)) !== stamp) return false
         if (file === null) remove(state, name)

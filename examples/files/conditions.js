@@ -1,8 +1,4 @@
 /** Conditional requests and ranges, by RFC 9110, sections 13 and 14. */
-import { IfMatch } from '@remix-run/headers/if-match'
-import { IfNoneMatch } from '@remix-run/headers/if-none-match'
-import { IfRange } from '@remix-run/headers/if-range'
-import { Range } from '@remix-run/headers/range'
 import { digestOf } from './catalog.js'
 import { problem } from './problem.js'
 
@@ -36,7 +32,7 @@ export function conditionOf(headers) {
  */
 export function requireUnchanged(headers, file) {
   if ('if-match' in headers) {
-    if (file !== null && IfMatch.from(headers['if-match']).matches(validatorsOf(file).etag)) return
+    if (file !== null && isListed(file, tagsIn(headers['if-match']))) return
     throw problem(412, 'If-Match has failed: the file has changed')
   }
   if (file !== null && modifiedMs(file) > msOf(headers['if-unmodified-since'])) {
@@ -62,23 +58,56 @@ export function isCached(headers, file) {
  * @returns {{ start: number, end: number } | null}
  */
 export function rangeOf(headers, file) {
-  const range = Range.from(headers.range ?? null)
-  if (range.unit.toLowerCase() !== 'bytes' || range.ranges.length === 0) return null
-  // A date that two versions share could splice them.
-  const lastModified = file.sharesDate ? null : modifiedMs(file)
-  const { etag } = validatorsOf(file)
-  if (!IfRange.from(headers['if-range'] ?? null).matches({ etag, lastModified })) return null
-  if (!range.canSatisfy(file.bytes)) {
+  const specs = /^bytes=(.+)$/i.exec(headers.range ?? '')?.[1].split(',') ?? []
+  const wanted = specs.map((spec) => partOf(spec.trim(), file.bytes))
+  if (wanted.length === 0 || wanted.includes(null) || !isSameVersion(headers, file)) return null
+  const parts = wanted.filter(({ start, end }) => start <= end)
+  // The last bytes of an empty file are that whole file.
+  const isSatisfied = parts.length > 0 || specs.some((spec) => /^\s*-0*[1-9]/.test(spec))
+  if (!isSatisfied) {
     const size = { 'content-range': `bytes */${file.bytes}` }
     throw problem(416, `the file has ${file.bytes} bytes`, size)
   }
-  const parts = range.normalize(file.bytes)
   return parts.length === 1 ? parts[0] : null
 }
 
+/**
+ * Whether a PUT has only a part of its file. `curl -C - -T` names the whole file as its range.
+ * @param {Headers} headers
+ */
+export function isPartial(headers) {
+  if (!('content-range' in headers)) return false
+  const [, end, size] = /^\w+\s+0+-(\d+)\/(\d+)$/.exec(headers['content-range']) ?? []
+  return !(Number(end) + 1 === Number(size) && Number(size) === Number(headers['content-length']))
+}
+
+/** Returns null for an invalid range. One that the file lacks ends before it starts. */
+function partOf(spec, bytes) {
+  const [, first = '', last = ''] = /^(\d*)-(\d*)$/.exec(spec) ?? []
+  if (first === '') return last === '' ? null : { start: Math.max(0, bytes - last), end: bytes - 1 }
+  if (last !== '' && BigInt(first) > BigInt(last)) return null
+  return { start: Number(first), end: Math.min(bytes - 1, last === '' ? bytes : Number(last)) }
+}
+
+function isSameVersion({ 'if-range': known }, file) {
+  const { etag, 'last-modified': date } = validatorsOf(file)
+  // A date that two versions share could splice them.
+  return !known || known === etag || (known === date && !file.sharesDate)
+}
+
+/** `If-None-Match` takes a weak tag for the strong one. */
 function hasTag(headers, file) {
-  const tags = IfNoneMatch.from(headers['if-none-match'] ?? null)
-  return file !== null && tags.matches(validatorsOf(file).etag)
+  const tags = tagsIn(headers['if-none-match']).map((tag) => tag.replace(/^W\/(?=")/, ''))
+  return file !== null && isListed(file, tags)
+}
+
+function tagsIn(header = '') {
+  return header.split(',').map((tag) => tag.trim())
+}
+
+/** A tag may lack its quotes, as when a shell has removed them. */
+function isListed(file, tags) {
+  return ['*', validatorsOf(file).etag, digestOf(file)].some((tag) => tags.includes(tag))
 }
 
 /** HTTP dates have whole seconds. */

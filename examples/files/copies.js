@@ -114,10 +114,8 @@ export class Copies {
       this.#peers.reachable.map(async (store) => {
         const asked = [...found.keys()].filter((id) => isAsked(id, store))
         if (asked.length === 0) return
-        const ask = (what) => this.#peers.ask(store, `files/${what}`, asked.join('\n'))
-        const answer = await ask(how)
-          // Machines of 0.1.0 know only this one.
-          .catch((error) => (/no handler/.test(error.message) ? ask('missing') : null))
+        const answer = await this.#peers
+          .ask(store, `files/${how}`, asked.join('\n'))
           .catch(() => null)
         if (answer === null) return
         const lacking = new Set(linesOf(answer))
@@ -135,8 +133,6 @@ export class Copies {
   pin(ids) {
     const renew = () => void this.locate(ids).catch(() => {})
     const timer = setInterval(renew, Math.min(RENEW_MS_MAX, this.#settings.keepMs / 4))
-    // Machines of 0.1.0 give the chunks of a replaced file no grace period.
-    if (ids.length > 1) renew()
     return () => clearInterval(timer)
   }
 }

@@ -1,7 +1,13 @@
 /** The HTTP interface of the store: `/` is the list, and every other path is a file. */
 import { pipeline } from 'node:stream/promises'
-import { ContentRange } from '@remix-run/headers/content-range'
-import { conditionOf, isCached, rangeOf, requireUnchanged, validatorsOf } from './conditions.js'
+import {
+  conditionOf,
+  isCached,
+  isPartial,
+  rangeOf,
+  requireUnchanged,
+  validatorsOf,
+} from './conditions.js'
 import { printable } from './printable.js'
 import { problem, warn } from './problem.js'
 
@@ -114,13 +120,6 @@ async function remove({ store, request, response }, { name, query }) {
   const isThere = (await store.find(name)) !== null
   if (!isThere || !(await store.remove(name, conditionOf(request.headers)))) throw noFile(name)
   response.writeHead(204).end()
-}
-
-/** `curl -C - -T` names the whole file as its range. */
-function isPartial(headers) {
-  if (!('content-range' in headers)) return false
-  const { start, end, size } = ContentRange.from(headers['content-range'])
-  return !(start === 0 && end + 1 === size && size === Number(headers['content-length']))
 }
 
 /** @param {Exchange} exchange */

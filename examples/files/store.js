@@ -43,8 +43,6 @@ const DEFAULTS = {
   repairMs: 2000,
 }
 
-/** From this feature level on no member runs 0.1.0, whose catalog has no `swap`. */
-const SWAP_LEVEL = 2
 /**
  * A download tries again after each of these pauses: its chunk may just be moving, or a link may be
  * coming back.
@@ -225,8 +223,7 @@ export class FileStore {
   async #check(name, condition) {
     const current = await this.find(name)
     condition(current)
-    if (this.#parts.node.status().featureLevel >= SWAP_LEVEL) return current
-    throw problem(501, 'conditional writes need version 0.2.0 or later on all machines')
+    return current
   }
 
   async #swap(name, condition, next) {

@@ -1,12 +1,23 @@
 /**
  * npm's scripts `prepare`, `prepack` and `postpack`. npm links to a folder without building it, and
- * reports success although there is no command. It then runs only `prepare`, which fails with the
- * commands that work. This file is JavaScript, because no dependency may be installed yet.
+ * reports success although there is no command. It then runs only `prepare`, which builds npm's own
+ * clone of a git URL, and refuses a user's folder that is not built. This file is JavaScript,
+ * because no dependency may be installed yet.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
 
 const manifest = readFileSync('package.json', 'utf8')
-const { name, version, bin } = JSON.parse(manifest)
+const { name, bin } = JSON.parse(manifest)
 /** npm sets this only when it installs or packs the folder, and not for `npm ci` inside it. */
 const isDependency = process.env.npm_package_resolved !== undefined
 /** npm sets this in its temporary clone of a git URL. */
@@ -23,21 +34,46 @@ function hidePrepare(isHidden) {
   writeFileSync('package.json', manifest.replace(/"prepare(:checkout)?":/, key))
 }
 
-/** @returns {string} */
-function refusal() {
-  return gitUrl === undefined
-    ? `${name} must be built first, but ${process.cwd()} has no ${bin[name]}. Run "npm ci" in that folder, and then this command again.`
-    : `A global install of ${name} needs a packed file, because npm does not build a git URL for it. Run:
-
-  npm pack '${gitUrl}' && npm install -g ./${name}-${version}.tgz
-`
+/**
+ * In a global install of a git URL, npm 11 passes `--global` on to the `npm install` in its
+ * temporary clone. That installs no dependencies, and replaces the package's new folder with a link
+ * to the clone, which npm is about to delete. This puts an empty folder back, and builds the clone.
+ *
+ * npm unpacks a package with `bundleDependencies` before any other. Without that field in
+ * package.json, the link would also replace the dependencies that are unpacked by then.
+ *
+ * @returns {void}
+ */
+function buildForGlobalInstall() {
+  const { npm_package_resolved: _, npm_config_global_prefix: prefix = '', ...env } = process.env
+  const folder = join(prefix, 'lib/node_modules', name)
+  const isLink = lstatSync(folder, { throwIfNoEntry: false })?.isSymbolicLink()
+  if (isLink && existsSync(folder) && realpathSync(folder) === realpathSync('.')) {
+    unlinkSync(folder)
+    mkdirSync(folder)
+  }
+  const local = { ...env, npm_config_global: 'false', npm_config_location: 'project' }
+  for (const words of [
+    ['ci', '--include=dev', '--ignore-scripts'],
+    ['run', 'build'],
+  ])
+    execFileSync(process.execPath, [`${env.npm_execpath}`, ...words], {
+      env: local,
+      stdio: 'inherit',
+    })
+  hidePrepare(true)
 }
 
 const event = process.env.npm_lifecycle_event
 if (event !== 'prepare') hidePrepare(event === 'prepack')
 else if (isDependency && !existsSync(bin[name])) {
-  console.error(refusal())
-  process.exitCode = 1
+  if (gitUrl !== undefined) buildForGlobalInstall()
+  else {
+    console.error(
+      `${name} must be built first, but ${process.cwd()} has no ${bin[name]}. Run "npm ci" in that folder, and then this command again.`,
+    )
+    process.exitCode = 1
+  }
 } else if (!isDependency && gitUrl !== undefined) {
   // npm packs its temporary clone without `prepack`.
   hidePrepare(true)

@@ -1,12 +1,12 @@
-// timeout: 400 s
+// timeout: 600 s
 // long
 // registry
 /**
- * The ways in which npm 10 and 11 install from a clone or its git URL. Each gives a command that
+ * The ways in which npm 11 and 12 install from a clone or its git URL. Each gives a command that
  * runs, or fails and names what to run instead. The clone has the real lifecycle scripts around a
- * stub of the build; managers.test.ts builds the real package from a git URL.
+ * stub of the build; managers.test.ts and git-install.test.ts build the real package.
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -20,17 +20,40 @@ import {
 } from '../../support/process/installed.ts'
 import { writeFiles } from '../../support/project-files.ts'
 
-const NPM_VERSIONS = ['10.9.11', '11.19.1']
-const { name, version, bin, files, scripts } = JSON.parse(
-  readFileSync(join(ROOT, 'package.json'), 'utf8'),
-)
+const NPM_VERSIONS = ['11.21.3', '12.2.3']
+const jsonIn = (file: string) => JSON.parse(readFileSync(join(ROOT, file), 'utf8'))
+const { name, version, bin, files, scripts, bundleDependencies = [] } = jsonIn('package.json')
+const { packages } = jsonIn('package-lock.json')
+/** The stub loads these, so it runs only if npm's install has kept its dependencies. */
+const needed: string[] = [...bundleDependencies, 'ignore', 'saxes', 'xmlchars']
+const lockedOf = (one: string) => packages[`node_modules/${one}`]
+const dependencies = Object.fromEntries(needed.map((one) => [one, lockedOf(one).version]))
 const build = `mkdir -p dist/node && install -m 755 stub.cjs ${bin[name]}`
 const CLONE = {
-  'package.json': { name, version, bin, files, scripts: { ...scripts, build } },
-  'package-lock.json': { name, version, lockfileVersion: 3, packages: { '': { name, version } } },
+  'package.json': {
+    name,
+    version,
+    bin,
+    files,
+    scripts: { ...scripts, build },
+    dependencies,
+    bundleDependencies,
+  },
+  'package-lock.json': {
+    name,
+    version,
+    lockfileVersion: 3,
+    packages: {
+      '': { name, version, dependencies, bundleDependencies },
+      ...Object.fromEntries(needed.map((one) => [`node_modules/${one}`, lockedOf(one)])),
+    },
+  },
   'scripts/lifecycle.mjs': readFileSync(join(ROOT, 'scripts/lifecycle.mjs')),
-  'stub.cjs': "#!/usr/bin/env node\nconsole.log('it runs')\n",
-  '.gitignore': 'dist/\n*.tgz\n',
+  'stub.cjs': `#!/usr/bin/env node
+for (const one of ${JSON.stringify(needed)}) require(one)
+console.log('it runs')
+`,
+  '.gitignore': 'dist/\nnode_modules/\n*.tgz\n',
 }
 const COMMIT = 'git init -q && git add . && git -c user.name=a -c user.email=a@b commit -qm a'
 
@@ -76,33 +99,55 @@ async function userOf(npmVersion: string) {
   }
   const assertCommand = async (): Promise<void> =>
     assert.match(await run(`${prefix}/bin/raft-p2p`), 'it runs')
-  const assertNothingInstalled = (): void =>
-    assert.not.match(readdirSync(prefix, { recursive: true }).join(), 'raft-p2p')
-  return { clone, run, assertCommand, assertNothingInstalled }
+  const url = `${npmVersion.startsWith('11.') ? '' : '--allow-git=root '}git+file://${clone}`
+  return { clone, url, prefix, run, assertCommand }
 }
 
 for (const npmVersion of NPM_VERSIONS) {
-  test(`npm ${npmVersion}: a global install of a git URL names the command that works`, async () => {
-    const { clone, run, assertCommand, assertNothingInstalled } = await userOf(npmVersion)
-    const refusal = await run(`npm install -g git+file://${clone}`, { fails: true })
-    assertNothingInstalled()
-    const remedy = /npm pack .*\.tgz/.exec(refusal)?.[0]
-    assert.ok(remedy, refusal)
-    assert.not.match(await run(remedy), 'install scripts')
+  const isNpm11 = npmVersion.startsWith('11.')
+
+  test(`npm ${npmVersion}: a git URL is installed globally, also over an earlier install`, async () => {
+    const { clone, url, prefix, run, assertCommand } = await userOf(npmVersion)
+    const globals = join(prefix, 'lib/node_modules')
+    writeFiles(join(globals, 'other'), { 'package.json': { name: 'other', version: '1.0.0' } })
+    await run(`npm install -g ${url}`)
     await assertCommand()
+
+    const upgrade = async (round: string): Promise<void> => {
+      appendFileSync(join(clone, 'stub.cjs'), `console.log('${round}')\n`)
+      await run(`cd clone && ${COMMIT} && cd .. && npm install -g ${url}`)
+      assert.match(await run(`${prefix}/bin/raft-p2p`), round)
+      assert.equal(readdirSync(globals), ['other', name])
+      assert.ok(lstatSync(join(globals, name)).isDirectory())
+    }
+    await upgrade('over a git URL')
+    await run('cd clone && npm ci && npm pack && npm install -g ./raft-p2p-*.tgz')
+    await upgrade('over a packed file')
+
+    await run('cd clone && npm link')
+    if (isNpm11) {
+      // npm 11 fails before it runs any script of the package, and keeps the link.
+      assert.match(await run(`npm install -g ${url}`, { fails: true }), 'ENOTDIR')
+      await assertCommand()
+      await run('npm uninstall -g raft-p2p')
+    }
+    await upgrade('over a link')
+    assert.is(await run('git -C clone status --porcelain'), '', 'the linked clone stays whole')
   })
 
   test(`npm ${npmVersion}: a git URL runs with npx, and in a project`, async () => {
-    const { clone, run } = await userOf(npmVersion)
-    assert.match(await run(`npx --yes git+file://${clone}`), 'it runs')
-    const added = `echo {} >package.json && npm install git+file://${clone} && npx raft-p2p`
+    const { url, prefix, run } = await userOf(npmVersion)
+    assert.match(await run(`npx --yes ${url}`), 'it runs')
+    const added = `echo {} >package.json && npm install ${url} && npx raft-p2p`
     assert.match(await run(added), 'it runs')
+    assert.not.match(readdirSync(prefix, { recursive: true }).join(), name)
   })
 
   test(`npm ${npmVersion}: a clone is installed only after npm ci`, async () => {
     const { run, assertCommand } = await userOf(npmVersion)
     const links = ['npm install -g ./clone', '(cd clone && npm link)']
-    for (const line of links) {
+    // npm 12 runs no script of a linked folder, so the package cannot refuse there.
+    for (const line of isNpm11 ? links : []) {
       assert.match(await run(line, { fails: true }), 'Run "npm ci" in that folder')
     }
     assert.match(await run('cd clone && npm ci && npx raft-p2p'), 'it runs')

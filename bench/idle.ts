@@ -103,8 +103,8 @@ async function measure(title: string, sides: readonly Side[], settleMs: number):
 }
 
 /**
- * Starts a cluster of this build and one of the last release. PSS divides a page among the processes
- * that map it, so each cluster runs its own copy of Node.
+ * Starts a cluster of this build and one of the last release. PSS divides a page among the
+ * processes that map it, so each cluster runs its own copy of Node.
  */
 async function startBoth(size: number, args: string[]): Promise<AppNode[][]> {
   if (!haveRelease(LAST_RELEASE)) throw new Error(`release ${LAST_RELEASE} is missing`)

@@ -1,8 +1,8 @@
 // timeout: 200 s
 // long
 /**
- * Homes with other runtimes, with the last release, and with a DHT that is too small to tell the kind of a
- * router.
+ * Homes with other runtimes, with the last release, and with a DHT that is too small to tell the
+ * kind of a router.
  */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -2,6 +2,7 @@
 // long
 /** A file store that the last release wrote is upgraded one machine at a time. */
 import { randomBytes } from 'node:crypto'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -15,7 +16,10 @@ upgrade.after(cleanUp)
 upgrade('all files stay, and both versions work together', async () => {
   if (!haveRelease(LAST_RELEASE)) return
   const place = temporaryDirectory()
-  const old = join(releaseExample(LAST_RELEASE, 'files', temporaryDirectory()), 'files.js')
+  const home = temporaryDirectory()
+  const old = join(releaseExample(LAST_RELEASE, 'files', home), 'files.js')
+  // The release's example runs inside its package, and imports a dependency of that.
+  symlinkSync('../node_modules/raft-p2p/node_modules', join(home, 'examples/node_modules'))
   const current = join(STORE_FOLDER, 'files.js')
   // With snapshots, a new machine has to read the catalog of an old one whole.
   const options = {

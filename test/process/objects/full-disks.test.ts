@@ -88,7 +88,10 @@ test('a cluster whose catalog is beyond its share opens and serves', async () =>
   await cluster.fill(0, METADATA)
   await cluster.run('config set max-state=1MiB')
   await cluster.n(1).stop()
-  cluster.nodes = [new NodeProcess({ ...cluster.n(1).options, args: [] })]
+  const { args = [], ...options } = cluster.n(1).options
+  cluster.nodes = [
+    new NodeProcess({ ...options, args: args.with(args.indexOf('1280KiB'), '1MiB') }),
+  ]
   await useKeys(cluster.n(1), { bytes: 100 })
   await cluster.readAll()
   assert.is(await cluster.put('more', 0), 507)

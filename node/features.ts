@@ -25,7 +25,7 @@ export interface Feature {
   showAlarms?(alarms: Pick<Alarms, 'show'>): void
   /**
    * The feature's admin operations, declared as the `Handlers` of its rows in protocol/admin/. The
-   * role, the arguments and the feature level are checked before one runs.
+   * role and the arguments are checked before one runs.
    */
   readonly operations?: Readonly<Record<string, (args: never) => Promise<unknown>>>
   /** Wraps every admin operation, which it may refuse by not calling `run`. */

@@ -44,7 +44,6 @@ import { type CommandSpan, messageFields, receivedText } from './advice.ts'
 import { ByteReader, ByteWriter, MalformedError, namesByCode, unknownCode } from './bytes.ts'
 import { readClaimRequest, writeClaimRequest } from './kv/claims.ts'
 import {
-  APPENDED_BYTES_MAX,
   LONG_APPENDED_BYTES_MAX,
   type ResultRefusal,
   TRANSACTION_ANSWER_BYTES_MAX,
@@ -93,8 +92,8 @@ export const CLIENT_PATH = '/v1/client'
  */
 export const HOLD_LEASES = 'leases.hold'
 /**
- * A node answers HOLD_LEASES with this, instead of true, if the client's later HOLD_LEASES requests
- * may list only the added and ended leases.
+ * A node answers HOLD_LEASES with this if it sees the client's process, and otherwise with false.
+ * Later requests may then list only the added and ended leases.
  */
 export const HOLDS_CHANGES = 'changes'
 /** The endpoint of encrypted links, both for nodes and for clients that know the topic. */
@@ -191,7 +190,7 @@ export function errorBodyIn(value: unknown): ErrorBody | null {
 const REFUSALS: Readonly<Record<ResultRefusal, readonly [code: ErrorCode, message: Text]>> = {
   'too-long': [
     'too-large',
-    `the value would have more than ${LONG_APPENDED_BYTES_MAX} bytes (${APPENDED_BYTES_MAX} while a member runs 0.5.0 or older), or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
+    `the value would have more than ${LONG_APPENDED_BYTES_MAX} bytes, or the queries of the transaction would return more than ${TRANSACTION_ANSWER_BYTES_MAX} bytes`,
   ],
   'not-a-number': [
     'bad-request',
@@ -241,10 +240,7 @@ export const REQUESTS = {
   admin: { code: 4 },
   watch: { code: 5 },
   unwatch: { code: 6 },
-  /**
-   * Long-polls a claim's status. A 0.1.0 node would disconnect, so it is sent only after a `claim`
-   * was applied, which needs feature level 2.
-   */
+  /** Long-polls a claim's status. */
   turn: { code: 7 },
   /** A client sends this only to a node whose `leader` message has `streams: true`. */
   stream: { code: 8 },

@@ -267,7 +267,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
    * Resolves when the node has stopped, by itself after a failure (code 1) or by `stop` (code 0).
    */
   readonly stopped: Promise<{ readonly code: number; readonly reason?: string }>
-  #resolveStopped: (end: { code: number; reason?: string }) => void = () => {}
+  readonly #stopped = Promise.withResolvers<{ code: number; reason?: string }>()
 
   constructor({
     options,
@@ -285,9 +285,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#derived = derived
     this.#directory = directory
     this.#log = log
-    this.stopped = new Promise((resolve) => {
-      this.#resolveStopped = resolve
-    })
+    this.stopped = this.#stopped.promise
     claimTopic(directory.path, options.topic)
     this.#identity = openIdentity(nodeDisk, directory.path, {
       makeKeyPair: newKeyPair,
@@ -520,10 +518,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   async #stop(): Promise<void> {
     this.#log('info', 'node.stopping', {})
     const deadline = setTimeout(() => this.#ended(), LIMITS.stopMsMax)
-    let linksClosed = (): void => {}
-    const links = new Promise<void>((resolve) => {
-      linksClosed = resolve
-    })
+    const { promise: links, resolve: linksClosed } = Promise.withResolvers<void>()
     const discovery = this.#discovery?.close(links)
     this.#gateway.drain()
     this.#features.drain()
@@ -550,7 +545,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
 
   #ended(): void {
     for (const client of this.#clients) client.close()
-    this.#resolveStopped(this.#failure ?? { code: 0 })
+    this.#stopped.resolve(this.#failure ?? { code: 0 })
   }
 
   #fail(code: string, message: Text): void {
@@ -767,7 +762,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       fatal: (code, message) => this.#fail(code, message),
       invitation: parseTopic(options.topic).invitation,
       accessChanged: () => this.#renewTokens(),
-      admin: (name, args) => runFeatureOperation(this.#runtime, this.#features, name, args),
+      admin: (name, args) => runFeatureOperation(this.#features, name, args),
       features: this.#features,
       rekey: async () => this.#functions?.rekeying.run(),
       shown: { version: VERSION, runtime: runtimeName(), topic: this.#derived.masked },

@@ -6,12 +6,8 @@
 import type { Features } from '../node/features.ts'
 import type { clientTokens } from '../node/gateway/access/client-tokens.ts'
 import { refused } from '../node/local/note-admin.ts'
-import { featureLevelOf } from '../node/members/feature-level.ts'
-import type { Runtime } from '../node/runtime/runtime.ts'
-import { catchUp, inNativeForm } from '../objects/in-node/node-host.ts'
 import type { NODE_OPERATIONS } from '../protocol/admin/features.ts'
 import type { Handlers } from '../protocol/admin/row.ts'
-import { ADMIN_TABLE, isOperationName } from '../protocol/admin/table.ts'
 
 interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
@@ -38,26 +34,12 @@ export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIO
   }
 }
 
-/**
- * Runs the operation of any feature, if the cluster has the feature level that the operation's row
- * in ADMIN_TABLE requires.
- */
+/** Runs the operation of any feature. */
 export async function runFeatureOperation(
-  runtime: Runtime,
   features: Features,
   name: string,
   args: unknown,
 ): Promise<unknown> {
-  const { level = 0 } = isOperationName(name) ? ADMIN_TABLE[name] : {}
-  const present = (): number => featureLevelOf(runtime.replica?.committed ?? null)
-  // A node that replays its log still sees an earlier level, so it catches up before it refuses.
-  if (present() < level && runtime.replica !== null)
-    await catchUp(runtime).catch((error) => Promise.reject(inNativeForm(error)))
-  if (present() < level)
-    return refused(
-      'unsupported',
-      `this needs feature level ${level}, but the cluster uses ${present()}; start or upgrade all members first`,
-    )
   return (
     features.admin(name, args) ??
     refused(

@@ -300,8 +300,7 @@ class Waiting {
   #sort(connection: Connection): void {
     this.#unlink(connection)
     const { origin } = connection
-    const connections = this.#byOrigin.get(origin) ?? new Set()
-    this.#byOrigin.set(origin, connections)
+    const connections = this.#byOrigin.getOrInsertComputed(origin, () => new Set())
     this.#originsBySize[connections.size]?.delete(origin)
     connections.add(connection)
     this.#index(origin, connections.size)

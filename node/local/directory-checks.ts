@@ -111,7 +111,7 @@ export function checkInvite(path: string, identity: IdentityRecord, topic: strin
 
 /**
  * Whether a recovery or restore in this directory has replaced the invited cluster. The ids do not
- * show that after a recovery by 0.4.0, or after the restore of a backup that is older than the
+ * show that for a directory that was recovered in format 4, or after the restore of a backup that is older than the
  * invited cluster.
  */
 function hasReplaced(path: string, identity: IdentityRecord, invited: string): boolean {

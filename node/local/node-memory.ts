@@ -20,8 +20,8 @@ import { StartError } from './start-error.ts'
  */
 const REREAD_MS = 10_000
 /**
- * A start is refused only for data of at least this feature level. Earlier releases tried to start
- * whatever the memory, and an estimate must not refuse data with which they could run.
+ * A start is refused only for data of at least this feature level. Data of a lower level was
+ * written without a limit from memory, and an estimate must not keep it from opening.
  */
 const REFUSED_FROM_LEVEL = 5
 const WAY_OUT =

@@ -7,11 +7,10 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
-import { AWAY_LEVEL, type ConfChange } from '../raft/change.ts'
+import type { ConfChange } from '../raft/change.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
 import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member, MemberId, Newcomer } from '../raft/types.ts'
-import { featureLevelOf } from './feature-level.ts'
 import { awayChanges } from './often-away.ts'
 
 /** What the leader has observed of one member during the current leadership. */
@@ -109,7 +108,6 @@ export interface Advice {
 
 /** The most learners that one entry adds or removes, so that its reason can name them all. */
 const ADMITTED_AT_ONCE = 8
-const RENAMING_LEVEL = 6
 
 export function decide(input: AutopilotInput): Advice {
   const situation = new Situation(input)
@@ -315,8 +313,7 @@ function swapLost(situation: Situation): Decision | null {
  * member.
  */
 function markAway(situation: Situation): Decision | null {
-  const { voters, learners, input } = situation
-  if (featureLevelOf(input.record) < AWAY_LEVEL) return null
+  const { voters, learners } = situation
   const stays = (one: Member): boolean => situation.isAlive(one) && !situation.asksAway(one)
   for (const member of [...learners, ...voters].filter((one) => situation.asksAway(one))) {
     const changes = awayChanges(member, voters, situation.standBys(null)[0], stays)
@@ -330,7 +327,6 @@ function markAway(situation: Situation): Decision | null {
  * while another member has the new one, because commands could not tell the two apart.
  */
 function rename({ input: { record, nameOf } }: Situation): Decision | null {
-  if (featureLevelOf(record) < RENAMING_LEVEL) return null
   const { members } = record.configuration
   for (const member of members) {
     const { memberId } = member

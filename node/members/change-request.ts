@@ -49,7 +49,6 @@ export type ChangeAnswer =
 /** The longest grace period of a secret, and the longest life of an invitation: a year. */
 export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
-/** The feature level from which every leader knows `oneVoter`. */
 export const ONE_VOTER_LEVEL = 6
 
 const ID_CHARS_MAX = 128
@@ -108,13 +107,12 @@ const isRequest = objectOf({
       isRotation(value) || isInvitation(value) || isRekeyed(value) || isNote(value),
   ),
   /**
-   * For `remove`: the entry that removes the member also revokes the cluster's secret. A leader of
-   * feature level 1 would ignore this field.
+   * For `remove`: the entry that removes the member also revokes the cluster's secret.
    */
   revoke: optional(objectOf({ graceMs: period })),
   /**
    * For `remove`: if two voters and no stand-by would be left, the same change takes the vote of
-   * one. A leader before ONE_VOTER_LEVEL would ignore this field.
+   * one.
    */
   oneVoter: optional(flag),
   dryRun: optional(flag),

@@ -4,18 +4,19 @@
  * level says what is in use: the leader raises it once every member supports more. It never falls,
  * because logs and disks then hold what older builds cannot read. Pure.
  *
- * Levels 1 to 6 are released (0.1.0 to 0.6.0), and so frozen: whatever is new needs level 7. These
- * tables name what each level brings: protocol/kv/operation-table.ts, COMMANDS in
- * protocol/protocol.ts, USER_CHANGE in protocol/users.ts, CHANGES in node/state/catalog/changes.ts,
- * AWAY_LEVEL in raft/change.ts, UNLOGGED_LEVEL in state/log-clock.ts, and LEVELS below.
+ * Levels 1 to 7 are released, and so frozen: whatever is new needs level 8. protocol/levels.ts
+ * names what the replay of an earlier level does differently.
  */
-import type { PeerFrame } from '../frames.ts'
-import type { RaftMessage } from '../raft/messages.ts'
 import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
 export const FEATURE_LEVEL = 7
+/**
+ * The lowest level at which this build serves clients. A peer that supports less gets no link, and
+ * a cluster whose data has a lower level is raised to this one first.
+ */
+export const FEATURE_LEVEL_MIN = 7
 /** The level assumed for a configuration or a hello that names none. */
 export const FEATURE_LEVEL_FIRST = 1
 
@@ -37,20 +38,16 @@ export function beyondThisBuild(
 }
 
 /**
- * Returns the level to raise to, or null. `supported` returns null for a member without a link,
- * whose level is unknown.
+ * Returns the level to raise to, or null. `supported` returns null for a member without a link.
+ * That member counts with FEATURE_LEVEL_MIN, because it cannot come back with less.
  */
 export function nextFeatureLevel(
   record: ConfigurationRecord,
   supported: (member: Member) => number | null,
 ): number | null {
-  let next = Number.POSITIVE_INFINITY
-  for (const member of record.configuration.members) {
-    const level = supported(member)
-    if (level === null) return null
-    next = Math.min(next, level)
-  }
-  return Number.isFinite(next) && next > featureLevelOf(record) ? next : null
+  const levels = record.configuration.members.map((one) => supported(one) ?? FEATURE_LEVEL_MIN)
+  const next = Math.min(...levels)
+  return next > featureLevelOf(record) ? next : null
 }
 
 /** The parts of a replica that `raiseFeatureLevel` needs. */
@@ -66,8 +63,7 @@ interface RaisingCore {
 const NO_TICKET = -1
 
 /**
- * Proposes a higher level once every member supports it. Call it periodically on every node. A
- * member without a link blocks the raise.
+ * Proposes a higher level once every member supports it. Call it periodically on every node.
  */
 export function raiseFeatureLevel(
   { committed, raft }: RaisingCore,
@@ -88,68 +84,4 @@ export function raiseFeatureLevel(
   raft.changeConfiguration(NO_TICKET, [{ type: 'featureLevel', level }], { ifIndex: null, reason })
 }
 
-/**
- * The name under which a frame is listed in LEVELS: its type, or the type of the content of a
- * `raft` or `forward` frame.
- */
-type FrameName =
-  | Exclude<PeerFrame['type'], 'raft' | 'forward'>
-  | RaftMessage['type']
-  | (PeerFrame & { type: 'forward' })['request']
-
-/**
- * The lowest feature level that can read each frame type. A new frame type gets a row with a new
- * level.
- */
-const LEVELS: Readonly<Record<FrameName, number>> = {
-  founding: 1,
-  forwardReply: 1,
-  invitation: 1,
-  leaderView: 1,
-  memberProof: 1,
-  placed: 7,
-  reach: 1,
-  removed: 1,
-  renewals: 5,
-  renewalsReply: 5,
-  report: 1,
-  snapshotChunk: 1,
-  snapshotPull: 1,
-  stateHash: 1,
-  stream: 1,
-  append: 1,
-  appendResponse: 1,
-  askStable: 7,
-  delegateCommit: 7,
-  heartbeat: 1,
-  heartbeatResponse: 1,
-  installSnapshot: 1,
-  preVote: 1,
-  preVoteResponse: 1,
-  requestVote: 1,
-  resigned: 1,
-  stableResponse: 7,
-  timeoutNow: 1,
-  voteResponse: 1,
-  command: 1,
-  readIndex: 1,
-  change: 1,
-}
-
 export const POSTS_LEVEL = 5
-
-export function levelOfFrame(frame: PeerFrame): number {
-  if (frame.type === 'raft') return LEVELS[frame.message.type]
-  if (frame.type === 'stream' && ['post', 'sequel', 'receipt'].includes(frame.event))
-    return POSTS_LEVEL
-  return LEVELS[frame.type === 'forward' ? frame.request : frame.type]
-}
-
-/**
- * The frames that a peer of this level can read. It would treat any other as malformed and drop the
- * link.
- */
-export function framesFor(level: number, frames: readonly PeerFrame[]): readonly PeerFrame[] {
-  if (level >= FEATURE_LEVEL) return frames
-  return frames.filter((frame) => levelOfFrame(frame) <= level)
-}

@@ -4,8 +4,7 @@
  */
 
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
-import { NOTES_BYTES_MAX, NOTES_LEVEL, type NoteChange } from '../../protocol/notes.ts'
-import { REKEYING_LEVEL } from '../../protocol/users.ts'
+import { NOTES_BYTES_MAX, type NoteChange } from '../../protocol/notes.ts'
 import { EARLIER_SECRETS_MAX, INVITES_MAX } from '../raft/configuration.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { AccessRecord, ConfigurationRecord } from '../raft/types.ts'
@@ -16,12 +15,6 @@ import type { AccessChange } from './change-request.ts'
  * again.
  */
 const NO_TICKET = -1
-
-/**
- * The feature level from which one entry can both remove a member and revoke the secret that it
- * knows.
- */
-export const REVOKING_LEVEL = 2
 
 /** Returns a random secret of 64 hex digits. `randomId` must return 32 hex digits. */
 export function newSecret(randomId: () => string): string {
@@ -57,16 +50,13 @@ export function firstAccess(randomId: () => string): AccessRecord {
   }
 }
 
-type Moment = Readonly<Record<'nowMs' | 'level', number>>
+type Moment = { readonly nowMs: number; readonly level?: number }
 
-/**
- * Returns the record after a change, or why the change is refused. `nowMs` is log time, and
- * `level` the cluster's feature level.
- */
+/** Returns the record after a change, or why the change is refused. `nowMs` is log time. */
 export function changedAccess(
   access: AccessRecord,
   change: AccessChange,
-  { nowMs, level }: Moment,
+  { nowMs }: Moment,
 ): AccessRecord | string {
   if (change.type === 'note') return { ...access, notes: notesAfter(access, change) }
   const { rekeying, ...rekeyed } = access
@@ -93,12 +83,10 @@ export function changedAccess(
     invites: revoke ? [] : invites,
     ...(access.notes && { notes: access.notes }),
     ...(notesRevokedEpoch !== undefined && { notesRevokedEpoch }),
-    ...(level >= REKEYING_LEVEL && {
-      rekeying: {
-        sinceEpoch: rekeying?.sinceEpoch ?? access.epoch,
-        isRevoked: revoke || rekeying?.isRevoked === true,
-      },
-    }),
+    rekeying: {
+      sinceEpoch: rekeying?.sinceEpoch ?? access.epoch,
+      isRevoked: revoke || rekeying?.isRevoked === true,
+    },
   }
 }
 
@@ -106,10 +94,7 @@ export function changedAccess(
 export function noteRefusal(
   access: AccessRecord,
   change: NoteChange,
-  level: number,
-): readonly ['unsupported' | 'compare-failed' | 'quota', string] | null {
-  if (level < NOTES_LEVEL)
-    return ['unsupported', `this needs feature level ${NOTES_LEVEL}: upgrade all members first`]
+): readonly ['compare-failed' | 'quota', string] | null {
   const { name, ifText } = change
   if (ifText !== undefined && ifText !== (access.notes?.[name] ?? ''))
     return ['compare-failed', `"${name}" was changed meanwhile: try again`]

@@ -29,14 +29,7 @@ import {
   type ChangeRequest,
   decodeChangeRequest,
 } from './change-request.ts'
-import { featureLevelOf } from './feature-level.ts'
-import {
-  changedAccess,
-  newSecret,
-  noteRefusal,
-  REVOKING_LEVEL,
-  revokedAccess,
-} from './member-secret.ts'
+import { changedAccess, newSecret, noteRefusal, revokedAccess } from './member-secret.ts'
 import { awayChanges, toOneVoter } from './often-away.ts'
 
 /** A linked node that belongs to this cluster but is in no configuration. */
@@ -179,13 +172,7 @@ export class MemberChanges<Requester> {
     }
     if (request.revoke !== undefined) {
       const { access } = before
-      if (access === undefined || featureLevelOf(before) < REVOKING_LEVEL) {
-        return this.#refuse(
-          requester,
-          'overloaded',
-          'the cluster cannot remove and revoke in one step yet: retry once every member is upgraded',
-        )
-      }
+      if (access === undefined) return this.#refuse(requester, 'overloaded', JUST_CHANGED)
       // If another revocation is under way, the shorter grace period applies.
       const graceMs = Math.min(request.revoke.graceMs, access.revoking?.graceMs ?? ACCESS_MS_MAX)
       changes.push({ type: 'access', access: { ...access, revoking: { graceMs } } })
@@ -203,10 +190,7 @@ export class MemberChanges<Requester> {
     const record = raft.log.configuration?.record
     if (raft.role !== 'leader' || record?.access?.revoking === undefined) return
     if (this.#reachesRemoved(record)) return
-    const access = revokedAccess(record.access, newSecret(randomId), {
-      nowMs: logTimeMs(),
-      level: featureLevelOf(record),
-    })
+    const access = revokedAccess(record.access, newSecret(randomId), { nowMs: logTimeMs() })
     this.decide([{ type: 'access', access }], RENEWED)
   }
 
@@ -279,10 +263,9 @@ export class MemberChanges<Requester> {
     if (before.access === undefined || before.access.revoking || this.#reachesRemoved(before)) {
       return this.#refuse(requester, 'overloaded', JUST_CHANGED)
     }
-    const level = featureLevelOf(before)
-    const refusal = change.type === 'note' && noteRefusal(before.access, change, level)
+    const refusal = change.type === 'note' && noteRefusal(before.access, change)
     if (refusal) return this.#refuse(requester, ...refusal)
-    const access = changedAccess(before.access, change, { nowMs: logTimeMs(), level })
+    const access = changedAccess(before.access, change, { nowMs: logTimeMs() })
     if (typeof access === 'string') return this.#refuse(requester, 'overloaded', access)
     const reason = {
       rotate: RENEWED,

@@ -24,12 +24,6 @@ import {
   peerIdOf,
 } from './types.ts'
 
-/**
- * The feature level from which a member can be marked as often away, as a laptop is. Such a member
- * never votes (members/often-away.ts).
- */
-export const AWAY_LEVEL = 5
-
 export type ConfChange =
   /** Enters as a learner, under the next memberId. */
   | { readonly type: 'add'; readonly member: Newcomer }
@@ -265,7 +259,7 @@ function add(draft: Draft, member: Newcomer): Fault | null {
       draft.access = { ...draft.access, invites: invites.filter((one) => one !== known) }
   }
   const { nodeKey, storageId, name, urls } = member
-  const marked = member.isOftenAway && draft.featureLevel >= AWAY_LEVEL && { isOftenAway: true }
+  const marked = member.isOftenAway && { isOftenAway: true }
   const memberId = draft.nextMemberId
   draft.nextMemberId++
   draft.members.push({ memberId, nodeKey, storageId, name, urls, ...marked })
@@ -276,11 +270,6 @@ function markAway(
   draft: Draft,
   { memberId, isOftenAway }: ConfChange & { type: 'away' },
 ): Fault | null {
-  if (draft.featureLevel < AWAY_LEVEL)
-    return refused(
-      'bad-request',
-      `this needs feature level ${AWAY_LEVEL}, but the cluster uses ${draft.featureLevel}`,
-    )
   if (!draft.members.some((one) => one.memberId === memberId))
     return refused('not-found', `there is no member ${memberId}`)
   draft.members = draft.members.map((one) =>

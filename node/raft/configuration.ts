@@ -42,8 +42,7 @@ export const NAME_CHARS_MAX = 64
 export const URLS_MAX = 16
 
 /**
- * Encodes the record, with its feature level as the `format` field. Version 0.1.0 accepts only
- * format 1, so no entry of a higher level can enter its log.
+ * Encodes the record, with its feature level as the `format` field.
  */
 export function encodeConfigurationRecord(record: ConfigurationRecord): Uint8Array {
   // A decoded record still has its old `format` field, which must be overwritten.
@@ -101,7 +100,7 @@ export const isMember = objectOf({
   ...futureMember,
   memberId,
   /**
-   * From feature level 5. Whether the member is marked as often away, as a laptop is, and so never
+   * Whether the member is marked as often away, as a laptop is, and so never
    * votes (members/often-away.ts). While this field is absent, the node's own `--away` may set it.
    */
   isOftenAway: optional(flag),
@@ -166,7 +165,7 @@ const isNotes: Shape<Readonly<Record<string, string>>> = (value): value is Recor
   isObject(value) && Object.values(value).every((one) => typeof one === 'string')
 
 const isAccess = objectOf({
-  /** From feature level 4. The JSON texts of protocol/notes.ts, by name. */
+  /** The JSON texts of protocol/notes.ts, by name. */
   notes: optional(isNotes),
   /** The last epoch that began with a revocation while there were notes. */
   notesRevokedEpoch: optional(integer(1)),
@@ -192,12 +191,12 @@ const isAccess = objectOf({
   revoked: flag,
   invites: listOf(isInvite, INVITES_MAX),
   /**
-   * From feature level 2. A member was removed with `--revoke`: the secret admits nothing any more,
+   * A member was removed with `--revoke`: the secret admits nothing any more,
    * and the leader renews it once it sends that member no more entries.
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
   /**
-   * From feature level 4. The functions still have the keys of `sinceEpoch` or a later
+   * The functions still have the keys of `sinceEpoch` or a later
    * epoch, until a node has replaced them (functions/in-node/rekeying.ts). `isRevoked` says whether
    * a rotation since then was a revocation.
    */

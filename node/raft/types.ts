@@ -94,8 +94,6 @@ export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /**
  * `forward` frames (../frames.ts) whose request id is at least this number carry only renewals of
- * leases. They and their replies go ahead of bulk data. Each process numbers its forwards in a
- * range of its own (replica/forwards.ts), so an earlier release merely takes these ids for those of
- * another process of the sender.
+ * leases. They and their replies go ahead of bulk data.
  */
 export const URGENT_IDS = 2 ** 52

@@ -51,7 +51,7 @@ export class ClaimWaiters {
     this.#queues.set(name, queue)
     queue.placesMax = Math.max(queue.placesMax, request.places)
     const waiting = { request, sinceMs: this.#nowMs, wake }
-    queue.byLease.set(request.lease, (queue.byLease.get(request.lease) ?? new Set()).add(waiting))
+    queue.byLease.getOrInsertComputed(request.lease, () => new Set<Waiting>()).add(waiting)
     this.#count++
     return () => void this.#remove(waiting)
   }
@@ -77,9 +77,7 @@ export class ClaimWaiters {
       const length = queueLengthOf(key)
       const name = packBytes(key.subarray(0, length))
       if (!this.#queues.has(name)) continue
-      const leases = changed.get(name) ?? []
-      changed.set(name, leases)
-      leases.push(Number(packBytes(key.subarray(length))))
+      changed.getOrInsert(name, []).push(Number(packBytes(key.subarray(length))))
     }
     const due = [...changed].flatMap(([name, leases]) => {
       const { byLease, placesMax } = this.#queues.get(name) as WaitedQueue

@@ -13,7 +13,6 @@ import type { Raft } from '../raft/raft.ts'
 import type { EntryId, Index, PeerId, Term } from '../raft/types.ts'
 import type { Requester } from './answers.ts'
 
-export const DELEGATION_LEVEL = 7
 /**
  * Reads wait for delegated entries (rule 73). With more bytes than this in flight they would wait
  * for a slow link, and the saved round trip would be a small part of the write's time.
@@ -24,7 +23,6 @@ const PLACED_MAX = 1024
 
 interface EarlyAnswersParts {
   readonly raft: Pick<Raft, 'log' | 'delegateCommit' | 'delegatedIndex'>
-  readonly featureLevel: () => number
   readonly isDistant: (peer: PeerId) => boolean
   readonly send: (to: PeerId, frame: PeerFrame) => void
   /** Answers the forwarded write, if it still waits for a reply from `leader`. */
@@ -72,9 +70,8 @@ export class EarlyAnswers {
     { term, index }: EntryId,
     commands: readonly { readonly requesters: readonly Requester[] }[],
   ): void {
-    const { raft, featureLevel, isDistant, send } = this.#parts
+    const { raft, isDistant, send } = this.#parts
     if (this.#pausedTicks > 0 || raft.log.unappliedBytes > IN_FLIGHT_BYTES_MAX) return
-    if (featureLevel() < DELEGATION_LEVEL) return
     for (const [peer, writes] of forwardedWrites(commands)) {
       // On a LAN a round trip costs less than reads would lose by waiting for the follower's disk.
       if (!isDistant(peer) || !raft.delegateCommit(peer, index)) continue
@@ -126,9 +123,7 @@ function forwardedWrites(
     for (const requester of requesters) {
       if (requester.type !== 'peer') continue
       const { peer, requestId, position } = requester
-      const writes = byPeer.get(peer) ?? []
-      byPeer.set(peer, writes)
-      writes.push({ requestId, position, slot })
+      byPeer.getOrInsert(peer, []).push({ requestId, position, slot })
     }
   })
   return byPeer

@@ -58,9 +58,7 @@ export function askingBody(term: Term): Uint8Array {
   return body
 }
 
-/**
- * Decodes that body. Releases up to 0.4.0 send an empty one, and ignore the body that they receive.
- */
+/** Decodes that body. A node that cannot sync sends an empty one. */
 export function askerOf(peer: PeerId, body: Uint8Array): Asker | undefined {
   if (body.length !== TERM_BYTES) return undefined
   return { peer, term: body.reduce((term, byte) => 256 * term + byte, 0) }

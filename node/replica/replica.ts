@@ -11,7 +11,7 @@ import type { Command } from '../../protocol/protocol.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import type { ForwardReply, PeerFrame } from '../frames.ts'
 import { decodeChangeAnswer } from '../members/change-request.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
+import { FEATURE_LEVEL_MIN, featureLevelOf } from '../members/feature-level.ts'
 import { nextDueMs } from '../members/member-secret.ts'
 import { type Applicant, MemberChanges } from '../members/membership.ts'
 import type { ConfigurationAt, RaftLog } from '../raft/log.ts'
@@ -36,7 +36,7 @@ import {
   encodeCommandBatch,
   readCommandBatch,
 } from '../state/command-batch.ts'
-import { LogClock, OUTAGE_LEVEL } from '../state/log-clock.ts'
+import { LogClock } from '../state/log-clock.ts'
 import type { LongRead } from '../state/machine.ts'
 import type { MemoryLimit, StateQuota } from '../state/state-quota.ts'
 import { Answers, answerOf, failed, type Requester } from './answers.ts'
@@ -180,10 +180,10 @@ export class Replica {
         const dueMs = leases?.areAllRenewed(this.#clock.estimateMs) ? null : leaseDueMs
         return nextDueMs(this.committed, { logTimeMs, dueMs }) !== null
       },
-      reportsOutages: () =>
-        featureLevelOf(this.committed) >= OUTAGE_LEVEL && (this.counts?.leases ?? 0) > 0,
+      reportsOutages: () => (this.counts?.leases ?? 0) > 0,
       electionMs: options.raft.electionTicks * options.tickMs,
-      unlogged: () => this.#renewals.unlogged(),
+      // No time entry is made at an outdated level, which could not read all of its fields.
+      unlogged: () => (this.awaitsLevel ? null : this.#renewals.unlogged()),
       stamped: (index) => this.#renewals.stamped(index),
     })
     this.#renewals = new LeaseRenewals({
@@ -205,7 +205,6 @@ export class Replica {
     })
     this.#earlyAnswers = new EarlyAnswers({
       raft: this.#raft,
-      featureLevel: () => featureLevelOf(this.committed),
       isDistant: options.isDistant ?? (() => false),
       send: (to, frame) => this.#out.send(to, frame),
       answer: (leader, { requestId, position }, index, body) => {
@@ -317,6 +316,14 @@ export class Replica {
    */
   get committedAt(): ConfigurationAt | null {
     return this.#raft.log.configurationAt(this.#raft.log.appliedIndex)
+  }
+
+  /**
+   * Whether the applied state is of a level below FEATURE_LEVEL_MIN. Requests then wait until the
+   * leader has raised it, so that none is applied by the rules of an earlier release (rule 74).
+   */
+  get awaitsLevel(): boolean {
+    return featureLevelOf(this.committed) < FEATURE_LEVEL_MIN
   }
 
   memberOf(peer: PeerId): Member | null {
@@ -679,6 +686,10 @@ export class Replica {
       for (const pending of due) this.#noLeader(pending)
       return
     }
+    if (this.awaitsLevel) {
+      for (const pending of due) this.#requests.requeue(pending, this.#tick + 1)
+      return
+    }
     const reads: Pending[] = []
     const writes: Write[] = []
     for (const pending of due) {
@@ -839,7 +850,7 @@ export class Replica {
     }
     const requester = { type: 'peer', peer: from, requestId, position: 0 } as const
     // A node that does not lead says so; it never forwards a forwarded request (rule 29).
-    const leads = this.#leads
+    const leads = this.#leads && !this.awaitsLevel
     if (!leads) mark('replica: a forwarded request reaches a follower')
     if (request === 'command') {
       for (const [position, bytes] of readCommandBatch(body).entries()) {

@@ -7,7 +7,7 @@
 import type { Text } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
 import type { Command } from '../../protocol/protocol.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
+import { FEATURE_LEVEL_MIN, featureLevelOf } from '../members/feature-level.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { ConfigurationRecord, EntryId } from '../raft/types.ts'
 import { type AppliedState, type Renewal, readCommand } from '../state/applied-state.ts'
@@ -113,7 +113,9 @@ export class WriteIntake {
     const command = decoded ?? readCommand(bytes)
     if (command === null) return { code: 'bad-request', message: 'the command is malformed' }
     const { applied, committed } = this.#parts
-    if (applied().levelOf(command) <= featureLevelOf(committed())) return command
+    // Below FEATURE_LEVEL_MIN the command waits for that level (`Replica.awaitsLevel`).
+    const level = Math.max(featureLevelOf(committed()), FEATURE_LEVEL_MIN)
+    if (applied().levelOf(command) <= level) return command
     return {
       code: 'unsupported',
       message:

@@ -17,7 +17,6 @@ import {
   clientAccess,
   makeFirstSecret,
   newSecret,
-  REVOKING_LEVEL,
   revokedAccess,
 } from '../members/member-secret.ts'
 import { RemovalClaims } from '../members/removal-claims.ts'
@@ -184,8 +183,7 @@ export class Admission {
   #accessAt(access: AccessRecord | undefined, logTimeMs: number): ClientAccess {
     if (access?.revoking === undefined) return clientAccess(access, logTimeMs)
     this.#interimSecret ??= newSecret(this.#parts.node.founding.randomId)
-    const at = { nowMs: logTimeMs, level: REVOKING_LEVEL }
-    return clientAccess(revokedAccess(access, this.#interimSecret, at), logTimeMs)
+    return clientAccess(revokedAccess(access, this.#interimSecret, { nowMs: logTimeMs }), logTimeMs)
   }
 
   #noteAccess(): void {

@@ -7,18 +7,11 @@
  * transfer is safe at any time, so a wrong report costs only speed.
  */
 import type { MemberReport } from '../../protocol/status.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
 import { majority } from '../raft/quorum.ts'
 import { type Member, type MemberId, peerIdOf } from '../raft/types.ts'
 import type { Replica } from '../replica/replica.ts'
 import type { PeerBook } from './peer-book.ts'
 
-/**
- * Leadership is moved only from this feature level on. Below it, a former leader may be of a
- * release that does not report an operator's `leader transfer`, and this file could undo the
- * operator's choice.
- */
-const PLACING_LEVEL = 5
 /** A smaller gain is not worth an election, and may be the noise of a LAN. */
 const GAIN_MS_MIN = 5
 /**
@@ -52,7 +45,6 @@ export class LeaderPlacement {
     const { raft } = replica
     if (reports.some(({ chosenTerm }) => chosenTerm === raft.term)) this.#chosenTerm = raft.term
     if (raft.role !== 'leader' || this.#chosenTerm === raft.term) return null
-    if (featureLevelOf(replica.committed) < PLACING_LEVEL) return null
     const { members, voters } = raft.tracker.configuration
     this.#enter(`${raft.term} ${voters}`)
     const own = reports.find(({ memberId }) => memberId === replica.memberOf(raft.self)?.memberId)

@@ -7,26 +7,20 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
-import { advice, onCluster } from '../../base/pure/advice.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
-import { ACCESS_LEVEL } from '../../protocol/access-setting.ts'
 import type { MEMBER_OPERATIONS } from '../../protocol/admin/members.ts'
 import type { NoteChange } from '../../protocol/notes.ts'
-import { type ErrorBody, errorBody, UNCHANGED } from '../../protocol/protocol.ts'
+import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import {
   ACCESS_MS_MAX,
   type ChangeRequest,
   encodeChangeRequest,
-  ONE_VOTER_LEVEL,
   parseChangeRequest,
 } from '../members/change-request.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
-import { newSecret, REVOKING_LEVEL } from '../members/member-secret.ts'
-import { pick } from '../members/membership.ts'
-import { AWAY_LEVEL } from '../raft/change.ts'
-import type { ConfigurationRecord, Index } from '../raft/types.ts'
+import { newSecret } from '../members/member-secret.ts'
+import type { Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
 import { OwnRemoval, type OwnRemovalParts } from './own-removal.ts'
@@ -107,14 +101,7 @@ export class MemberAdmin {
     'members.replace': (args) => this.#changeMember('replace', args),
     'members.remove': (args) =>
       args.revoke === true ? this.#removeAndRevoke(args) : this.#changeMember('remove', args),
-    'members.away': (args) => {
-      const record = this.#parts.config()?.record
-      // Check the feature level here, because a leader of an earlier release would call the request
-      // malformed.
-      if (record !== undefined && featureLevelOf(record) < AWAY_LEVEL)
-        return needsLevel(AWAY_LEVEL, record)
-      return this.#changeMember('away', args)
-    },
+    'members.away': (args) => this.#changeMember('away', args),
     'leader.transfer': ({ to, ...more }) =>
       this.#change('leader.transfer', {
         ...more,
@@ -146,7 +133,7 @@ export class MemberAdmin {
   }
 
   /**
-   * From REVOKING_LEVEL on, one entry removes the member and revokes the secret, and the leader
+   * One entry removes the member and revokes the secret, and the leader
    * renews it. So this node may remove itself.
    */
   async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
@@ -154,10 +141,6 @@ export class MemberAdmin {
     const revoke = { graceMs: graceMs ?? 0 }
     const request = parseChangeRequest({ ...removal, verb: 'remove', revoke })
     if (request === null) return invalidArguments('members.remove', args)
-    const record = this.#parts.config()?.record
-    if (record !== undefined && featureLevelOf(record) < REVOKING_LEVEL) {
-      return this.#removeThenRevoke(request, record)
-    }
     const report = (await this.#change('members.remove', request)) as ChangeResult
     const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
     return stays && !report.dryRun ? this.#afterRekeying(report) : report
@@ -183,29 +166,6 @@ export class MemberAdmin {
    */
   async noteRekeyed(epoch: number): Promise<void> {
     await this.#change('token.rotate', { verb: 'access', access: { type: 'rekeyed', epoch } })
-  }
-
-  /**
-   * Below REVOKING_LEVEL, removal and revocation are two changes. This node must stay a member to
-   * request the second, so it cannot remove itself.
-   */
-  async #removeThenRevoke(
-    { revoke, ...removal }: ChangeRequest,
-    { configuration }: ConfigurationRecord,
-  ): Promise<unknown> {
-    const meant = pick(configuration.members, removal.id ?? '')
-    if (typeof meant !== 'string' && meant.memberId === this.#parts.memberId()) {
-      return rejected(
-        `until every member runs this version, ${meant.name} cannot revoke its own removal: ask another member; ${UNCHANGED}`,
-      )
-    }
-    const report = await this.#change('members.remove', removal)
-    if (removal.dryRun === true) return report
-    await this.#rotate({ revoke: true, ...revoke }).catch((error: Error & ErrorBody) => {
-      const message = advice`the member is removed, but the secret may not be renewed (${error.message}): run \`${onCluster('token rotate --revoke')}\``
-      throw asError({ ...errorBody(error.code, message, true), retriable: false })
-    })
-    return report
   }
 
   /**
@@ -296,9 +256,6 @@ export class MemberAdmin {
     try {
       const record = this.#parts.config()?.record
       const settings = readSettings(args.settings, record?.settings ?? {})
-      const isClosing = ![undefined, 'open', record?.settings.access].includes(settings.access)
-      if (isClosing && record !== undefined && featureLevelOf(record) < ACCESS_LEVEL)
-        return needsLevel(ACCESS_LEVEL, record)
       return this.#change('config.set', { ...args, settings, verb: 'settings' })
     } catch (error) {
       if (!(error instanceof UsageError)) throw error
@@ -315,9 +272,6 @@ export class MemberAdmin {
     const memberId = this.#parts.memberId()
     if (memberId === null)
       return rejected('this node cannot leave: it is not a member of a cluster')
-    const record = this.#parts.config()?.record
-    if (oneVoter && record !== undefined && featureLevelOf(record) < ONE_VOTER_LEVEL)
-      return needsLevel(ONE_VOTER_LEVEL, record)
     const { noteLeaving } = this.#parts
     try {
       noteLeaving(true)
@@ -352,9 +306,4 @@ function rejected(message: string): Promise<never> {
 
 function asError(body: ErrorBody): Error {
   return Object.assign(new Error(body.message), body)
-}
-
-function needsLevel(level: number, record: ConfigurationRecord): Promise<never> {
-  const message = `this needs feature level ${level}, but the cluster uses ${featureLevelOf(record)}; upgrade and start all members first`
-  return Promise.reject(asError(errorBody('unsupported', message)))
 }

@@ -6,9 +6,8 @@
  */
 import { integer, listOf, objectOf, text } from '../../base/pure/shapes.ts'
 import { stateRoomOf } from '../../options/memory.ts'
-import { NOTES_LEVEL, type NoteChange, noteValue } from '../../protocol/notes.ts'
+import { type NoteChange, noteValue } from '../../protocol/notes.ts'
 import type { MemberReport, MemberStatus } from '../../protocol/status.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
 import { MEMBERS_MAX } from '../raft/configuration.ts'
 import { majority } from '../raft/quorum.ts'
 import type { ConfigurationRecord, Member } from '../raft/types.ts'
@@ -18,11 +17,6 @@ import { type AutomaticLimit, neededBytesOf, nextBytesMax } from './automatic-li
 
 const NOTE = 'memory'
 const LIMIT_NOTE = 'state limit'
-/**
- * The limit applies from this feature level on. Below it, a leader may be of a release that lets
- * the state outgrow the limit.
- */
-const LIMIT_LEVEL = 5
 /**
  * A limit that exceeds what the memory fits is lowered once the state has not needed it for this
  * long. Until then a delete can be undone, and a job that empties the store can fill it again.
@@ -135,7 +129,7 @@ export class MemoryBudget {
   review(stateBytes: number): NoteChange | null {
     this.refresh()
     const record = this.#record
-    if (record?.access === undefined || featureLevelOf(record) < NOTES_LEVEL) return null
+    if (record?.access === undefined) return null
     const small = record.configuration.members
       .filter((one) => this.#roomOf(one) < Math.max(MAX_STATE_BYTES, maxStateOf(record.settings)))
       .map(({ storageId }) => ({ storageId, bytes: this.#bytes.get(storageId) }))
@@ -164,8 +158,7 @@ export class MemoryBudget {
   #limitingRoom(stateBytes: number): MemoryLimit | null {
     const room = this.#votersLimit(stateBytes)
     if (room === null || room.bytesMax >= MAX_STATE_BYTES) return null
-    const record = this.#record
-    return featureLevelOf(record) < LIMIT_LEVEL || hasChosenMaxState(record?.settings) ? null : room
+    return hasChosenMaxState(this.#record?.settings) ? null : room
   }
 
   /**
@@ -185,7 +178,7 @@ export class MemoryBudget {
     return this.#limits.at(-1) ?? null
   }
 
-  /** Members up to 0.4.0 report no memory, and so set no limit. */
+  /** A member that has not reported its memory yet sets no limit. */
   #roomOf(member: Member): number {
     return this.memoryOf(member)?.stateBytesMax ?? Number.MAX_SAFE_INTEGER
   }

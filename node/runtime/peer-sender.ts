@@ -1,9 +1,5 @@
-/**
- * Sends frames over a peer's current link, leaving out those that its feature level cannot read.
- * Without a link they are dropped.
- */
+/** Sends frames over a peer's current link. Without a link they are dropped. */
 
-import { framesFor } from '../members/feature-level.ts'
 import type { PeerId } from '../raft/types.ts'
 import type { PeerFrame } from '../transport/transport.ts'
 import { HeldAppends } from './held-appends.ts'
@@ -25,7 +21,7 @@ export class PeerSender {
   send(peer: PeerId, frames: readonly PeerFrame[]): void {
     const link = this.#peers.linkTo(peer)
     if (link === null) return
-    this.#parts.transport.send(link.hello, framesFor(link.hello.featureLevel, frames))
+    this.#parts.transport.send(link.hello, frames)
   }
 
   /**

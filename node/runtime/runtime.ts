@@ -613,10 +613,7 @@ export class Runtime implements Service, TransportEvents {
   catalog(): NonNullable<ChangeHistory['catalog']> | ErrorBody {
     const history = this.#history()
     if ('code' in history) return history
-    return (
-      history.catalog ??
-      errorBody('unsupported', 'objects need feature level 3: upgrade all members first')
-    )
+    return history.catalog ?? errorBody('no-leader', this.readiness().reason)
   }
 
   users(): UserDirectory | null {
@@ -932,7 +929,6 @@ export class Runtime implements Service, TransportEvents {
       restorer: (use) => AppliedState.restorer(appliedOptions(machine, this.#limits), use),
       alarms: this.#alarms,
       send: (to, frames) => this.#sender.send(to, frames),
-      servesMany: (peer) => (this.#peers.linkTo(peer)?.hello.featureLevel ?? 1) > 1,
       wake: () => this.#wake(),
       note: log,
       fatal: this.#parts.fatal,

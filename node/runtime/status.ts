@@ -4,7 +4,7 @@ import { advice, type Text, withoutStop } from '../../base/pure/advice.ts'
 import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { unlinkedText } from '../../diagnosis/reach.ts'
 import type { LostQuorum } from '../../protocol/status.ts'
-import { featureLevelOf } from '../members/feature-level.ts'
+import { FEATURE_LEVEL_MIN, featureLevelOf } from '../members/feature-level.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -130,7 +130,10 @@ export function whyNotReady(replica: Replica | Blank, lost: LostQuorum | null = 
   if (replica.raft.leader === null) return 'knows no leader'
   const { quarantined, alarm } = replica.comparison
   if (quarantined) return alarm ?? 'in quarantine'
-  return replica.caughtUp ? null : 'has not caught up yet'
+  if (!replica.caughtUp) return 'has not caught up yet'
+  return replica.awaitsLevel
+    ? `waits until the leader raises the feature level to ${FEATURE_LEVEL_MIN}: if that lasts, upgrade the leader`
+    : null
 }
 
 export function leaderInfo(
@@ -184,7 +187,7 @@ function memberStatus(
     role: learners.includes(member.memberId) ? 'learner' : 'voter',
     ...(member.isOftenAway !== undefined && { isOftenAway: member.isOftenAway }),
     isLeader: peer === replica.raft.leader,
-    version: isSelf ? parts.version : link && versionOf(link),
+    version: isSelf ? parts.version : (link?.hello.version ?? null),
     ...(memory && { memory }),
     matchIndex: seen?.matchIndex ?? null,
     lag:
@@ -195,14 +198,6 @@ function memberStatus(
     ...carrierOf(parts, link),
     rttMs: link?.rttMs ?? null,
   }
-}
-
-/**
- * Returns a peer's version. The releases 0.1.0 to 0.5.0 name none, but their feature levels, 1 to
- * 5, give it away.
- */
-function versionOf({ hello }: Link): string {
-  return hello.version ?? `0.${hello.featureLevel}.0`
 }
 
 function carrierOf(

@@ -5,10 +5,7 @@
  * second.
  */
 
-/**
- * The floor counts from this date. Version 0.1.0 reads at most 15 digits of a number in a query
- * string, and a date this recent keeps the numbers that short until 2051.
- */
+/** The floor counts from this date, which keeps the numbers at 15 digits until 2051. */
 const EPOCH_MS = Date.UTC(2020, 0, 1)
 const NUMBERS_PER_MS = 1000
 /**

@@ -14,6 +14,7 @@ import type { LIMITS } from '../../options/limits.ts'
 import { mayHold } from '../../options/memory.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
 import type { PeerFrame } from '../frames.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
 import type { Save } from '../raft/ready.ts'
 import type { SnapshotAt, SnapshotOffer } from '../raft/snapshots.ts'
 import type { Index, PeerId } from '../raft/types.ts'
@@ -50,11 +51,6 @@ export interface SnapshotDriverParts {
     clear(kind: AlarmKind): void
   }
   readonly send: (to: PeerId, frames: readonly PeerFrame[]) => void
-  /**
-   * Whether the peer serves more than four chunk requests at a time. A node of feature level 1 does
-   * not.
-   */
-  readonly servesMany?: (peer: PeerId) => boolean
   /** Asks the runtime to drain the replica, which has new output. */
   readonly wake: () => void
   readonly note: (level: 'info' | 'warn' | 'error', event: string, fields: object) => void
@@ -172,7 +168,6 @@ export class SnapshotDriver {
       send,
       restorer: () => restorer('state'),
       ...chunks,
-      servesMany: parts.servesMany,
       pullAgainTicks: ticks(limits.snapshotPullAgainMs),
       patienceTicks: ticks(limits.snapshotPatienceMs),
       retryTicks: ticks(limits.snapshotRetryMs),
@@ -384,7 +379,7 @@ export class SnapshotDriver {
 
   // --- taking ------------------------------------------------------------------------------------
 
-  #isDue({ raft: { log }, quota }: Replica): boolean {
+  #isDue({ raft: { log }, quota, committed }: Replica): boolean {
     const count = log.appliedIndex - log.snapshotIndex
     if (
       (count === 0 && !this.#needsAnother) ||
@@ -396,10 +391,17 @@ export class SnapshotDriver {
     if (this.#fetching.progress !== null || log.unsavedBase !== null) return false
     if (this.#needsAnother || this.#backups.isRequested) return true
     if (this.#unwantedIndex > log.snapshotIndex) return true
+    // After a rise of the feature level, no start should replay the entries of the earlier one.
+    if (featureLevelOf(committed) > this.#levelStored(log)) return true
     const freedBytes = this.#peakBytes - quota.size.bytes
     if (freedBytes >= Math.max(SHRINKAGE.bytesMin, SHRINKAGE.share * this.#peakBytes)) return true
     const logBytes = log.payloadBytes - this.#bytesBefore
     return this.#hasEnoughEntries(count, logBytes) || this.#hasEnoughBytes(logBytes, quota)
+  }
+
+  /** Returns the feature level at which a start would begin to replay. */
+  #levelStored(log: Replica['raft']['log']): number {
+    return featureLevelOf(log.configurationAt(Math.max(log.snapshotIndex, 1))?.record ?? null)
   }
 
   /**

@@ -23,10 +23,7 @@ import type { LogStorage } from '../storage/storage.ts'
 
 type Chunk = PeerFrame & { readonly type: 'snapshotChunk' }
 
-/**
- * A *pull* is a request for one chunk. This many are in flight at the start of a transfer, the most
- * that a node of feature level 1 serves.
- */
+/** A *pull* is a request for one chunk. This many are in flight at the start of a transfer. */
 const PULLS_FIRST = 4
 
 export interface FetchingParts {
@@ -36,8 +33,6 @@ export interface FetchingParts {
   readonly restorer: () => StateRestorer
   readonly chunkBytes: number
   readonly pullsMax: number
-  /** Whether the peer serves more than PULLS_FIRST pulls at a time. By default every peer does. */
-  readonly servesMany?: ((peer: PeerId) => boolean) | undefined
   readonly pullAgainTicks: number
   readonly patienceTicks: number
   readonly retryTicks: number
@@ -241,9 +236,9 @@ export class SnapshotFetching {
    * pulls, so a slow disk applies backpressure.
    */
   #pump(receiving: Receiving): void {
-    const { pullsMax, servesMany = () => true } = this.#parts
-    const { pulls, chunks, offer, from, recentChunks } = receiving
-    const wanted = Math.min(pullsMax, Math.max(PULLS_FIRST, servesMany(from) ? recentChunks : 0))
+    const { pullsMax } = this.#parts
+    const { pulls, chunks, offer, recentChunks } = receiving
+    const wanted = Math.min(pullsMax, Math.max(PULLS_FIRST, recentChunks))
     while (pulls.size + chunks.size < wanted && receiving.nextOffset < offer.sizeBytes) {
       const offset = receiving.nextOffset
       receiving.nextOffset += this.#lengthAt(receiving, offset)

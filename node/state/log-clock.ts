@@ -113,7 +113,7 @@ interface LogClockOptions {
    * long.
    */
   readonly wantsCheckpoints: () => boolean
-  /** Whether there are granted leases, and the feature level allows extending them. */
+  /** Whether there are granted leases, which an outage extends. */
   readonly reportsOutages: () => boolean
   readonly electionMs: number
   /** Returns the renewals for the next time entry, or null while they are not known. */

@@ -4,7 +4,7 @@
  * the data has lower priority than heartbeats, votes and Appends (links/send-queue.ts).
  *
  * An `end` frame closes one direction, and a `reset` frame aborts the stream. A `reset` can make
- * its receiver drop unread data; a peer of version 0.1.0 does so even after an `end`. So no `reset`
+ * its receiver drop unread data. So no `reset`
  * is sent once both directions have ended, or when a handler closes after its complete answer.
  */
 import { Duplex } from 'node:stream'

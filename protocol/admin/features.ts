@@ -1,11 +1,8 @@
 /** The operations of a node itself and of its smaller features, in one group for each. */
 import type { EarlierTokens, HostPorts } from '../host-answers.ts'
-import { NOTE_CHARS_MAX, NOTES_LEVEL } from '../notes.ts'
-import { POINTS_LEVEL } from '../points.ts'
-import { PURGE_LEVEL } from '../purge.ts'
+import { NOTE_CHARS_MAX } from '../notes.ts'
 import {
   FLAG,
-  lenient,
   list,
   object,
   optional,
@@ -33,7 +30,7 @@ export const NODE_OPERATIONS = {
     ...ADMIN_READ,
     summary: "the names of the node's flags, or with `shared` the flags that a new machine needs",
     command: null,
-    args: { shared: lenient(optional(FLAG)) },
+    args: { shared: optional(FLAG) },
     result: unchecked<string[] | { readonly shared: readonly string[] }>(),
   },
   stop: {
@@ -60,7 +57,6 @@ export const NOTE_OPERATIONS = {
     ...ADMIN_READ,
     summary: "the text of a note, from the node's own copy",
     command: null,
-    level: NOTES_LEVEL,
     args: { name: TEXT },
     result: object({ text: TEXT }),
   },
@@ -68,7 +64,6 @@ export const NOTE_OPERATIONS = {
     ...ADMIN_WRITE,
     summary: 'change a note; with `ifText`, only if that is its text',
     command: null,
-    level: NOTES_LEVEL,
     args: { name: TEXT, text: NOTE, ifText: optional(NOTE) },
     result: EMPTY,
   },
@@ -80,7 +75,6 @@ export const PURGE_OPERATIONS = {
     ...ADMIN_WRITE,
     summary: 'begin to remove deleted data from the history, the logs and the snapshots',
     command: 'snapshot purge',
-    level: PURGE_LEVEL,
     hasPlan: true,
     args: {},
     result: EMPTY,
@@ -110,7 +104,6 @@ export const BACKUP_OPERATIONS = {
     ...ADMIN_WRITE,
     summary: 'set the schedule of backups, or end it with null',
     command: null,
-    level: POINTS_LEVEL,
     args: { schedule: unchecked<object | null>() },
     result: unchecked<unknown>(),
   },
@@ -118,11 +111,10 @@ export const BACKUP_OPERATIONS = {
     ...ADMIN_WRITE,
     summary: 'report a whole backup that a command has made',
     command: null,
-    level: POINTS_LEVEL,
     args: {
       atMs: whole('a time in milliseconds'),
-      location: lenient(optional(TEXT)),
-      repository: lenient(optional(TEXT)),
+      location: optional(TEXT),
+      repository: optional(TEXT),
     },
     result: unchecked<unknown>(),
   },
@@ -130,7 +122,6 @@ export const BACKUP_OPERATIONS = {
     ...ADMIN_WRITE,
     summary: 'report how many damaged files a command has found on a target',
     command: null,
-    level: POINTS_LEVEL,
     args: { location: TEXT, repository: TEXT, damagedFiles: whole('a number of files') },
     result: unchecked<unknown>(),
   },

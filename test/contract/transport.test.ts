@@ -45,6 +45,15 @@ function contract(name: string, makeLab: () => TransportLab): void {
     return [a, b] as const
   }
 
+  contracted('a peer before 0.7.0 is turned away, whatever level the cluster uses', async () => {
+    const a = (await lab.peer({ clusterId: CLUSTER_A })).start()
+    const old = await lab.peer({ clusterId: CLUSTER_A, featureLevel: 6 })
+    old.start().transport.hint({ nodeKey: a.nodeKey, url: a.url, source: 'test' })
+    await eventually('the refusal', () => a.told.some(({ type }) => type === 'refused'))
+    assert.match(a.lastRefusalDetail, 'is too old: it supports feature level 6, but 7 is needed')
+    assert.is(a.linkTo(old), undefined)
+  })
+
   contracted(
     'a peer that supports less than the cluster uses is turned away, before and after',
     async () => {

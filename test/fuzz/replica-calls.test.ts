@@ -9,6 +9,7 @@ import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../node/frames.ts'
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { RaftMessage } from '../../node/raft/messages.ts'
 import { Random } from '../../node/raft/random.ts'
@@ -133,6 +134,7 @@ class World {
       foundingSet: [],
       settings: {},
       configuration,
+      featureLevel: FEATURE_LEVEL,
     })
     const first: Entry = { term: 1, index: 1, kind: 'configuration', payload }
     this.#disk = { hardState: { term: 1, vote: null, commit: 1 }, entries: [first] }

@@ -1,5 +1,6 @@
 /** What a trace says of the world it wants, of configurations, and of what clients ask. */
 
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import type { ConfChange } from '../../node/raft/change.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { ConfigurationRecord, Term } from '../../node/raft/types.ts'
@@ -80,7 +81,13 @@ function ticksOf(args: Arguments, name: string): number | undefined {
 }
 
 function recordOf(configuration: ConfigurationRecord['configuration']): ConfigurationRecord {
-  return { clusterId: '0'.repeat(32), foundingSet: [], settings: {}, configuration }
+  return {
+    clusterId: '0'.repeat(32),
+    foundingSet: [],
+    settings: {},
+    configuration,
+    featureLevel: FEATURE_LEVEL,
+  }
 }
 
 /**

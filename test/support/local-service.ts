@@ -3,6 +3,7 @@
  * once. What a gateway can meet (no leader, slow answers) is set by hand.
  */
 
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { answerOf } from '../../node/replica/answers.ts'
 import { ClaimWaiters } from '../../node/replica/claim-waiters.ts'
 import { Watches } from '../../node/replica/watch-history.ts'
@@ -211,7 +212,7 @@ export class LocalService implements Service {
       firstIndex: 1,
       lastIndex: this.index,
       snapshotIndex: 0,
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
       snapshot: null,
       state: null,
       stateHash: null,

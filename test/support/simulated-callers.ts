@@ -8,6 +8,7 @@ import type { CallOptions, ListOptions, PutOptions } from '../../client/client.t
 import type { Clock } from '../../client/coordination/clock.ts'
 import type { LeaseClient } from '../../client/coordination/lease-client.ts'
 import type { WatchEvent, WatchOptions, WatchTarget } from '../../client/watch.ts'
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { encodeBriefly } from '../../protocol/bytes.ts'
 import { RaftError, type RaftErrorCode } from '../../protocol/errors.ts'
 import {
@@ -30,7 +31,6 @@ import {
   errorBody,
   errorOfRefusal,
   type LeaseOperation,
-  levelOfKvOperation,
   type QueuesQuery,
   writeKvOperation,
 } from '../../protocol/protocol.ts'
@@ -59,9 +59,8 @@ export class SimulatedWorld {
   term = 1
   #wasDown = false
 
-  /** At level 1 it is a cluster of 0.1.0. */
-  constructor(level = 2) {
-    this.model.level = level
+  constructor() {
+    this.model.level = FEATURE_LEVEL
     this.model.advance(this.nowMs)
   }
 
@@ -171,7 +170,6 @@ export class SimulatedProcess implements Clock {
       },
       queuePage: async (query: QueuesQuery, options: CallOptions) => {
         await this.#reach(options)
-        if (world.model.level < 2) throw failure('unsupported')
         this.reads++
         return world.model.queues(query)
       },
@@ -217,7 +215,6 @@ export class SimulatedProcess implements Clock {
   async #apply(operation: Uint8Array, options: CallOptions): Promise<Uint8Array> {
     await this.#reach(options)
     const { model, isFull } = this.#world
-    if (levelOfKvOperation(operation) > model.level) throw failure('unsupported')
     if (isFull && grows(operation)) throw failure('quota')
     const answer = model.apply(operation)
     this.#world.wake()

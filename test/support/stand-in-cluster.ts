@@ -98,6 +98,7 @@ export class StandInNode {
   readonly memberId: number
   /** Null: it is blank. */
   clusterId: string | null
+  version = '0.7.0'
   /** False: it waits for admission, and knows neither its own number nor a leader. */
   isMember = true
   /** Decides about each request except `status`, which `silent` alone stops. */
@@ -294,7 +295,13 @@ export class StandInNode {
   #status() {
     const members = this.#cluster.nodes.map(({ memberId, url }) => ({ memberId, url }))
     const memberId = this.isMember ? this.memberId : null
-    return { clusterId: this.clusterId, memberId, members, ...this.#leader() }
+    return {
+      clusterId: this.clusterId,
+      version: this.version,
+      memberId,
+      members,
+      ...this.#leader(),
+    }
   }
 
   #send(socket: WebSocket, answers: readonly Answer[]): void {

@@ -32,9 +32,9 @@ export interface Told {
   readonly held: readonly HeldLease[]
   /**
    * The leases that have ended. With a list here, `held` adds to the earlier reports; without one
-   * it replaces them. A 0.1.0 client omits it.
+   * it replaces them.
    */
-  readonly ended: readonly number[] | null | undefined
+  readonly ended: readonly number[] | null
 }
 
 export interface LeaseHoldersParts {
@@ -203,9 +203,9 @@ export class LeaseHolder {
  * when it is malformed or too long.
  */
 export function readHeldLeases(args: unknown): Told | null {
-  const { pid, leases, ended } = (args ?? {}) as Readonly<Record<string, unknown>>
+  const { pid, leases, ended = null } = (args ?? {}) as Readonly<Record<string, unknown>>
   const isEnded = Array.isArray(ended) && ended.length <= LEASES_MAX && ended.every(isCount)
-  if (ended !== null && ended !== undefined && !isEnded) return null
+  if (ended !== null && !isEnded) return null
   if (!isCount(pid) || !Array.isArray(leases) || leases.length > LEASES_MAX) return null
   const held: HeldLease[] = []
   for (const row of leases as unknown[]) {

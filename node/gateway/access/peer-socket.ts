@@ -121,9 +121,7 @@ async function indexSockets(pieces: AsyncIterable<string>): Promise<SocketIndex>
     const end = text.lastIndexOf('\n') + 1
     rest = text.slice(end)
     for (const [, ends = '', uid, inode] of text.slice(0, end).matchAll(OPEN_SOCKET)) {
-      const sockets = index.get(ends) ?? []
-      sockets.push({ uid: Number(uid), inode: Number(inode) })
-      index.set(ends, sockets)
+      index.getOrInsert(ends, []).push({ uid: Number(uid), inode: Number(inode) })
     }
   }
   return index

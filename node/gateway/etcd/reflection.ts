@@ -60,7 +60,7 @@ function servicesOf(methods: ReadonlyMap<string, Method>): Map<string, { name: s
       clientStreaming: isBidirectional,
       serverStreaming: streaming !== undefined,
     }
-    services.set(service, [...(services.get(service) ?? []), method])
+    services.getOrInsert(service, []).push(method)
   }
   return services
 }

@@ -124,7 +124,7 @@ export class StreamRpc implements Rpc {
   readonly over: Promise<void>
   readonly #parts: StreamParts
   readonly #calls = new Set<Call>()
-  #resolveOver = (): void => {}
+  readonly #ending = Promise.withResolvers<void>()
   #waiting: (() => void)[] = []
   #unreadBytes = 0
   /**
@@ -142,9 +142,7 @@ export class StreamRpc implements Rpc {
     this.requiresLeader = parts.requiresLeader
     this.watches = parts.watches
     this.call = this.#begin()
-    this.over = new Promise((resolve) => {
-      this.#resolveOver = resolve
-    })
+    this.over = this.#ending.promise
   }
 
   get isOver(): boolean {
@@ -236,7 +234,7 @@ export class StreamRpc implements Rpc {
     this.#isOver = true
     for (const call of this.#calls) call.end()
     this.#wake()
-    this.#resolveOver()
+    this.#ending.resolve()
     if (this.#backlog.length > 0) this.#parts.cut()
     this.#parts.ended(error)
   }

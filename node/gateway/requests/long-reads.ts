@@ -81,8 +81,7 @@ export class LongReads {
   ): Promise<Result> {
     const job: Job = new Job(() => this.#wantsTime(job))
     job.heldBytes = heldBytes
-    const siblings = this.#byConnection.get(call.reader) ?? []
-    this.#byConnection.set(call.reader, siblings)
+    const siblings = this.#byConnection.getOrInsert(call.reader, [])
     if (siblings.push(job) <= this.#limits.longReadsMax) this.#running.add(job)
     this.#measuring ??= setInterval(() => this.#measure(), MEASURE_EVERY_MS)
     call.onEnd((refusal) => job.abort(refusal))

@@ -377,10 +377,6 @@ export class Store {
    * session.
    */
   async #send(call: Call, operation: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    // A node that has no users yet may merely lag. It catches up first, or it might forward a
-    // user's write without the envelope that names the user (users/user-service.ts), and no grant
-    // would be checked.
-    if (call.user?.isUnchecked) await this.#prepareEncoded(call, new Uint8Array(0), 'linearizable')
     const name = call.idempotencyKey
     if (name !== undefined)
       return writeKeyed(this.#serviceOf(call), call, { name, operation, timeoutMs })

@@ -588,7 +588,7 @@ export class ClientConnection {
       this.send({
         type: 'json',
         requestId,
-        json: encodeJson(isSeen && (read.ended === undefined || HOLDS_CHANGES)),
+        json: encodeJson(isSeen && HOLDS_CHANGES),
       })
       this.#closeIfExpired()
     })

@@ -125,6 +125,7 @@ export class Clients {
 }
 
 function leaderAnswer({ leaderId, leaderUrl, term }: LeaderInfo, clients: number): Answer {
+  // Without `streams`, a client of 0.7.0 would poll its watches.
   const json = encodeJson({ leaderId, leaderUrl, term, clients, streams: true })
   return { type: 'leader', requestId: 0, json }
 }

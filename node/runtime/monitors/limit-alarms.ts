@@ -15,7 +15,7 @@ const DETAILS = {
   'limit-state': advice`The state is close to the limit that max-state or the memory of a voter sets. At the limit, writes that grow it are refused. Delete keys, or see how to raise the limit: ${onCluster('status')}`,
   'limit-leases': joined([
     advice`The cluster is close to its limit of 131,072 leases. At the limit, locks, elections and \`once\` fail. Look at \`${onCluster('lease list')}\`: `,
-    'a key with ttlMs needs no lease, and `once` of 0.1.0 takes one for each result.',
+    'a key with ttlMs needs no lease.',
   ]),
   'limit-sessions':
     'The cluster is close to its limit of 16,384 client sessions. At the limit, it closes the least recently used ones. Share one client in each process, and close it.',

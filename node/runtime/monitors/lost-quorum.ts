@@ -108,8 +108,6 @@ export class LostQuorumNews {
     }
     if (own === null || nowMs() < this.#dueMs) return
     this.#dueMs = nowMs() + TELL_MS
-    // This is safe to send to older versions: they drop a report unless their configuration names
-    // the sender.
     const frame = { type: 'report', body: encodeAsciiJson({ lostQuorum: own }) } as const
     for (const applicant of replica?.applicants ?? []) send(peerIdOf(applicant), [frame])
   }

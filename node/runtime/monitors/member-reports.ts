@@ -323,7 +323,7 @@ export class MemberReports {
         if (sinceMs === undefined) return []
         const forMs = Math.round(nowMs - sinceMs)
         const dial = gauges.dialFailure(peers.urlsOf(member)[0] ?? '', forMs)
-        // Members of earlier releases would refuse a report whose `dial` is 'unresolved', so that
+        // Members of 0.7.0 would refuse a report whose `dial` is 'unresolved', so that
         // cause has a field of its own.
         const cause = dial === 'unresolved' ? { dial: null, isUnresolved: true } : { dial }
         return [{ memberId: member.memberId, forMs, ...cause }]

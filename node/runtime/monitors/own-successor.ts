@@ -119,8 +119,6 @@ export class OwnSuccessor {
     const { identity, fatal, log } = this.#parts.node
     this.#isReplaced = true
     try {
-      // `removed` is set too, because earlier versions do not know `successor`, and must also
-      // refuse to start.
       identity.update({ removed: true, leaving: false, successor })
     } catch (error) {
       log('warn', 'identity.not-updated', { reason: (error as Error).message })

@@ -14,9 +14,6 @@ import {
   type WireFrame,
 } from './codec.ts'
 
-/** The lowest feature level that understands `part` frames. */
-export const PARTS_LEVEL = 2
-
 export type Part = WireFrame & { readonly type: 'part' }
 
 /** Wraps the whole frame in one part, which `splitPart` can then cut. */

@@ -41,7 +41,7 @@ const isHello = objectOf({
   urls: listOf(isUrl, URLS_MAX),
   /** Whether the sender runs with `--away`. */
   isOftenAway: optional(flag),
-  /** The sender's version of raft-p2p, only to be shown. Absent up to 0.5.0. */
+  /** The sender's version of raft-p2p, only to be shown. */
   version: optional(text(64)),
 })
 
@@ -57,7 +57,7 @@ export function encodeHello({ nodeKey: _, name, urls, ...rest }: Hello): Uint8Ar
 /** Returns null when the body is not a valid hello. */
 export function decodeHello(body: Uint8Array, nodeKey: string): Hello | null {
   if (body.length > HELLO_BYTES_MAX) return null
-  // The hello of the first release has no `featureLevel`.
+  // A hello without `featureLevel` is valid, so that its sender is told that it is too old.
   const value = { featureLevel: FEATURE_LEVEL_FIRST, ...decodeJsonObject(body) }
   if (!isHello(value)) return null
   const { protocol, ...hello } = isHello.pick(value)

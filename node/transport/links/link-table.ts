@@ -10,9 +10,9 @@
  * delivered, and it takes over when the shown link ends.
  */
 import { CARRIERS, type Carrier } from '../../../protocol/carriers.ts'
-import { FEATURE_LEVEL_FIRST } from '../../members/feature-level.ts'
+import { FEATURE_LEVEL_MIN } from '../../members/feature-level.ts'
 import type { Clock } from '../clock.ts'
-import { CARRIERS_LEVEL, type RelayFrame } from '../relay/relay-frames.ts'
+import type { RelayFrame } from '../relay/relay-frames.ts'
 import type {
   Link,
   LinkDownReason,
@@ -92,8 +92,8 @@ export class LinkTable implements LinkEvents {
   readonly #refusedMs = new Map<string, number>()
   // Above 0 inside a call to the transport or inside a callback. Events wait until it is 0 again.
   #depth = 0
-  /** The feature level that the cluster uses, as far as this node knows. */
-  #levelInUse = FEATURE_LEVEL_FIRST
+  /** The feature level that a peer must support: that of the cluster, as far as this node knows it. */
+  #levelInUse = FEATURE_LEVEL_MIN
   #waiting: ((events: TransportEvents) => void)[] = []
 
   constructor(options: LinkTableOptions) {
@@ -242,10 +242,9 @@ export class LinkTable implements LinkEvents {
   #checkLevel(link: PeerLink): boolean {
     const { featureLevel, name } = link.hello
     if (featureLevel >= this.#levelInUse) return true
-    const supports = `${name} supports feature level ${featureLevel}`
     link.refuse(
       'version',
-      `${supports}, the cluster uses ${this.#levelInUse}: it is too old. Upgrade raft-p2p on that node`,
+      `${name} is too old: it supports feature level ${featureLevel}, but ${this.#levelInUse} is needed. Upgrade raft-p2p on that node`,
     )
     return false
   }
@@ -377,9 +376,8 @@ export class LinkTable implements LinkEvents {
   #bestOf(links: readonly PeerLink[]): PeerLink | undefined {
     const rank = ({ carrier, isInitiator, hello }: PeerLink): number =>
       2 * CARRIERS.indexOf(carrier) + Number(isInitiator !== this.#options.nodeKey < hello.nodeKey)
-    // A peer that does not know `leave` frames keeps the oldest of equal links.
     const tie = (a: PeerLink, b: PeerLink): number =>
-      canLeave(a) ? Buffer.compare(a.handshakeHash, b.handshakeHash) : 0
+      Buffer.compare(a.handshakeHash, b.handshakeHash)
     return links.filter(isUsable).sort((a, b) => rank(a) - rank(b) || tie(a, b))[0]
   }
 
@@ -387,7 +385,6 @@ export class LinkTable implements LinkEvents {
   #settle(links: PeerLink[]): void {
     const best = this.#bestOf(links)
     if (best === undefined || links.filter(isUsable).length < 2) return
-    if (!canLeave(best)) return this.#closeSurplus(links, best)
     best.probe(null, (alive) => {
       const shown = links[0] as PeerLink
       if (!alive || best !== this.#bestOf(links) || this.#moves.has(shown)) return
@@ -396,19 +393,6 @@ export class LinkTable implements LinkEvents {
         else link.exit.begin({ arrived: () => {}, emptied: () => {} })
       }
     })
-  }
-
-  /**
-   * A peer of feature level 1 knows no `leave` frames, so each end closes the surplus links that it
-   * has dialled.
-   */
-  #closeSurplus(links: PeerLink[], best: PeerLink): void {
-    for (const surplus of [...links]) {
-      if (surplus === best || !surplus.isInitiator) continue
-      best.probe(CONFLICT_MS, (alive) => {
-        if (alive && links.includes(best)) this.close(surplus, 'replaced')
-      })
-    }
   }
 
   /**
@@ -529,10 +513,6 @@ function at({ hello: { urls } }: Link): string {
 
 function isUsable(link: PeerLink): boolean {
   return !link.exit.hasBegun
-}
-
-function canLeave(link: PeerLink): boolean {
-  return link.hello.featureLevel >= CARRIERS_LEVEL
 }
 
 function sameProcess(a: Link['hello'], b: Link['hello']): boolean {

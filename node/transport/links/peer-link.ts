@@ -26,7 +26,7 @@ import {
   MalformedFrame,
   type WireFrame,
 } from './codec.ts'
-import { PARTS_LEVEL, PartJoiner } from './frame-parts.ts'
+import { PartJoiner } from './frame-parts.ts'
 import type { HandshakeLimit } from './handshake-limit.ts'
 import { decodeHello, encodeHello } from './hello.ts'
 import { LinkExit, type OrderedLane } from './link-exit.ts'
@@ -550,7 +550,6 @@ export class PeerLink implements Link {
       )
     }
     this.#hello = hello
-    this.#queue.maySplit = hello.featureLevel >= PARTS_LEVEL
     if (before !== null) return this.#events.helloChanged(this)
     this.#stage = 'up'
     this.upMs = this.#options.clock.nowMs()

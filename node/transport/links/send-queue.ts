@@ -49,8 +49,6 @@ export class SendQueue {
   sentMs = 0
   /** The total size of all batches written. A batch is the frames of one write (codec.ts). */
   sentBytes = 0
-  /** The peer can read `part` frames. */
-  maySplit = false
   readonly #channel: Channel
   readonly #options: SendQueueOptions
   readonly #window: SendWindow
@@ -319,10 +317,7 @@ export class SendQueue {
     // The 25% slack avoids copying a maximum-size value, which with its key and headers is slightly
     // larger than the largest piece.
     if (size <= pieceBytes * 1.25) return null
-    if (
-      frame.type === 'stream' ? frame.event !== 'data' && frame.event !== 'sequel' : !this.maySplit
-    )
-      return null
+    if (frame.type === 'stream' && frame.event !== 'data' && frame.event !== 'sequel') return null
     const pieces: [WireFrame, WireFrame] =
       frame.type === 'stream'
         ? splitStream(frame, pieceBytes)

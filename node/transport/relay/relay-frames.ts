@@ -14,11 +14,6 @@ import {
   u32,
 } from '../../raft/fields.ts'
 
-/**
- * The feature level from which a peer reads these frames, and the `leave` frame, by which traffic
- * moves to a better link.
- */
-export const CARRIERS_LEVEL = 2
 export const NEIGHBOURS_MAX = 128
 /**
  * The flow-control window, which is how many unread bytes one end of a circuit may send: initially,

@@ -10,13 +10,7 @@ import type { LinkTable } from '../links/link-table.ts'
 import type { PeerLink } from '../links/peer-link.ts'
 import type { LinkDownReason, RelayLoad } from '../transport.ts'
 import { Relay } from './relay.ts'
-import {
-  CARRIERS_LEVEL,
-  NEIGHBOURS_MAX,
-  type Neighbours,
-  type RelayFrame,
-  refusalOf,
-} from './relay-frames.ts'
+import { NEIGHBOURS_MAX, type Neighbours, type RelayFrame, refusalOf } from './relay-frames.ts'
 import { RelayedNetwork, type RelayedNetworkOptions } from './relayed-network.ts'
 
 export interface RelayingOptions
@@ -114,6 +108,5 @@ export class Relaying {
 }
 
 function carriesCircuits(link: PeerLink | undefined): boolean {
-  if (link === undefined || link.carrier === 'relayed') return false
-  return link.hello.featureLevel >= CARRIERS_LEVEL
+  return link !== undefined && link.carrier !== 'relayed'
 }

@@ -25,11 +25,6 @@ export interface LinkWorld {
 const HOP_US_MAX = 2000
 /** Of the ends of a node, the share that its clients do not hear of. */
 const SILENT_PPM = 250_000
-/**
- * It hides that it has streams, so clients fail over between pushed changes and the long polls of
- * 0.1.0.
- */
-const POLLED_NODE = 'n2'
 const CLOSE = { normal: 1000, lost: 1006 } as const
 
 export class AppLinks {
@@ -210,7 +205,6 @@ class ServedSocket implements ClientSocket {
     // The node may die at this effect, as at any other.
     if (this.#wire.process?.boundary('answer') !== true) return
     const data = frame.slice().buffer
-    if (this.#wire.process.machine.options.name === POLLED_NODE) hideStreams(Buffer.from(data))
     this.#wire.toApp((socket) => socket.onmessage?.({ data }))
     taken()
   }
@@ -230,13 +224,6 @@ class ServedSocket implements ClientSocket {
 
   terminate(): void {
     this.close(CLOSE.lost, '')
-  }
-}
-
-function hideStreams(frame: Buffer): void {
-  const offer = '"streams":true'
-  for (let at = frame.indexOf(offer); at >= 0; at = frame.indexOf(offer, at)) {
-    frame.write('"streams":null', at)
   }
 }
 

@@ -50,7 +50,6 @@ export class LockJudge {
 
   /** A program that knows nothing of locks writes and deletes among their keys. */
   async meddle({ db, dice, model, app, count }: AppContext): Promise<void> {
-    if (model.level < 2) return
     count('app: stray writes')
     const kind = dice.pick(['lock/job/', 'lock/pool/', `election/${ELECTION}/`])
     const [claim] = model.claimsIn(kind)

@@ -1,5 +1,7 @@
 /** Somebody at a node's peer path who says what a test wants. */
+
 import { WebSocket } from 'ws'
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { decodeBatch, encodeBatch, type WireFrame } from '../../../node/transport/links/codec.ts'
 import { encodeHello } from '../../../node/transport/links/hello.ts'
 import type { Hello } from '../../../node/transport/transport.ts'
@@ -108,7 +110,7 @@ export class Stranger {
       bootCounter: 1,
       clusterId: null,
       name: 'stranger',
-      featureLevel: 1,
+      featureLevel: FEATURE_LEVEL,
       urls: [],
       ...changes,
     }

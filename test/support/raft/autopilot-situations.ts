@@ -30,7 +30,6 @@ export const SETTINGS: AutopilotSettings = {
 
 export interface More {
   readonly settings?: Partial<AutopilotSettings>
-  readonly featureLevel?: number
   readonly busy?: boolean
   /** The old voters of a joint configuration. */
   readonly outgoing?: string
@@ -96,7 +95,6 @@ export function situation(text: string, more: More = {}): AutopilotInput {
     record: {
       clusterId: 'c'.repeat(32),
       foundingSet: [],
-      featureLevel: more.featureLevel ?? 5,
       settings: {},
       configuration: {
         voters: ids(voters),

@@ -3,6 +3,7 @@
  * happens between two calls; the order of everything is decided by a seed. It never reads a clock.
  */
 
+import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { encodeConfigurationRecord } from '../../../node/raft/configuration.ts'
 import type { RaftMessage } from '../../../node/raft/messages.ts'
 import { Raft, type RaftOptions } from '../../../node/raft/raft.ts'
@@ -110,10 +111,24 @@ export function configurationOf(size: number, learners = 0): Configuration {
 /** Returns a disk whose entries have these terms. The first is the committed configuration. */
 export function memberDisk(
   configuration: Configuration,
-  { terms = [1], settings = {} }: { terms?: readonly Term[]; settings?: Record<string, number> },
+  {
+    terms = [1],
+    settings = {},
+    featureLevel = FEATURE_LEVEL,
+  }: {
+    terms?: readonly Term[]
+    settings?: Record<string, number>
+    featureLevel?: number | undefined
+  },
 ): DiskImage {
   const clusterId = '0'.repeat(32)
-  const payload = encodeConfigurationRecord({ clusterId, foundingSet: [], settings, configuration })
+  const payload = encodeConfigurationRecord({
+    clusterId,
+    foundingSet: [],
+    settings,
+    configuration,
+    featureLevel,
+  })
   return {
     hardState: { term: terms.at(-1) ?? 1, vote: null, commit: 1 },
     entries: terms.map((term, at) =>

@@ -92,6 +92,7 @@ export class ReplicaCluster {
       readonly size?: number
       readonly seed?: number
       readonly options?: Partial<ReplicaOptions>
+      readonly featureLevel?: number
       readonly settings?: Readonly<Record<string, number>>
     } = {},
   ) {
@@ -100,7 +101,10 @@ export class ReplicaCluster {
     const configuration = configurationOf(options.size ?? 3)
     for (const member of configuration.members) {
       const peer = peerIdOf(member)
-      const disk = memberDisk(configuration, { settings: options.settings ?? {} })
+      const disk = memberDisk(configuration, {
+        settings: options.settings ?? {},
+        featureLevel: options.featureLevel,
+      })
       this.nodes.push(new ReplicaNode(member.name, peer, disk, this.#start(peer, disk)))
     }
   }

@@ -15,8 +15,8 @@ function wantsWebSocket({ method, headers }: IncomingMessage): boolean {
 }
 
 /**
- * Hides other upgrade offers from Node 20 and Deno, which ignore `shouldUpgradeCallback`. With
- * `upgrade` false they serve an ordinary request.
+ * Hides other upgrade offers from Deno, which ignores `shouldUpgradeCallback`. With
+ * `upgrade` false it serves an ordinary request.
  */
 class WebSocketUpgradesOnly extends IncomingMessage {
   /** Not private, and without an initial value: the constructor of the base class sets it. */

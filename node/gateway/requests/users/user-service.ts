@@ -78,9 +78,8 @@ export class User {
   }
 
   /**
-   * True for a caller with a client certificate while the cluster's feature level has no named
-   * users. Such a caller has the write role on all keys, and its requests get no envelope, which
-   * members cannot decode at that level.
+   * True for a caller with a client certificate if this node has no named users, as with
+   * another state machine. Such a caller has the write role.
    */
   get isUnchecked(): boolean {
     return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
@@ -92,7 +91,7 @@ export class User {
     return rights ? !rights.write.isEmpty || rights.objects.write.length > 0 : this.isUnchecked
   }
 
-  /** Null means locked out, or that the cluster has no objects at its feature level. */
+  /** Null means locked out. */
   get objectRights(): ObjectRights | null {
     return this.#node.users?.()?.rightsOf(this.#principal)?.objects ?? null
   }
@@ -113,7 +112,6 @@ export class User {
 
   /** Puts an operation or query into the user's envelope. */
   enclose(bytes: Uint8Array): Uint8Array {
-    if (this.isUnchecked) return bytes
     return encodeBriefly((writer, content) => writer.raw(this.#envelope).raw(content), bytes)
   }
 
@@ -236,7 +234,7 @@ export class User {
 
   /** Plain operations keep their decoded form, which spares the node decoding them again. */
   #encloseBatch({ commands, decoded, timeoutMs }: CommandBatch): CommandBatch {
-    if (this.isUnchecked || !decoded?.every(({ kind }) => kind === 'operation'))
+    if (!decoded?.every(({ kind }) => kind === 'operation'))
       return { commands: commands.map((bytes) => this.#encloseCommand(bytes)), timeoutMs }
     const enclosed: Uint8Array[] = []
     const enclosedDecoded: Command[] = []
@@ -255,7 +253,7 @@ export class User {
 
   #encloseCommand(bytes: Uint8Array): Uint8Array {
     const kind = kindOfCommand(bytes)
-    if (this.isUnchecked || kind === 'openSession' || kind === 'closeSession') return bytes
+    if (kind === 'openSession' || kind === 'closeSession') return bytes
     const at = COMMAND_HEADER_BYTES + (kind === 'keyed' ? KEYED_HEADER_BYTES : 0)
     const enclosed = encodeBriefly(
       (writer, all) => writer.raw(all.subarray(0, at)).raw(this.#envelope).raw(all.subarray(at)),

@@ -77,7 +77,7 @@ export class UserStore {
     if (!users)
       throw refuse(
         'unsupported',
-        'users need the key-value store at feature level 3: upgrade all members first',
+        'users need the key-value store, but this cluster runs another state machine',
       )
     return users
   }

@@ -44,7 +44,6 @@ autopilot('a member that is often away gets no vote, and passes its own on', () 
     ['1* 2 3-- | 4@', '', ''],
     ['1* | 2 3@ 4', '^2 ^4', 'may vote'],
     ['1* | 2 3&', '@3', '--away'],
-    ['1* | 2 3&', '', '', { featureLevel: 4 }],
     ['1* 2 3& | 4', '4>3 @3', '--away'],
     ['1* 2 3&', 'v3 v2 @3', '--away'],
     ['1- 2 3*&', 'v3 v1 @3', '--away'],
@@ -57,14 +56,14 @@ autopilot('a member that is often away gets no vote, and passes its own on', () 
 })
 
 autopilot('a member takes the name that it gives itself, unless another member has it', () => {
-  const renamed = (name: string, featureLevel = 6): string => {
+  const renamed = (name: string): string => {
     const nameOf = ({ memberId }: { memberId: number }) => (memberId === 2 ? name : undefined)
-    return shown(decide({ ...situation('1* 2 3', { featureLevel }), nameOf }))
+    return shown(decide({ ...situation('1* 2 3'), nameOf }))
   }
   const [, second, third] = situation('1* 2 3').record.configuration.members.map(({ name }) => name)
   assert.equal(
-    [renamed('attic'), renamed('attic', 5), renamed(second as string), renamed(third as string)],
-    ['2=attic', '', '', ''],
+    [renamed('attic'), renamed(second as string), renamed(third as string)],
+    ['2=attic', '', ''],
   )
 })
 

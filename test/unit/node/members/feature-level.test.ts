@@ -1,4 +1,4 @@
-/** Mixed versions: when the level rises, that it never falls, and what older peers are told. */
+/** Mixed versions: when the level rises, that it never falls, and what a node that is too old says. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PEER_FRAMES } from '../../../../node/frames.ts'
@@ -6,8 +6,6 @@ import {
   beyondThisBuild,
   FEATURE_LEVEL,
   featureLevelOf,
-  framesFor,
-  levelOfFrame,
   nextFeatureLevel,
   raiseFeatureLevel,
 } from '../../../../node/members/feature-level.ts'
@@ -19,9 +17,7 @@ import {
 import { RAFT_FRAMES } from '../../../../node/raft/messages.ts'
 import type { ConfigurationRecord } from '../../../../node/raft/types.ts'
 import { peerIdOf } from '../../../../node/raft/types.ts'
-import type { PeerFrame } from '../../../../node/transport/transport.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
-import { RELEASED_LEVEL } from '../../../support/release.ts'
 
 const levels = suite('feature levels')
 
@@ -47,13 +43,15 @@ levels('the level rises to what every member supports, and only when every membe
     readonly (number | null)[],
     number | null,
   ])[] = [
-    [undefined, [2, 2, 2], 2],
-    [undefined, [3, 2, 4], 2],
-    [undefined, [2, 2, 1], null],
-    [undefined, [2, 2, null], null],
-    [2, [2, 2, 2], null],
-    [2, [3, 4, 3], 3],
-    [3, [2, 2, 2], null],
+    [7, [8, 8, 8], 8],
+    [7, [9, 8, 10], 8],
+    [7, [8, 8, 7], null],
+    [7, [8, 8, null], null],
+    [8, [8, 8, 8], null],
+    [9, [8, 8, 8], null],
+    // An absent member can come back only with a build that supports level 7.
+    [undefined, [7, 7, null], 7],
+    [6, [8, 8, null], 7],
   ]
   for (const [present, supported, next] of table) {
     const found = nextFeatureLevel(
@@ -89,7 +87,7 @@ levels('a build that is too old for the cluster says so', () => {
 
 levels('only a leader whose term has committed raises it, once everybody is linked', () => {
   const asked: unknown[] = []
-  const record = recordOf()
+  const record = recordOf(7)
   const [self] = record.configuration.members.map(peerIdOf) as [string]
   const raft = {
     self,
@@ -97,12 +95,12 @@ levels('only a leader whose term has committed raises it, once everybody is link
     termCommitted: true,
     changeConfiguration: (_ticket: number, changes: unknown) => asked.push(changes),
   }
-  const linked = { linkTo: () => ({ hello: { featureLevel: 2 } }) }
+  const linked = { linkTo: () => ({ hello: { featureLevel: 8 } }) }
   const raise = (links: Parameters<typeof raiseFeatureLevel>[1], committed = record): void =>
-    raiseFeatureLevel({ committed, raft }, links, 2)
+    raiseFeatureLevel({ committed, raft }, links, 8)
   raise({ linkTo: () => null })
-  raise({ linkTo: () => ({ hello: { featureLevel: 1 } }) })
-  raise(linked, recordOf(2))
+  raise({ linkTo: () => ({ hello: { featureLevel: 7 } }) })
+  raise(linked, recordOf(8))
   const { configuration } = record
   raise(linked, { ...record, configuration: { ...configuration, votersOutgoing: [1] } })
   raft.role = 'follower'
@@ -113,58 +111,17 @@ levels('only a leader whose term has committed raises it, once everybody is link
   assert.equal(asked, [])
   raft.termCommitted = true
   raise(linked)
-  assert.equal(asked, [[{ type: 'featureLevel', level: 2 }]])
-})
-
-const body = new Uint8Array(0)
-const FIRST: readonly PeerFrame[] = [
-  { type: 'founding', body },
-  { type: 'forward', requestId: 1, request: 'command', body },
-  { type: 'forward', requestId: 1, request: 'readIndex', body },
-  { type: 'forwardReply', replies: [] },
-  { type: 'leaderView', term: 1, body },
-  { type: 'raft', message: { type: 'heartbeat', term: 1, commit: 0, readRound: 0 } },
-  { type: 'forward', requestId: 1, request: 'change', body },
-  { type: 'removed' },
-  { type: 'memberProof', proofs: body },
-  { type: 'reach', term: 1, body: new Uint8Array(0) },
-  { type: 'snapshotPull', checksum: '', offset: 0, lengthBytes: 1 },
-  { type: 'snapshotChunk', checksum: '', offset: 0, bytes: body },
-  { type: 'stream', streamId: 1, isOpener: true, event: 'more', at: 0, body },
-  { type: 'stateHash', index: 1, hashVersion: 1, hash: '0'.repeat(16) },
-  {
-    type: 'raft',
-    message: {
-      type: 'installSnapshot',
-      term: 1,
-      lastIncludedIndex: 1,
-      lastIncludedTerm: 1,
-      sizeBytes: 1,
-      checksum: '',
-    },
-  },
-]
-
-levels('a peer below the newest level gets every frame that it can read, and no other', () => {
-  assert.equal(framesFor(1, FIRST), FIRST, 'snapshots and changes of the members too')
-  assert.equal(framesFor(0, FIRST), [], 'what it cannot read would cost it the link')
-  for (const frame of FIRST) assert.ok(levelOfFrame(frame) <= FEATURE_LEVEL)
+  assert.equal(asked, [[{ type: 'featureLevel', level: 8 }]])
 })
 
 levels('no frame joins a released level', () => {
-  const frames = [
-    ...Object.keys(PEER_FRAMES).map((type) => ({ type, request: 'command' })),
-    ...Object.keys(RAFT_FRAMES).map((type) => ({ type: 'raft', message: { type } })),
-  ] as PeerFrame[]
   const codes = [...Object.values(PEER_FRAMES), ...Object.values(RAFT_FRAMES)].map(
     ({ code }) => code,
   )
-  const released = codes.filter(
-    (_, at) => !(levelOfFrame(frames[at] as PeerFrame) > RELEASED_LEVEL),
-  )
   const from = (first: number, count: number) =>
     Array.from({ length: count }, (_, at) => first + at)
-  assert.equal(released.sort(), [...from(16, 16), ...from(32, 15)])
+  const why = 'a peer of level 7 drops the link at a new frame: send that only from level 8 on'
+  assert.equal(codes.sort(), [...from(16, 16), ...from(32, 15)], why)
 })
 
 levels.run()

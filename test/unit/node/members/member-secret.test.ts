@@ -22,9 +22,9 @@ const rotate = (secret: string, revoke = false): AccessChange => ({
 })
 const rekeyed = (epoch: number): AccessChange => ({ type: 'rekeyed', epoch })
 
-function after(changes: AccessChange[], level = 4): AccessRecord {
+function after(changes: AccessChange[]): AccessRecord {
   return changes.reduce((access, change) => {
-    const next = changedAccess(access, change, { nowMs: 0, level })
+    const next = changedAccess(access, change, { nowMs: 0 })
     return typeof next === 'string' ? access : next
   }, FIRST)
 }
@@ -38,10 +38,6 @@ test('rotations add up until the newest epoch is rekeyed', () => {
     sinceEpoch: 2,
     isRevoked: false,
   })
-})
-
-test('a rotation at level 3 writes the record of 0.3.0', () => {
-  assert.equal(after([rotate('s1')], 3), { ...FIRST, epoch: 1, secret: 's1', earlier: ['s0'] })
 })
 
 test('each known epoch has its own secret, also after the oldest were dropped', () => {
@@ -64,16 +60,10 @@ test('notes outlast rotations, remember a revocation, and are bounded', () => {
     note('b', ''),
   ])
   assert.equal([access.notes, access.notesRevokedEpoch], [{ a: '1' }, 1])
-  const codeOf = (change: object, level = 4) =>
-    noteRefusal(access, { ...note('a', '2'), ...change }, level)?.[0]
+  const codeOf = (change: object) => noteRefusal(access, { ...note('a', '2'), ...change })?.[0]
   assert.equal(
-    [
-      codeOf({ ifText: '1' }),
-      codeOf({ ifText: '' }),
-      codeOf({}, 3),
-      codeOf({ text: 'ü'.repeat(100_000) }),
-    ],
-    [undefined, 'compare-failed', 'unsupported', 'quota'],
+    [codeOf({ ifText: '1' }), codeOf({ ifText: '' }), codeOf({ text: 'ü'.repeat(100_000) })],
+    [undefined, 'compare-failed', 'quota'],
   )
 })
 

@@ -21,12 +21,9 @@ const DONE = { status: 'done', succeeded: true }
 const typeOf = ({ frame }: FrameFlight) => (frame.type === 'raft' ? frame.message.type : frame.type)
 
 /** From the start, the leader hears no acknowledgement, so that it commits nothing itself. */
-function labOf({ size = 3, level = 7, isDistant = true, settings = {} } = {}) {
+function labOf({ size = 3, isDistant = true, settings = {} } = {}) {
   const started = start({ size, settings, options: { isDistant: () => isDistant } })
-  const { cluster, leader, session } = started
-  const change = { type: 'featureLevel', level } as const
-  leader.replica.raft.changeConfiguration(-1, [change], { ifIndex: null, reason: 'test' })
-  cluster.tick(3)
+  const { cluster, session } = started
   let id = 1
   const ask = (at: ReplicaNode, request: ServiceRequest): number => {
     at.replica.request(++id, request)
@@ -83,7 +80,6 @@ test("the leader's later reply answers nothing twice", () => {
 
 for (const [name, options, value] of [
   ['among five voters', { size: 5 }, 'v'],
-  ['while a member may run 0.6.0', { level: 6 }, 'v'],
   ['on a LAN', { isDistant: false }, 'v'],
   ['for a large write', {}, 'v'.repeat(70_000)],
 ] as const) {

@@ -25,7 +25,7 @@ const grant = (ttlMs = TTL_MS) => encodeMultiKeyOperation({ type: 'grantLease', 
 const keep = (lease = 1) => encodeMultiKeyOperation({ type: 'keepLease', lease })
 
 /** A cluster with the lease 1, which was renewed for longer than its TTL, and last just now. */
-function labOf({ size = 3, level = 5, tickMs = TICK_MS, ttlMs = TTL_MS } = {}) {
+function labOf({ size = 3, tickMs = TICK_MS, ttlMs = TTL_MS } = {}) {
   const started = start({ size, options: { tickMs } })
   const { cluster, leader, session } = started
   let id = 1
@@ -83,7 +83,6 @@ function labOf({ size = 3, level = 5, tickMs = TICK_MS, ttlMs = TTL_MS } = {}) {
     const added = leader.disk.entries.slice(before)
     return { entries: added.length, bytes: added.reduce((sum, one) => sum + one.payload.length, 0) }
   }
-  change({ type: 'featureLevel', level })
   write(grant(ttlMs))
   renew(8, Math.max(500, tickMs))
   return {
@@ -101,17 +100,13 @@ function labOf({ size = 3, level = 5, tickMs = TICK_MS, ttlMs = TTL_MS } = {}) {
   }
 }
 
-test('renewals write nothing, at any member and alone, but only from level 5', () => {
-  for (const [size, level, entries] of [
-    [3, 5, 0],
-    [1, 5, 0],
-    [3, 4, 24],
-  ] as const) {
-    const { cluster, renew, writtenBy, endsIn } = labOf({ size, level })
+test('renewals write nothing, at any member and alone', () => {
+  for (const size of [3, 1]) {
+    const { cluster, renew, writtenBy, endsIn } = labOf({ size })
     const written = writtenBy(() => {
       for (const node of cluster.nodes) renew(4, 500, node)
     })
-    assert.is(written.entries, entries)
+    assert.is(written.entries, 0)
     endsIn(TTL_MS)
   }
 })

@@ -57,7 +57,7 @@ forwarding('an operation that older members do not know waits for its feature le
   const { cluster, leader, follower, session } = start()
   // The follower runs a newer version than the leader, which would take the operation for a
   // malformed one.
-  follower.machine.levelOf = () => 2
+  follower.machine.levelOf = () => 8
   const write = put({ session, sequence: 1 }, 'k', 'v')
   const { raft } = leader.replica
   const { lastIndex } = raft.log
@@ -65,7 +65,7 @@ forwarding('an operation that older members do not know waits for its feature le
   assert.equal(errorOf(cluster.answerOf(follower, 2)), { code: 'unsupported', maybeApplied: false })
   assert.is(raft.log.lastIndex, lastIndex, 'the leader never appended it')
   const options = { ifIndex: null, reason: 'raised' }
-  raft.changeConfiguration(-1, [{ type: 'featureLevel', level: 2 }], options)
+  raft.changeConfiguration(-1, [{ type: 'featureLevel', level: 8 }], options)
   cluster.tick(5)
   follower.replica.request(3, write)
   assert.equal(outcomeOf(cluster.answerOf(follower, 3)), { status: 'done', succeeded: true })
@@ -75,7 +75,7 @@ forwarding(
   'a node that may not have heard of the feature level yet lets the client try again',
   () => {
     const { cluster, leader, follower, session } = start()
-    follower.machine.levelOf = () => 2
+    follower.machine.levelOf = () => 8
     follower.replica.linkClosed(leader.peer)
     follower.replica.raft.step(leader.peer, { type: 'resigned', term: leader.replica.raft.term })
     follower.replica.request(2, put({ session, sequence: 1 }, 'k', 'v'))

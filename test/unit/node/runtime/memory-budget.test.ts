@@ -14,7 +14,7 @@ const ROOM = stateRoomOf(512 * MIB)
 /** A size is in MiB, and null for a member that reports none. */
 function clusterOf(
   sizes: readonly (number | null)[],
-  { settings = {}, notes = {} as Record<string, string>, featureLevel = 5, catalogBytes = 0 } = {},
+  { settings = {}, notes = {} as Record<string, string>, catalogBytes = 0 } = {},
 ) {
   const ids = sizes.map((_, at) => at + 1)
   const members = ids.map((memberId) => ({
@@ -27,7 +27,6 @@ function clusterOf(
   const record = {
     configuration: { members, voters: ids.slice(0, 3), votersOutgoing: [], learners: ids.slice(3) },
     settings: { maxStateBytes: 2 ** 30, ...settings },
-    featureLevel,
     access: { notes },
   } as unknown as ConfigurationRecord
   const reports = sizes.map((size, at) => ({
@@ -120,12 +119,6 @@ test('neither a new leader nor memory that wavers raises the limit', () => {
 test('one small voter is not outgrown by what its limit admits', () => {
   const { settle } = clusterOf([8192, 8192, 512])
   assert.equal([settle(120), settle(150)], [150, 150])
-})
-
-test('the limit begins only after the last member of 0.4.0 is upgraded', () => {
-  const notes = {}
-  assert.is(clusterOf([512, 512, null], { notes, featureLevel: 4 }).settle(128), null)
-  assert.is(clusterOf(SMALL, { notes }).settle(200), 232)
 })
 
 test('the limit begins anew with auto, and after a restore on smaller machines', () => {

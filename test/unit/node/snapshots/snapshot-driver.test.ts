@@ -303,15 +303,12 @@ fetching('on a slow line no pull is repeated while chunks come', () => {
   assert.equal(target.offsets, [...new Set(target.offsets)])
 })
 
-fetching('it pulls more as more comes, but not from a node of feature level 1', () => {
-  const pullsAfterTwoRounds = (isNew: boolean): number => {
-    const source = new Source()
-    const target = new Target(undefined, { pullsMax: 32, servesMany: () => isNew })
-    target.fetching.onOffer(offerOf('s', source.take(9, [...TEXTS, ...TEXTS, ...TEXTS])))
-    exchange(target, source, 2)
-    return target.frames.length
-  }
-  assert.equal([true, false].map(pullsAfterTwoRounds), [2 * PULLS, PULLS])
+fetching('it pulls more as more comes', () => {
+  const source = new Source()
+  const target = new Target(undefined, { pullsMax: 32 })
+  target.fetching.onOffer(offerOf('s', source.take(9, [...TEXTS, ...TEXTS, ...TEXTS])))
+  exchange(target, source, 2)
+  assert.is(target.frames.length, 2 * PULLS)
 })
 
 fetching('damaged bytes are noticed, and it begins anew after a rest', () => {

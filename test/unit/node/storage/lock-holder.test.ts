@@ -66,18 +66,13 @@ withPs('a killed process that nobody has waited for holds nothing', async () => 
   }
 })
 
-test('the process of a 0.1.0 lock is that of its endpoint', async () => {
-  const directory = await refusingLock('0123456789abcdef.sock')
-  assert.is(await isLocked(disk, directory), false)
-  for (const [pid, held] of [
-    [process.ppid, true],
-    [spawnSync('true').pid, false],
-    [0, false],
-    ['x', false],
-  ]) {
-    fs.writeFileSync(`${directory}/endpoint.json`, JSON.stringify({ pid }))
-    assert.is(await isLocked(disk, directory), held, `pid ${pid}`)
-  }
+test('other entries beside a dead socket do not keep the lock from being taken', async () => {
+  const name = `${spawnSync('true').pid}-0a`
+  const directory = await refusingLock(`${name}.sock`)
+  fs.mkdirSync(`${directory}/lock/${name}.held`)
+  const lock = await acquireLock(disk, directory)
+  assert.equal(fs.readdirSync(`${directory}/lock`), [`${lock.name}.sock`])
+  await lock.release()
 })
 
 if (process.platform === 'linux') {

@@ -86,19 +86,13 @@ carriers('a relayed link carries no circuits', () => {
   )
 })
 
-for (const [name, all] of Object.entries<readonly [PeerOptions, PeerOptions]>({
-  'a node with relaying off': [{}, { limits: { relayBytesPerSecond: 0 } }],
-  'a node of feature level 1': [{}, { featureLevel: 1 }],
-  'any node to one of feature level 1': [{ featureLevel: 1 }, {}],
-})) {
-  carriers(`nothing is relayed by ${name}`, () => {
-    const network = new MemoryNetwork()
-    const [a, b, r] = peersOf(network, {}, ...all)
-    dial(r, a, b)
-    network.advance(5 * SECOND)
-    assert.equal([a.transport.links.length, b.transport.links.length], [1, 1])
-  })
-}
+carriers('nothing is relayed by a node with relaying off', () => {
+  const network = new MemoryNetwork()
+  const [a, b, r] = peersOf(network, {}, {}, { limits: { relayBytesPerSecond: 0 } })
+  dial(r, a, b)
+  network.advance(5 * SECOND)
+  assert.equal([a.transport.links.length, b.transport.links.length], [1, 1])
+})
 
 carriers('a link moves to a direct carrier in order and without loss, however frames race', () => {
   for (let seed = 1; seed <= rounds('orders of a move', { short: 6, long: 60 }); seed++) {

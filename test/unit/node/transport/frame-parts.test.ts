@@ -13,10 +13,11 @@ const URGENT: WireFrame = { type: 'report', body: Uint8Array.of(1) }
 const SMALL: WireFrame = { type: 'removed' }
 
 /** Pushes the frames one by one, and only then answers the pings. */
-function carried(
-  frames: readonly WireFrame[],
-  maySplit: boolean,
-): { types: string[]; read: WireFrame[]; sizes: number[] } {
+function carried(frames: readonly WireFrame[]): {
+  types: string[]
+  read: WireFrame[]
+  sizes: number[]
+} {
   const written: WireFrame[] = []
   const sizes: number[] = []
   const write = (bytes: Uint8Array): boolean => {
@@ -29,7 +30,6 @@ function carried(
     clusterId: () => null,
     batchBytesMax: 1 << 20,
   })
-  queue.maySplit = maySplit
   for (const frame of frames) queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
   const joiner = new PartJoiner()
   const read: WireFrame[] = []
@@ -43,7 +43,7 @@ function carried(
 }
 
 test('urgent frames pass between the parts, and each lane keeps its order', () => {
-  assert.equal(carried([CHUNK, LARGE, SMALL, URGENT], true).read, [URGENT, LARGE, SMALL, CHUNK])
+  assert.equal(carried([CHUNK, LARGE, SMALL, URGENT]).read, [URGENT, LARGE, SMALL, CHUNK])
 })
 
 test('a heartbeat is repeated between data, but not once its sender has resigned', () => {
@@ -52,25 +52,19 @@ test('a heartbeat is repeated between data, but not once its sender has resigned
     message: { type: 'heartbeat', term: 2, commit: 1, readRound: 0 },
   }
   const resigned: WireFrame = { type: 'raft', message: { type: 'resigned', term: 2 } }
-  const { read } = carried([heartbeat, LARGE], true)
+  const { read } = carried([heartbeat, LARGE])
   assert.ok(read.length > 5)
   assert.equal(
     read.filter(({ type }) => type === 'raft'),
     new Array(read.length - 1).fill(heartbeat),
   )
-  assert.equal(carried([heartbeat, resigned, LARGE], true).read, [heartbeat, resigned, LARGE])
+  assert.equal(carried([heartbeat, resigned, LARGE]).read, [heartbeat, resigned, LARGE])
 })
 
 test('a wide window joins frames only up to 256 KiB', () => {
   const frame: WireFrame = { type: 'founding', body: body.subarray(0, 60_000) }
-  const { read, sizes } = carried(Array(400).fill(frame), true)
+  const { read, sizes } = carried(Array(400).fill(frame))
   assert.equal([read.length, Math.floor(Math.max(...sizes) / 60_000)], [400, 4])
-})
-
-test('a peer of feature level 1 gets no parts', () => {
-  const { types, read } = carried([LARGE, LARGE, URGENT], false)
-  assert.not.ok(types.includes('part'))
-  assert.equal(read, [LARGE, URGENT, LARGE])
 })
 
 test('parts that do not fit are malformed', () => {

@@ -4,7 +4,6 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { StreamFrame } from '../../../../node/frames.ts'
-import { framesFor } from '../../../../node/members/feature-level.ts'
 import { MemberPosts } from '../../../../node/transport/member-posts.ts'
 
 const N1 = { memberId: 1, nodeKey: 'a', storageId: 'a' }
@@ -37,7 +36,6 @@ test('the posts of one turn share a write, and so do their receipts', async () =
   assert.equal(await Promise.all([post(head, LARGE), post(head)]), ['done', 'done'])
   assert.equal(got, [Buffer.concat([head, LARGE]), head])
   assert.is(writes.length, 2)
-  assert.equal(framesFor(4, writes.flat()), [])
 })
 
 test('the sender learns why a post has failed', async () => {

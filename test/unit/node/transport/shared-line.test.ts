@@ -57,7 +57,6 @@ class Line {
       batchBytesMax: 1 << 20,
       uplink: this.#uplink,
     })
-    queue.maySplit = true
     const send = (frame: WireFrame) => queue.push([frame], frameBytes(frame) + WAITING_FRAME_BYTES)
     send({ type: 'ping', nonce: 1 })
     this.run(1000)

@@ -27,8 +27,6 @@ let loading: Promise<unknown> | undefined
 
 /**
  * Loads the addon, or throws. Call this before importing a module that depends on sodium-native.
- * Catching the error of that import is not enough: when a CommonJS dependency of an ES module
- * throws, Node 20 also ends the process with an unhandled rejection.
  */
 export async function loadNativeCode(): Promise<void> {
   loading ??= import('@hyperswarm/secret-stream').catch(explain)

@@ -15,7 +15,7 @@ export const RETENTION_RULE = `pairs of EVERY:FOR such as 1h:1d,1d:7d or 1w:1y, 
 const LONG_UNIT = /(\d+(?:\.\d+)?) *(w|weeks?|mo|months?|y|years?) *(?=[:,]|$)/gi
 const DAYS: Readonly<Record<string, number>> = { w: 7, m: 30, y: 365 }
 
-/** Writes weeks, months and years as days. This form is stored, because 0.4.0 reads no other. */
+/** Writes weeks, months and years as days. This form is stored. */
 export function portableRetention(text: string): string {
   return text.replace(
     LONG_UNIT,

@@ -10,7 +10,6 @@ import { type Invocation, type Io, textFlag, UsageError, warn } from './command.
 import { type CommandSpec, commandsOf, type Entry, nameOf } from './declaration.ts'
 import { hasExactArguments } from './exact-arguments.ts'
 import { placeholderOf } from './flags.ts'
-import { ignoredFlags } from './ignored-flags.ts'
 
 /**
  * The arguments and flags that may contain invalid UTF-8. Version 0.1.0 read such bytes as U+FFFD,
@@ -38,7 +37,6 @@ export async function invocationOf(
 ): Promise<Invocation> {
   const options = command.opts<Record<string, unknown>>()
   const flags: Record<string, unknown> = {}
-  const ignored = ignoredFlags(nameOf(spec))
   for (const option of command.options) {
     const { long = '', hidden, negate } = option
     const value = options[option.attributeName()]
@@ -49,12 +47,7 @@ export async function invocationOf(
         ? flagValue(option, given, { command, io })
         : given
     } else if (given !== undefined) {
-      const owners = ownersText(long, entry)
-      if (!ignored.includes(long.slice(2)))
-        throw new UsageError(`${long} is for ${owners}, not for ${nameOf(spec)}`)
-      // A script may pass --yes to every command. That is harmless for a command that asks nothing,
-      // so it gets no warning.
-      if (long !== '--yes') warn(io, `${long} has no effect here: it is for ${owners}`)
+      throw new UsageError(`${long} is for ${ownersText(long, entry)}, not for ${nameOf(spec)}`)
     }
   }
   const args = command.args.map((text, at) => {

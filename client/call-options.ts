@@ -21,15 +21,13 @@ export interface ReadOptions extends CallOptions {
 export interface GetOptions extends ReadOptions {
   /**
    * Reads the keys as they were at this revision. Fails with `compacted` if it predates the watch
-   * history, and `unsupported` on a 0.1.0 node.
+   * history.
    */
   readonly atRevision?: number | undefined
 }
 
 export interface ListOptions extends GetOptions, ListRange {
-  /**
-   * The inclusive lower bound of the keys. `from` and `to` fail with `unsupported` on a 0.1.0 node.
-   */
+  /** The inclusive lower bound of the keys. */
   readonly from?: BytesLike | undefined
   /** The exclusive upper bound of the keys. */
   readonly to?: BytesLike | undefined

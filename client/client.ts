@@ -716,7 +716,7 @@ export class Client implements OperationMethods {
 
   /**
    * Returns the milliseconds until the key expires, by its `ttlMs` or its lease. Returns Infinity
-   * when it does not expire, and null when it is absent. Fails with `unsupported` on a 0.1.0 node.
+   * when it does not expire, and null when it is absent.
    */
   async ttl(key: BytesLike, options: ReadOptions = {}): Promise<number | null> {
     checkMethod('ttl', options)

@@ -14,16 +14,18 @@
 
 import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
 import { decodeUtf8 } from '../protocol/kv/transaction.ts'
+import { expiryOf } from './cache-ttl.ts'
 import type { Client, KvItem } from './client.ts'
-import { type CacheClient, TtlFallback } from './coordination/ttl-fallback.ts'
 
 export interface KeyvStoreOptions {
   /** What all keys begin with. Default `keyv/`. */
   readonly prefix?: string
 }
 
-type KeyvClient = CacheClient &
-  Pick<Client, 'get' | 'getItem' | 'cas' | 'delete' | 'deleteRange' | 'list' | 'listBytes'>
+type KeyvClient = Pick<
+  Client,
+  'put' | 'get' | 'getItem' | 'cas' | 'delete' | 'deleteRange' | 'list' | 'listBytes'
+>
 
 const OPTIONS: Rules<KeyvStoreOptions> = { prefix: TEXT }
 const BARE = '\0'
@@ -54,12 +56,10 @@ export class KeyvStore {
   #hasWarned = false
   readonly #db: KeyvClient
   readonly #prefix: string
-  readonly #leases: TtlFallback
 
   constructor(db: KeyvClient, { prefix = 'keyv/' }: KeyvStoreOptions) {
     this.#db = db
     this.#prefix = prefix
-    this.#leases = new TtlFallback(db, MEDIA_TYPE)
   }
 
   /** The current namespace, which Keyv sets. */
@@ -99,7 +99,7 @@ export class KeyvStore {
 
   /** Sets a key. The cluster deletes it after `ttlMs`. */
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
-    await this.#leases.put(this.#storedKeyOf(key), value, ttlMs)
+    await this.#db.put(this.#storedKeyOf(key), value, { mediaType: MEDIA_TYPE, ...expiryOf(ttlMs) })
     await this.#deleteOld(key)
   }
 
@@ -120,7 +120,7 @@ export class KeyvStore {
     if (!namespace) return
     const { items, more } = await this.#db.listBytes(this.#prefix, { keysOnly: true })
     if (!more && items.every(({ mediaType }) => mediaType !== '')) return
-    await this.#leases.put(this.#prefix + BARE + namespace, '')
+    await this.#db.put(this.#prefix + BARE + namespace, '', { mediaType: MEDIA_TYPE })
   }
 
   /**

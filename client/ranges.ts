@@ -1,7 +1,4 @@
-/**
- * Reads between two bounds or at a past revision. They need a query of their own, which nodes of
- * 0.1.0 do not know.
- */
+/** Reads between two bounds or at a past revision, which need a query of their own. */
 import { RaftError } from '../protocol/errors.ts'
 import { toBytes } from '../protocol/kv/transaction.ts'
 import {

@@ -3,8 +3,8 @@
 import { checkOptions, FUNCTION, lenient, NUMBER, type Rules, TEXT } from '../base/options/check.ts'
 import { RaftError } from '../protocol/errors.ts'
 import { decodeUtf8 } from '../protocol/kv/transaction.ts'
+import { expiryOf } from './cache-ttl.ts'
 import type { Client } from './client.ts'
-import { TtlFallback } from './coordination/ttl-fallback.ts'
 
 export interface UnstorageDriverOptions {
   /** What all keys begin with. Default `unstorage/`. */
@@ -68,9 +68,9 @@ export interface UnstorageDriver {
 export function unstorageDriver(db: Client, options: UnstorageDriverOptions = {}): UnstorageDriver {
   checkOptions('unstorageDriver', options, OPTIONS)
   const { prefix = 'unstorage/' } = options
-  const leases = new TtlFallback(db)
-  const set = (key: string, value: Value, { ttl }: SetOptions = {}) =>
-    leases.put(prefix + key, value, (ttl ?? options.ttl ?? 0) * 1000)
+  const set = async (key: string, value: Value, { ttl }: SetOptions = {}) => {
+    await db.put(prefix + key, value, expiryOf((ttl ?? options.ttl ?? 0) * 1000))
+  }
   const nameOf = (key: Uint8Array) => decodeUtf8(key).slice(prefix.length)
   return {
     name: 'raft-p2p',

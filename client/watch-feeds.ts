@@ -108,8 +108,7 @@ export class Subscriber {
     this.#name = `${watch.isKey} ${watch.hasPrevious} ${watch.target.join()}`
     this.#signal = signal
     this.#position = start
-    this.#feeds = FEEDS.get(dispatcher) ?? new Map()
-    FEEDS.set(dispatcher, this.#feeds)
+    this.#feeds = FEEDS.getOrInsertComputed(dispatcher, () => new Map())
   }
 
   /**
@@ -199,8 +198,7 @@ export class Subscriber {
   #open(): Feed {
     const feeds = this.#feeds
     const name = this.#name
-    const equal = feeds.get(name) ?? new Set()
-    feeds.set(name, equal)
+    const equal = feeds.getOrInsertComputed(name, () => new Set())
     return new Feed(this.#dispatcher, this.#watch, this.#position, equal, () => feeds.delete(name))
   }
 }

@@ -73,7 +73,7 @@ export function backupText(
       ...ofOthers,
     ].join('; ')
   // Without a schedule, `ageMs` is the age of the last backup to any target, and so usually repeats
-  // an entry of `others`. It does not if that backup was made by 0.4.0, which reports no target.
+  // an entry of `others`. It does not if the stored record of that backup names no target.
   const isRepeated = others.some((one) => one.ageMs === ageMs)
   return [...(isRepeated ? [] : [last]), ...ofOthers, 'no schedule'].join('; ')
 }

@@ -7,10 +7,7 @@ const NOTICE_MS = 7 * 24 * 3_600_000
 
 export const HOOK_ADVICE = 'Add --dns-hook <file> to `join` or `service install` on any one machine'
 
-/**
- * Returns the domain's URL, with a port unless some member listens on 443. Members of 0.4.0 do not
- * report their port.
- */
+/** Returns the domain's URL, with a port unless some member listens on 443. */
 export function domainUrl(domain: DomainStatus, reports: NodeStatus['reports'] = []): string {
   const { name, ports = reports.flatMap(({ httpsPort }) => httpsPort ?? []) } = domain
   return `https://${name}${ports.length === 0 || ports.includes(443) ? '' : `:${Math.min(...ports)}`}`

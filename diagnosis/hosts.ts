@@ -61,8 +61,8 @@ export function hasAlarm({ alarms }: Pick<MemberReport, 'alarms'>, kind: string)
 
 /**
  * Whether the member has applied nothing for STALLED_MS_MAX although the leader has committed more.
- * It does not count as stuck while the leader's link to it is busy, because raft-p2p 0.2.0 reports
- * a stall while it receives a large entry.
+ * It does not count as stuck while the leader's link to it is busy, because it may be receiving a
+ * large entry.
  */
 function isStuck(status: NodeStatus, report: MemberReport): boolean {
   return report.stalledMs >= STALLED_MS_MAX && backlogOf(status, report)?.isLineBusy !== true

@@ -60,7 +60,7 @@ export function linkFindings(status: NodeStatus): Finding[] {
     if (heir !== undefined) findings.push(diskLost(status, member, heir))
     else if (isUnresolved && unreached === undefined) unresolved.push(member)
     else if (liesElsewhere(status, member)) elsewhere.push(member)
-    else byDial.set(dial, [...(byDial.get(dial) ?? []), member])
+    else byDial.getOrInsert(dial, []).push(member)
   }
   for (const [dial, members] of byDial) findings.push(outOfReach(status, members, dial))
   if (unresolved.length > 0) findings.push(withoutAddress(status, unresolved))

@@ -7,13 +7,12 @@ import type { MemberStatus, NodeStatus } from '../protocol/status.ts'
  * because its network is unknown.
  */
 export function byNetwork(status: NodeStatus, members: readonly MemberStatus[]): MemberStatus[][] {
-  const groups = new Map<string, MemberStatus[]>()
-  for (const member of members) {
-    const network =
+  const groups = Map.groupBy(
+    members,
+    (member) =>
       status.reports?.find((one) => one.memberId === member.memberId)?.routerAddress ??
-      (member.link === 'down' ? member.nodeId : guessedNetwork(member))
-    groups.set(network, [...(groups.get(network) ?? []), member])
-  }
+      (member.link === 'down' ? member.nodeId : guessedNetwork(member)),
+  )
   return [...groups.values()]
 }
 

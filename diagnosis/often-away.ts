@@ -8,8 +8,6 @@ import { type Finding, idOf, step } from './finding.ts'
 import { linkFindings } from './links.ts'
 import { liesElsewhere } from './reach.ts'
 
-const AWAY_LEVEL = 5
-
 /** Whether the member should have a link to this node, and has none. */
 export function isMissed({ link, isOftenAway }: MemberStatus): boolean {
   return link === 'down' && !isOftenAway
@@ -26,7 +24,7 @@ export function roleText({ isLeader, role, isOftenAway }: MemberStatus): string 
  */
 export function steadyLinkFindings(status: NodeStatus): Finding[] {
   const members = status.members.filter(({ isOftenAway, link }) => !isOftenAway || link === 'self')
-  const mayMark = status.leaderId !== null && status.featureLevel >= AWAY_LEVEL
+  const mayMark = status.leaderId !== null
   return linkFindings({ ...status, members }).map((found) => {
     const member = members.find((one) => isMissed(one) && one.name === found.members[0])
     if (found.kind !== 'member-down' || !mayMark || member === undefined) return found

@@ -99,7 +99,7 @@ function lossInOutage(status: NodeStatus): string {
 function backupsOf({ backup }: NodeStatus): NonNullable<BackupStatus['others']> {
   const { ageMs = null, target = '', others = [] } = backup ?? {}
   // Without a schedule, `ageMs` is the age of the last backup to any target, and so usually repeats
-  // an entry of `others`. It does not if that backup was made by 0.4.0, which reports no target.
+  // an entry of `others`. It does not if the stored record of that backup names no target.
   const isRepeated = target === '' && others.some((one) => one.ageMs === ageMs)
   return ageMs === null || isRepeated ? others : [...others, { ...backup, target, ageMs }]
 }

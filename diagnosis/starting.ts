@@ -45,7 +45,7 @@ export function knownStartSteps(status: NodeStatus, down: readonly MemberStatus[
 
 /**
  * Returns the steps for all these members, with a general one for those whose launch is unknown.
- * Members up to 0.6.0 do not report it, and this node forgets it when it restarts.
+ * This node forgets a launch when it restarts.
  */
 export function startSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
   const names = listed(down.filter((one) => !lastLaunchOf(status, one)).map(({ name }) => name))

@@ -68,12 +68,11 @@ const isEndpoint = objectOf({
   url: (value): value is string => text(SMALL_FILE_BYTES_MAX)(value) && /^wss?:\/\//.test(value),
   nodeKey: hex(64),
   pid: integer(0),
-  /** The name of the node's directory lock. Versions before 0.3.0 do not write this field. */
+  /** The name of the node's directory lock. */
   lock: optional(text(SMALL_FILE_BYTES_MAX)),
   adminToken: optional(text(SMALL_FILE_BYTES_MAX)),
-  /** Version 0.1.0 does not write this field. */
   writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
-  /** Tells containers apart that share a volume. Only on Linux, and not written by 0.1.0. */
+  /** Tells containers apart that share a volume. Only on Linux. */
   pidNamespace: optional(text(SMALL_FILE_BYTES_MAX)),
   /** The SHA-256 of the node's TLS certificate, in hex. It is absent without TLS. */
   fingerprint: optional(text(SMALL_FILE_BYTES_MAX)),
@@ -190,11 +189,7 @@ function makeDataDirectory(disk: HostDisk, path: string): void {
   }
 }
 
-/**
- * Takes the lock and removes a stale endpoint file. To commands before 0.3.0, a killed node's
- * endpoint looks live under the new lock, and they would send its token to whoever has that port
- * now.
- */
+/** Takes the lock, and removes the endpoint file that a killed node has left. */
 async function lockAnew(disk: HostDisk, path: string): Promise<DirectoryLock> {
   const lock = await acquireLock(disk, path)
   try {
@@ -257,7 +252,7 @@ export async function directoryAt(
   const entry = await liveLockEntry(disk, path)
   const live = entry !== null
   const written = live ? readEndpoint(disk, path) : null
-  const endpoint = live && written !== null && holderWrote(disk, entry, written) ? written : null
+  const endpoint = live && written !== null && holderWrote(entry, written) ? written : null
   return { path, ...location, live, left: hasLeft(disk, path), endpoint }
 }
 

@@ -33,7 +33,7 @@ export function writeLaunch(disk: Disk, directory: string, stored: StoredLaunch)
   if (!Buffer.from(bytes).equals(disk.read(path) ?? new Uint8Array(0))) disk.replace(path, bytes)
 }
 
-/** Returns null if the file is missing, as it is up to 0.6.0, or damaged. */
+/** Returns null if the file is missing or damaged. */
 export function storedLaunch(disk: Disk, directory: string): StoredLaunch | null {
   try {
     const value = decodeJson(readSmall(disk, `${directory}/${LAUNCH_FILE}`) ?? new Uint8Array(0))

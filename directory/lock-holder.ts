@@ -10,7 +10,6 @@
 
 import { uptime } from 'node:os'
 import { basename, dirname, parse } from 'node:path'
-import { decodeJsonObject } from '../base/json.ts'
 import { processExists } from '../base/process-exists.ts'
 import type { HostDisk } from './disk.ts'
 
@@ -36,14 +35,14 @@ export function socketTable(disk: HostDisk): string | null {
 
 /**
  * Whether the process that made this entry of a lock folder is alive. The entry is named
- * `<pid>-<random>.<kind>`, or `<random>.sock` by 0.1.0.
+ * `<pid>-<random>.sock`.
  */
 export async function holderLives(disk: HostDisk, path: string): Promise<boolean> {
   const entry = disk.inode(path)
   if (entry === null) return disk.stat(path) !== null
   const table = socketTable(disk)
   if (table !== null) return isListed(disk, table, path)
-  const pid = pidOf(disk, path)
+  const pid = pidInName(path)
   if (pid === null || !processExists(pid)) return false
   // After a kill or a reboot, another process may have the same id. Such a process started after
   // the lock was made.
@@ -64,25 +63,9 @@ function isListed(disk: HostDisk, table: string, path: string): boolean {
   return original === null || original.id === disk.inode(path)?.id
 }
 
-/**
- * Returns the holder's process id, or null when it is unknown: version 0.1.0 records it only in
- * endpoint.json, once the node listens.
- */
-function pidOf(disk: HostDisk, path: string): number | null {
-  const named = pidInName(path)
-  if (named !== null) return named
-  const endpoint = disk.read(endpointBeside(path))
-  const pid = endpoint === null ? null : decodeJsonObject(endpoint)?.pid
-  return typeof pid === 'number' && Number.isInteger(pid) && pid > 0 ? pid : null
-}
-
 function pidInName(path: string): number | null {
   const named = /^(\d+)-/.exec(basename(path))?.[1]
   return named === undefined ? null : Number(named)
-}
-
-function endpointBeside(path: string): string {
-  return `${dirname(dirname(path))}/endpoint.json`
 }
 
 /**
@@ -91,18 +74,10 @@ function endpointBeside(path: string): string {
  * send its tokens to the program that has that port now.
  */
 export function holderWrote(
-  disk: HostDisk,
   path: string,
-  endpoint: { readonly pid: number; readonly lock?: string | undefined },
+  endpoint: { readonly lock?: string | undefined },
 ): boolean {
-  if (endpoint.lock !== undefined) return endpoint.lock === parse(path).name
-  const pid = pidInName(path)
-  if (pid !== null) return pid === endpoint.pid
-  // A lock of 0.1.0 names no process. So the endpoint counts if its process exists, or if its file
-  // is at least as new as the lock. Neither test suffices alone: the pid may be another
-  // container's, and the clock may have been set back.
-  const modifiedMs = (file: string): number => disk.inode(file)?.modifiedMs ?? Number.NaN
-  return processExists(endpoint.pid) || modifiedMs(endpointBeside(path)) >= modifiedMs(path)
+  return endpoint.lock === parse(path).name
 }
 
 /**

@@ -10,10 +10,6 @@
  * wins. A dead socket in `lock` is removed first, by its unique name. With one fixed name, a
  * starter that is suspended between its probe and the removal could remove the next holder's
  * socket.
- *
- * On macOS a refused connection does not prove that the holder is dead (lock-holder.ts), but 0.1.0
- * assumes so and removes the socket. There a guard, `<pid>-<id>.held`, is created beside the
- * socket: 0.1.0 leaves it alone, and cannot rename onto a `lock` that is not empty.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -22,13 +18,12 @@ import { basename, dirname, resolve } from 'node:path'
 import { spareFolders } from '../base/files/spare-folders.ts'
 import { advice, joined, locally } from '../base/pure/advice.ts'
 import type { HostDisk } from './disk.ts'
-import { holderLives, socketTable } from './lock-holder.ts'
+import { holderLives } from './lock-holder.ts'
 import { type LockSocket, listenAt } from './lock-socket.ts'
 import { StorageError } from './storage-error.ts'
 
 const LOCK_FOLDER = 'lock'
 const SOCKET = '.sock'
-const GUARD = '.held'
 /**
  * sun_path holds 108 bytes on Linux, 104 on macOS. Node truncates a longer path silently, Deno
  * throws.
@@ -43,7 +38,7 @@ const ROUNDS_MAX = 1_000
 export interface DirectoryLock {
   readonly directory: string
   /**
-   * The name of the lock's entries, without their extensions. It differs each time that the lock is
+   * The name of the lock's socket, without its extension. It differs each time that the lock is
    * taken.
    */
   readonly name: string
@@ -53,7 +48,7 @@ export interface DirectoryLock {
 
 interface Candidate {
   readonly folder: string
-  /** The file name of the socket and the guard, without their extensions. */
+  /** The file name of the socket, without its extension. */
   readonly name: string
   readonly server: LockSocket
 }
@@ -103,12 +98,12 @@ export async function isLocked(disk: HostDisk, directory: string): Promise<boole
 }
 
 /**
- * Returns the path of the live holder's socket or guard, or null when no process holds the
+ * Returns the path of the live holder's socket, or null when no process holds the
  * directory. Changes nothing.
  */
 export async function liveLockEntry(disk: HostDisk, directory: string): Promise<string | null> {
   const lock = `${resolve(directory)}/${LOCK_FOLDER}`
-  for (const name of entries(disk, lock)) {
+  for (const name of disk.list(lock).filter(isSocket)) {
     if ((await probe(disk, `${lock}/${name}`)) === 'live') return `${lock}/${name}`
   }
   return null
@@ -132,9 +127,7 @@ function holding(disk: HostDisk, dataPath: string, candidate: Candidate): Direct
     name: candidate.name,
     release() {
       release ??= (async () => {
-        const path = `${dataPath}/${LOCK_FOLDER}/${candidate.name}`
-        removeEntry(disk, path + GUARD)
-        removeEntry(disk, path + SOCKET)
+        disk.unlink(`${dataPath}/${LOCK_FOLDER}/${candidate.name}${SOCKET}`)
         await candidate.server.close()
       })()
       return release
@@ -143,28 +136,22 @@ function holding(disk: HostDisk, dataPath: string, candidate: Candidate): Direct
 }
 
 /**
- * Returns true when a live process holds the lock. Otherwise it removes the entries of dead
- * holders.
+ * Returns true when a live process holds the lock. Otherwise it removes the sockets of dead
+ * holders, and whatever else keeps the folder from being empty.
  */
 async function clearDead(disk: HostDisk, lock: string): Promise<boolean> {
-  for (const name of entries(disk, lock)) {
-    const path = `${lock}/${name}`
-    const state = await probe(disk, path)
+  const names = disk.list(lock)
+  for (const name of names.filter(isSocket)) {
+    const state = await probe(disk, `${lock}/${name}`)
     if (state === 'live') return true
-    if (state === 'dead') removeEntry(disk, path)
+    if (state === 'dead') disk.unlink(`${lock}/${name}`)
   }
+  for (const name of names) if (!isSocket(name)) disk.remove(`${lock}/${name}`)
   return false
 }
 
-/** Lists sockets before guards, because a socket can be probed without inspecting the process. */
-function entries(disk: HostDisk, folder: string): string[] {
-  const names = disk.list(folder)
-  return [SOCKET, GUARD].flatMap((kind) => names.filter((name) => name.endsWith(kind)))
-}
-
-function removeEntry(disk: HostDisk, path: string): void {
-  if (path.endsWith(SOCKET)) disk.unlink(path)
-  else if (disk.stat(path) !== null) disk.remove(path)
+function isSocket(name: string): boolean {
+  return name.endsWith(SOCKET)
 }
 
 /**
@@ -185,9 +172,11 @@ async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidat
     disk.removeIfEmpty(`${dataPath}/${LOCK_FOLDER}`)
     disk.makeEphemeralDirectory(`${dataPath}/${folder}`)
   }
-  const server = await listenIn(disk, `${dataPath}/${folder}/${name}`).catch(
-    (error: Error) => error,
-  )
+  const server = await withShortPath(
+    disk,
+    `${dataPath}/${folder}/${name}${SOCKET}`,
+    listenAt,
+  ).catch((error: Error) => error)
   if ('close' in server) return { folder, name, server }
   const failure = server
   // The error code does not help here, because libuv reports a missing directory as EACCES.
@@ -203,19 +192,12 @@ async function makeCandidate(disk: HostDisk, dataPath: string): Promise<Candidat
   )
 }
 
-function listenIn(disk: HostDisk, path: string): Promise<LockSocket> {
-  return withShortPath(disk, path + SOCKET, (short) => {
-    if (socketTable(disk) === null) disk.makeEphemeralDirectory(path + GUARD)
-    return listenAt(short)
-  })
-}
-
 /**
  * Returns `dead` when the holder has ended, and `gone` when the socket does not exist. Every
  * unclear case counts as live, such as a socket of another user.
  */
 async function probe(disk: HostDisk, path: string): Promise<'live' | 'dead' | 'gone'> {
-  const answer = path.endsWith(SOCKET) ? await knock(disk, path) : 'refused'
+  const answer = await knock(disk, path)
   if (answer !== 'refused') return answer
   return (await holderLives(disk, path)) ? 'live' : 'dead'
 }
@@ -286,7 +268,7 @@ async function removeStrays(disk: HostDisk, dataPath: string): Promise<void> {
   for (const name of disk.list(dataPath)) {
     if (!name.startsWith(`${LOCK_FOLDER}.`)) continue
     const states: string[] = []
-    for (const socket of entries(disk, `${dataPath}/${name}`)) {
+    for (const socket of disk.list(`${dataPath}/${name}`).filter(isSocket)) {
       states.push(await probe(disk, `${dataPath}/${name}/${socket}`))
     }
     try {

@@ -34,6 +34,22 @@ export { LIMITS } from './limits.ts'
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 export type LogFormat = 'pretty' | 'json'
 
+/** The headings under which `--help` lists the options, in their order. */
+export const HEADINGS = [
+  'Topic and settings',
+  'This node',
+  'Founding and membership',
+  'Finding other nodes',
+  'TLS and access',
+  'Files and S3',
+  'Restore points',
+  'Apps and HTTPS',
+  'Raft and etcd',
+  'Limits',
+  'Your own state machine',
+  'Output',
+] as const
+
 /** A flag, as `--help` shows it. */
 export interface FlagSpec {
   /** The flag's name, without the leading dashes. */
@@ -46,6 +62,10 @@ export interface FlagSpec {
   readonly help: string
   /** The default as it would be typed, or a description if it depends on other options. */
   readonly default?: string
+}
+
+interface OptionSpec extends FlagSpec {
+  readonly heading: (typeof HEADINGS)[number]
 }
 
 const KIB = 1024
@@ -82,6 +102,7 @@ const OPTIONS = {
    */
   expect: {
     flag: 'expect',
+    heading: 'Founding and membership',
     ...wholeNumber(1, 31),
     help: 'nodes that found the cluster together',
     default: '3',
@@ -92,6 +113,7 @@ const OPTIONS = {
    */
   founders: {
     flag: 'founders',
+    heading: 'Founding and membership',
     ...list('KEY', 'node keys of 64 hex digits', (key) =>
       /^[0-9a-f]{64}$/i.test(key) ? key.toLowerCase() : null,
     ),
@@ -100,6 +122,7 @@ const OPTIONS = {
   /** The default of 5 voters survives the loss of two; more voters slow every write. */
   maxVoters: {
     flag: 'max-voters',
+    heading: 'Founding and membership',
     ...wholeNumber(1, 31),
     help: 'most voters; further nodes become stand-bys',
     default: '5',
@@ -110,6 +133,7 @@ const OPTIONS = {
    */
   replaceAfterMs: {
     flag: 'replace-after',
+    heading: 'Founding and membership',
     ...duration(1000, 30 * 24 * HOUR_MS),
     help: 'a stand-by replaces a voter that is out of reach for this long',
     default: '10m',
@@ -120,6 +144,7 @@ const OPTIONS = {
    */
   admit: {
     flag: 'admit',
+    heading: 'Founding and membership',
     ...choice('auto', 'approve'),
     help: 'approve: an operator admits each new node with `members add`',
     default: 'auto',
@@ -130,12 +155,14 @@ const OPTIONS = {
    */
   away: {
     flag: 'away',
+    heading: 'Founding and membership',
     ...SWITCH,
     help: 'this machine is often off, as a laptop is: it gets no vote and no files, and raises no alert',
   },
   /** If null, the node derives its name from the host name. */
   name: {
     flag: 'name',
+    heading: 'This node',
     ...text('NAME'),
     wanted: 'up to 64 printable characters',
     read: (name: string) => (isNodeName(name.trim()) ? name.trim() : null),
@@ -146,6 +173,7 @@ const OPTIONS = {
    */
   data: {
     flag: 'data',
+    heading: 'This node',
     ...text('DIR'),
     help: "data directory; without it, the first of this topic's default directories that no other node is using",
   },
@@ -155,6 +183,7 @@ const OPTIONS = {
    */
   listen: {
     flag: 'listen',
+    heading: 'This node',
     takes: 'HOST:PORT',
     wanted: 'HOST:PORT',
     read: (address: string) => parseHostPort(address, '0.0.0.0'),
@@ -165,25 +194,39 @@ const OPTIONS = {
   /** The URLs to announce to other nodes. If empty, the node guesses its own addresses. */
   advertise: {
     flag: 'advertise',
+    heading: 'This node',
     ...list('URL', 'ws:// or wss:// URLs of at most 512 characters', parseNodeUrl),
     help: 'ws:// or wss:// addresses at which others reach this node; without it the node detects its addresses',
   },
-  tlsCert: { flag: 'tls-cert', ...text('FILE'), help: 'certificate chain, PEM; turns on TLS' },
-  tlsKey: { flag: 'tls-key', ...text('FILE'), help: 'private key of the certificate, PEM' },
+  tlsCert: {
+    flag: 'tls-cert',
+    heading: 'TLS and access',
+    ...text('FILE'),
+    help: 'certificate chain, PEM; turns on TLS',
+  },
+  tlsKey: {
+    flag: 'tls-key',
+    heading: 'TLS and access',
+    ...text('FILE'),
+    help: 'private key of the certificate, PEM',
+  },
   tlsClientCa: {
     flag: 'tls-client-ca',
+    heading: 'TLS and access',
     ...text('FILE'),
     help: "authorities of client certificates, PEM; a certificate's common name is the name of its user",
   },
   /** Off by default, so that the user's local programs need no secret. */
   requireToken: {
     flag: 'require-token',
+    heading: 'TLS and access',
     ...SWITCH,
     help: 'programs of the OS user that runs the node need a token too',
   },
-  /** If the option is null, access is `open`, as in the releases before 0.6.0. */
+  /** If the option is null, access is `open`. */
   access: {
     flag: 'access',
+    heading: 'TLS and access',
     ...choice<AccessSetting>(...ACCESS_SETTINGS),
     takes: 'LEVEL',
     absent: null,
@@ -195,6 +238,7 @@ const OPTIONS = {
    */
   networkUsers: {
     flag: 'network-user',
+    heading: 'TLS and access',
     ...list(
       'NETWORK=USER',
       'networks with a user, such as 10.0.0.0/24=billing',
@@ -204,6 +248,7 @@ const OPTIONS = {
   },
   stayLeft: {
     flag: 'stay-left',
+    heading: 'This node',
     ...SWITCH,
     help: 'once the node has left or was removed, idle instead of exiting; later starts of that node idle too',
   },
@@ -213,17 +258,20 @@ const OPTIONS = {
    */
   dht: {
     flag: 'dht',
+    heading: 'Finding other nodes',
     ...choice('private', 'public', 'off'),
     help: 'which DHT finds other nodes',
     default: 'public for a generated topic, private for a phrase or with --bootstrap',
   },
   bootstrap: {
     flag: 'bootstrap',
+    heading: 'Finding other nodes',
     ...list('HOST:PORT', 'HOST:PORT', (address) => parseHostPort(address, null)),
     help: 'nodes of a private DHT',
   },
   dhtPort: {
     flag: 'dht-port',
+    heading: 'Finding other nodes',
     takes: 'PORT',
     wanted: 'a port from 1 to 65535',
     read: wholeNumber(1, 65_535).read,
@@ -232,27 +280,37 @@ const OPTIONS = {
   },
   lan: {
     flag: 'no-lan',
+    heading: 'Finding other nodes',
     ...SWITCH_OFF,
     help: 'do not look for nodes by multicast on the local network',
   },
-  local: { flag: 'no-local', ...SWITCH_OFF, help: 'do not look for nodes on this machine' },
+  local: {
+    flag: 'no-local',
+    heading: 'Finding other nodes',
+    ...SWITCH_OFF,
+    help: 'do not look for nodes on this machine',
+  },
   punch: {
     flag: 'no-punch',
+    heading: 'Finding other nodes',
     ...SWITCH_OFF,
     help: 'no hole punching: nodes and clients cannot reach this node through its firewall or NAT',
   },
   peers: {
     flag: 'peer',
+    heading: 'Finding other nodes',
     ...list('URL', 'ws:// or wss:// URLs', parseNodeUrl),
     help: 'addresses of nodes to connect to',
   },
   relay: {
     flag: 'no-relay',
+    heading: 'Finding other nodes',
     ...SWITCH_OFF,
     help: 'do not relay links between other nodes',
   },
   relayBytesPerSecond: {
     flag: 'relay-rate',
+    heading: 'Finding other nodes',
     ...size(128 * KIB, 16 * GIB),
     help: 'bytes a second that this node relays at most',
     default: '64MiB',
@@ -263,6 +321,7 @@ const OPTIONS = {
    */
   heartbeatMs: {
     flag: 'heartbeat',
+    heading: 'Raft and etcd',
     ...duration(LIMITS.tickMsMin, 60_000),
     help: 'time between two heartbeats of the leader',
     default: '100ms',
@@ -273,12 +332,14 @@ const OPTIONS = {
    */
   electionMs: {
     flag: 'election',
+    heading: 'Raft and etcd',
     ...duration(5 * LIMITS.tickMsMin, 600_000),
     help: 'time without a heartbeat before an election; randomised up to twice this',
     default: '1s',
   },
   snapshotEntries: {
     flag: 'snapshot-entries',
+    heading: 'Raft and etcd',
     ...wholeNumber(10, 100_000_000),
     help: 'log entries between two snapshots',
     default: `${LIMITS.snapshotEntries}`,
@@ -289,12 +350,14 @@ const OPTIONS = {
    */
   maxStateBytes: {
     flag: 'max-state',
+    heading: 'Limits',
     ...size(64 * KIB, 1024 * GIB),
     help: 'size limit of the replicated state; writes that would exceed it fail. The default is lowered if a voter has too little memory',
     default: '1GiB',
   },
   memoryBytes: {
     flag: 'memory',
+    heading: 'Limits',
     ...size(128 * 1024 * KIB, 65_536 * GIB),
     wanted: 'a size of 128MiB to 64TiB, such as 512MiB',
     absent: null,
@@ -302,42 +365,49 @@ const OPTIONS = {
   },
   historyBytes: {
     flag: 'history-size',
+    heading: 'Limits',
     ...size(64 * KIB, GIB),
     help: 'size of the recent changes that the cluster keeps for watches',
     default: '16MiB',
   },
   maxKeyBytes: {
     flag: 'max-key',
+    heading: 'Limits',
     ...size(1, KEY_BYTES_CEILING),
     help: 'largest key',
     default: '4KiB',
   },
   maxValueBytes: {
     flag: 'max-value',
+    heading: 'Limits',
     ...size(1, VALUE_BYTES_CEILING),
     help: 'largest value',
     default: '1.5MiB',
   },
   maxSteps: {
     flag: 'max-steps',
+    heading: 'Limits',
     ...wholeNumber(1, 10_000),
     help: 'most comparisons and steps of one transaction',
     default: '128',
   },
   maxWatches: {
     flag: 'max-watches',
+    heading: 'Limits',
     ...wholeNumber(1, 4000),
     help: 'most watches of one client at a time',
     default: '1000',
   },
   maxClients: {
     flag: 'max-clients',
+    heading: 'Limits',
     ...wholeNumber(1, 1_000_000),
     help: 'most clients at a time',
     default: '10000',
   },
   etcdVersion: {
     flag: 'etcd-version',
+    heading: 'Raft and etcd',
     takes: 'VERSION',
     wanted: `a version of etcd from 3.4.0 on, such as ${ETCD_VERSION}`,
     read: (given: string) =>
@@ -348,32 +418,38 @@ const OPTIONS = {
   },
   etcdOpenMembers: {
     flag: 'etcd-open-members',
+    heading: 'Raft and etcd',
     ...SWITCH,
     help: "the etcd API lists the members' names and addresses without credentials, as etcd does",
   },
   machine: {
     flag: 'machine',
+    heading: 'Your own state machine',
     ...text('FILE'),
     help: 'run the state machine that this JavaScript module exports, in place of the key-value store',
   },
   machineExec: {
     flag: 'machine-exec',
+    heading: 'Your own state machine',
     ...text('CMD'),
     help: 'run this program as the state machine: it reads and prints lines of JSON',
   },
   machineTimeoutMs: {
     flag: 'machine-timeout',
+    heading: 'Your own state machine',
     ...duration(100, HOUR_MS),
     help: 'your own state machine counts as failed if one request takes longer than this',
     default: '5s',
   },
   s3: {
     flag: 's3',
+    heading: 'Files and S3',
     ...SERVICE_ADDRESS,
     help: `serve the S3 API here, or at the node's host and the first free port from ${S3_PORT}`,
   },
   s3Domains: {
     flag: 's3-domain',
+    heading: 'Files and S3',
     ...list('NAME', 'host names such as s3.example.org, without a scheme or port', (given) =>
       /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/i.test(given) && /[a-z]/i.test(given)
         ? given.toLowerCase()
@@ -383,11 +459,13 @@ const OPTIONS = {
   },
   https: {
     flag: 'https',
+    heading: 'Apps and HTTPS',
     ...SERVICE_ADDRESS,
     help: 'serve the domains of `domain add` here, or on port 443 of all addresses',
   },
   httpPort: {
     flag: 'http-port',
+    heading: 'Apps and HTTPS',
     ...wholeNumber(0, 65_535),
     takes: 'PORT',
     help: "the port for redirects to HTTPS, and for the certificate authority's challenges",
@@ -395,51 +473,60 @@ const OPTIONS = {
   },
   dnsHook: {
     flag: 'dns-hook',
+    heading: 'Apps and HTTPS',
     ...text('FILE'),
     help: "program that sets the TXT record of a DNS challenge; its arguments are `present` or `cleanup`, the record's name and its value",
   },
   dnsTimeoutMs: {
     flag: 'dns-timeout',
+    heading: 'Apps and HTTPS',
     ...duration(1000, HOUR_MS),
     help: 'longest wait for the DNS hook program, and then for its record to reach the name servers',
     default: '2m',
   },
   objectsDir: {
     flag: 'objects-dir',
+    heading: 'Files and S3',
     ...text('DIR'),
     help: 'folder for the data of files, and for restore points, which hold all keys unencrypted; without it objects.d in the data directory',
   },
   zone: {
     flag: 'zone',
+    heading: 'Files and S3',
     ...ZONE,
     help: 'where this member is, such as a home or a rack; copies and votes are spread over zones',
   },
   capacity: {
     flag: 'capacity',
+    heading: 'Files and S3',
     ...CAPACITY,
     help: "most data of files on this member, or 0 for none; without it the disk's size",
   },
   /** If the option is null, the time is 24 hours, or `replaceAfterMs` if that was changed. */
   repairAfterMs: {
     flag: 'repair-after',
+    heading: 'Files and S3',
     ...duration(1000, 365 * 24 * HOUR_MS),
     absent: null,
     help: 'the copies of a member that is out of reach for this long are made again on other members; by default 24h, or the value of replace-after if you have changed that',
   },
   repairBytesPerSecond: {
     flag: 'repair-rate',
+    heading: 'Files and S3',
     ...size(64 * KIB, 16 * GIB),
     help: 'bytes of objects a second that this node repairs, moves and scrubs at most',
     default: '32MiB',
   },
   scrubIntervalMs: {
     flag: 'scrub-interval',
+    heading: 'Files and S3',
     ...duration(1000, 365 * 24 * HOUR_MS),
     help: 'time between two checks of all copies of objects on this node',
     default: '30d',
   },
   restorePoints: {
     flag: 'restore-points',
+    heading: 'Restore points',
     takes: 'EVERY:FOR,...',
     wanted: `${RETENTION_RULE}, or on, or off`,
     read: (given: string) => {
@@ -453,39 +540,50 @@ const OPTIONS = {
   },
   restorePointsShare: {
     flag: 'restore-points-share',
+    heading: 'Restore points',
     ...wholeNumber(1, 100),
     help: "percent of the members' capacity that restore points take at most",
     default: '50',
   },
   functions: {
     flag: 'functions',
+    heading: 'Apps and HTTPS',
     ...SERVICE_ADDRESS,
     help: "run the deployed functions, and serve them here, or at the node's host and port 7790",
   },
   functionsTrustProxy: {
     flag: 'functions-trust-proxy',
+    heading: 'Apps and HTTPS',
     ...list('NET', 'IP addresses or networks', (network) => network || null),
     help: "trust these proxies' X-Forwarded-For and X-Forwarded-Proto in requests to functions",
   },
   /** A function's process takes about 50 MB, and starts in about 0.1 s. */
   functionsIdleMs: {
     flag: 'functions-idle',
+    heading: 'Apps and HTTPS',
     ...duration(0, 24 * HOUR_MS),
     help: "stop a function's process after this time without work; 0: never",
     default: '30s',
   },
   functionsUnconfined: {
     flag: 'functions-unconfined',
+    heading: 'Apps and HTTPS',
     ...SWITCH,
     help: 'on Bun: run apps of the built-in engine, although they can read and write files and start processes',
   },
-  topicFile: { flag: 'topic-file', ...text('FILE'), help: 'read the topic from this file' },
+  topicFile: {
+    flag: 'topic-file',
+    heading: 'Topic and settings',
+    ...text('FILE'),
+    help: 'read the topic from this file',
+  },
   /**
    * Lets nodes that share a disk agree on a topic: the first one writes a random topic to the file,
    * and the others read it.
    */
   defaultTopicFile: {
     flag: 'default-topic-file',
+    heading: 'Topic and settings',
     ...text('FILE'),
     help: 'used when no topic is given; if FILE is missing, it is made with a random topic',
   },
@@ -495,25 +593,28 @@ const OPTIONS = {
    */
   allowPhrase: {
     flag: 'allow-phrase',
+    heading: 'Topic and settings',
     ...SWITCH,
     help: 'accept a phrase as the topic, which can be guessed, even if the internet may reach this node',
   },
   logFormat: {
     flag: 'log',
+    heading: 'Output',
     ...choice<LogFormat>('pretty', 'json'),
     help: 'format of the log on stderr',
     default: 'a few sentences on a terminal, else json',
   },
   logLevel: {
     flag: 'log-level',
+    heading: 'Output',
     ...choice<LogLevel>('debug', 'info', 'warn', 'error'),
     takes: 'LEVEL',
     help: 'lowest level that is logged: debug, info, warn or error',
     default: 'info',
   },
   /** Opens the interactive raft-p2p shell on the node's terminal. */
-  repl: { flag: 'repl', ...SWITCH, help: 'open the shell on this terminal' },
-} as const satisfies Readonly<Record<string, FlagSpec & Kind<unknown>>>
+  repl: { flag: 'repl', heading: 'This node', ...SWITCH, help: 'open the shell on this terminal' },
+} as const satisfies Readonly<Record<string, OptionSpec & Kind<unknown>>>
 
 type Options = typeof OPTIONS
 type OptionValues = {
@@ -540,7 +641,7 @@ export interface NodeOptions extends OptionValues {
 export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] =
   Object.entries(OPTIONS) as [keyof Options, FlagSpec & Kind<unknown>][]
 
-export const JOIN_FLAGS: readonly FlagSpec[] = Object.values(OPTIONS)
+export const JOIN_FLAGS: readonly OptionSpec[] = Object.values(OPTIONS)
 const FLAG_NAMES = JOIN_FLAGS.map(({ flag }) => [flag])
 
 /**

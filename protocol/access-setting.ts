@@ -13,7 +13,7 @@ export type AccessSetting = (typeof ACCESS_SETTINGS)[number]
 /** The feature level of the setting. Members of an earlier level would ignore it. */
 export const ACCESS_LEVEL = 6
 
-/** What the releases before 0.6.0 allow, and `strict` refuses. */
+/** What `open` allows, and `strict` refuses. */
 export const GAPS = {
   'local-programs':
     "programs of the node's user, such as a reverse proxy or a tunnel, read and write without a token",

@@ -53,7 +53,7 @@ export function messageText({ message, commands = [] }: SentMessage): Text {
 }
 
 /** Rebuilds a node's advice. `commands` is untrusted, so a span that fits no command is ignored. */
-export function receivedText(text: string, commands: unknown = olderCommands(text)): Text {
+export function receivedText(text: string, commands: unknown = commandsIn(text)): Text {
   const parts: Part[] = []
   let done = 0
   for (const span of Array.isArray(commands) ? commands : []) {
@@ -76,28 +76,24 @@ export function storedCommand(text: string): Text {
 }
 
 /**
- * Matches a command in the message of an older node. Those nodes quote the user's data in double
- * quotes, which the first alternative skips. They put a command between backticks, or after a colon
- * or "with".
+ * Matches a command in plain text. A message quotes the user's data in double quotes, which the
+ * first alternative skips. It puts a command between backticks, or after a colon or "with".
  */
-const OLDER_COMMAND =
+const COMMAND =
   /"(?:[^"\\]|\\.)*"|(?<=`)raft-p2p [^`\n]+(?=`)|(?<=: |with )raft-p2p(?: (?:<[\w ]+>|[\w=-]+(?:\.[\w-]+)*))+(?=$|[.,;](?: |$))/g
-const OLDER_OF_CLUSTER =
+const OF_CLUSTER =
   /^raft-p2p (backup(?! restore)|bucket|config|files|functions|invite|layout|lease|lock|members|points|snapshot save|status|token|user)\b(?!.* --data )/
 
 /**
- * Finds the commands in a message by their text. No other code does that. Nodes up to 0.5.0 send no
- * `commands`, and the formats in which they relay and store a reason have no field for them.
+ * Finds the commands in a message by their text. No other code does that. It is for the formats
+ * that have no field for `commands`: the leader's alarms, the refusal of a link, and the stored
+ * failure of a backup.
  */
-function olderCommands(text: string): CommandSpan[] {
+function commandsIn(text: string): CommandSpan[] {
   if (!text.includes(PROGRAM)) return []
-  return [...text.matchAll(OLDER_COMMAND)].map(({ 0: found, index: start }) => {
-    const end = start + found.length
-    const isElsewhere =
-      /(beside a node|an administrator [a-z ]+) with `?$/.test(
-        text.slice(Math.max(0, start - 60), start),
-      ) || /^` (prints )?on /.test(text.slice(end))
-    const on = isElsewhere ? 'machine' : OLDER_OF_CLUSTER.test(found) ? 'cluster' : 'local'
-    return { start, end, on }
-  })
+  return [...text.matchAll(COMMAND)].map(({ 0: found, index: start }) => ({
+    start,
+    end: start + found.length,
+    on: OF_CLUSTER.test(found) ? 'cluster' : 'local',
+  }))
 }

@@ -12,24 +12,11 @@ import {
   type ErrorCode,
   errorBody,
   errorBodyIn,
-  OPERATIONS,
-  QUERIES,
   type WatchRefusal,
 } from './protocol.ts'
 
 /** An unknown error code is cut to this length in a message. */
 const CODE_SHOWN_CHARS = 64
-/**
- * Maps the `bad-request` message with which a 0.1.0 node refuses a newer feature to that feature's
- * name. Version 0.1.0 has no code `unsupported`.
- */
-const NEW_FEATURES = new Map<unknown, string>([
-  ['unknown attributes', 'a key that expires'],
-  [`unknown query ${QUERIES.ttl.code}`, 'a key that expires'],
-  [`unknown operation ${OPERATIONS.claim.code}`, 'a claim'],
-  [`unknown query ${QUERIES.queues.code}`, 'a list of queues'],
-  [`unknown query ${QUERIES.range.code}`, 'a read with from, to or a revision'],
-])
 
 /**
  * The error codes of nodes, and those that only the client raises. `aborted`: the caller gave up
@@ -122,10 +109,6 @@ shareClass(PutManyError, 'PutManyError')
  */
 export function readErrorBody(json: Uint8Array): ErrorBody & WatchRefusal {
   const body = decodeJsonObject(json)
-  const feature = body?.code === 'bad-request' ? NEW_FEATURES.get(body.message) : undefined
-  if (feature !== undefined) {
-    return errorBody('unsupported', `${feature} needs raft-p2p 0.2.0 or later on every member`)
-  }
   const shown = typeof body?.code === 'string' ? body.code.slice(0, CODE_SHOWN_CHARS) : 'no code'
   const message = `the node answered an error this client does not know: ${shown}`
   const error = errorBodyIn(body) ?? errorBody('internal', message, true)

@@ -60,14 +60,10 @@ export interface NodeStatus {
     readonly bytesMax: number
     readonly limitedBy?: number
   } | null
-  /**
-   * The number of keys in the store. Absent on a blank node, with a custom state machine, and on
-   * older nodes.
-   */
+  /** The number of keys in the store. Absent on a blank node, and with a custom state machine. */
   readonly keys?: number | undefined
   /**
-   * Log time as this node estimates it: the clock by which leases and keys expire. Absent on blank
-   * and older nodes.
+   * Log time as this node estimates it: the clock by which leases and keys expire. Absent on a blank node.
    */
   readonly logTimeMs?: number
   /** The hash of the state that this node has applied. */
@@ -94,14 +90,13 @@ export interface NodeStatus {
   } | null
   /** The members of the committed configuration. */
   readonly members: readonly MemberStatus[]
-  /** The nodes that wait for admission and have a link to this one. Absent on older nodes. */
+  /** The nodes that wait for admission and have a link to this one. */
   readonly applicants?: readonly Pick<
     MemberStatus,
     'nodeId' | 'name' | 'url' | 'carrier' | 'relay'
   >[]
   /**
    * Set while this node reaches no majority, or waits for admission at a member that reaches none.
-   * Absent on older nodes.
    */
   readonly lostQuorum?: LostQuorum
   /** The active alarms of this node. */
@@ -112,21 +107,20 @@ export interface NodeStatus {
   readonly reports?: readonly MemberReport[]
   /**
    * How each member that is missing from `reports` was run when this node last heard from it.
-   * Absent if this node knows of none, and on nodes up to 0.6.0.
+   * Absent if this node knows of none.
    */
   readonly lastLaunches?: readonly LastLaunch[]
   /**
-   * The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated and
-   * older nodes.
+   * The NAT in front of this node, and the nodes that it cannot reach. Absent on simulated nodes.
    */
   readonly network?: NetworkStatus
-  /** The election timeout that this node uses. Absent on blank and older nodes. */
+  /** The election timeout that this node uses. Absent on a blank node. */
   readonly electionMs?: number | undefined
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
   /**
    * The setting `access` on this node, and in `open` the names of the permissions that it still
-   * gives and `strict` would not, such as `local-programs`. Absent on older nodes.
+   * gives and `strict` would not, such as `local-programs`.
    */
   readonly access?: { readonly setting: string; readonly open: readonly string[] }
   /**
@@ -138,7 +132,7 @@ export interface NodeStatus {
   readonly objects?: ObjectsStatus
   /** What the loss of each zone would mean. Absent unless a member has a zone. */
   readonly zones?: readonly ZoneStatus[]
-  /** The restore points. Absent with a custom state machine, and below feature level 4. */
+  /** The restore points. Absent with a custom state machine. */
   readonly points?: PointsStatus
   /** The backups. Absent until one is made or scheduled. */
   readonly backup?: BackupStatus
@@ -195,7 +189,7 @@ export interface ObjectsStatus {
   readonly missingCopies: number
   /**
    * The size of the missing copies, and the rate at which they are made, which is 0 at first.
-   * Absent if none is missing, and on older nodes. It is also absent if repair has stalled: for two
+   * Absent if none is missing. It is also absent if repair has stalled: for two
    * minutes it has made no copy, or has not reduced the chunks that have only one copy.
    */
   readonly repair?: { readonly bytesLeft: number; readonly bytesPerSecond: number }
@@ -203,15 +197,12 @@ export interface ObjectsStatus {
    * The buckets that refuse uploads, because they require a second zone. Absent if there is none.
    */
   readonly bucketsWithoutZone?: readonly string[]
-  /**
-   * The size of the chunks that have only one copy, even counting the members that are down. Absent
-   * on older nodes.
-   */
+  /** The size of the chunks that have only one copy, even counting the members that are down. */
   readonly oneCopyBytes?: number
   /**
    * The members whose single copy is enough to acknowledge an upload if no second copy can be made.
    * A cluster has any only with one voter, or with three or more voters and only two members that
-   * store files. Absent on older nodes.
+   * store files.
    */
   readonly soleHolders?: readonly number[]
   /** The number of chunks without any copy. */
@@ -228,12 +219,11 @@ export interface ObjectsStatus {
   /** Each member's disk for chunks. */
   readonly disks: readonly DiskStatus[]
   /**
-   * Whether members get chunks in proportion to their capacities. In a store that version 0.3.0 has
-   * created, it is false until a capacity is set, and all members get equal shares meanwhile.
-   * Absent on older nodes.
+   * Whether members get chunks in proportion to their capacities. In a store that was created at
+   * feature level 3, it is false until a capacity is set, and all members get equal shares meanwhile.
    */
   readonly isWeighted?: boolean
-  /** The free space for further files. Absent on older nodes. */
+  /** The free space for further files. */
   readonly room?: RoomStatus
 }
 
@@ -258,11 +248,11 @@ export interface PointsStatus {
  * none of these fields.
  */
 export interface FolderRisks {
-  /** The member that has the folder. Absent on older nodes. */
+  /** The member that has the folder. */
   readonly memberId?: number
   /** True if the folder is on the same file system as a member's data directory. */
   readonly isBesideData?: boolean
-  /** True if the folder is on the machine of a removed member. Absent on older nodes. */
+  /** True if the folder is on the machine of a removed member. */
   readonly isOfRemovedMember?: boolean
 }
 
@@ -275,7 +265,7 @@ export interface BackupStatus extends FolderRisks {
   readonly ageMs: number | null
   /**
    * The age of the last complete backup for each target without a schedule. Absent if there is
-   * none, and on older nodes.
+   * none.
    */
   readonly others?: readonly (FolderRisks & { readonly target: string; readonly ageMs: number })[]
   /**
@@ -285,9 +275,9 @@ export interface BackupStatus extends FolderRisks {
   readonly cron?: string
   /** Where scheduled backups go. */
   readonly target?: string
-  /** The schedule's `--keep`. Absent on older nodes. */
+  /** The schedule's `--keep`. */
   readonly keep?: string
-  /** The schedule's `--rate`. Absent without a limit, and on older nodes. */
+  /** The schedule's `--rate`. Absent without a limit. */
   readonly bytesPerSecond?: number
   /** Whether a scheduled backup should have ended by now. */
   readonly isLate?: boolean
@@ -381,20 +371,17 @@ export interface FunctionLoad {
   readonly sumMs: number
   /** How often its process has crashed, or was killed at a limit. */
   readonly restarts: number
-  /**
-   * Its preferred URL on the member's machine, and its URL under the path `/fn/`. Absent on older
-   * nodes.
-   */
+  /** Its preferred URL on the member's machine, and its URL under the path `/fn/`. */
   readonly urls?: readonly string[]
 }
 
-/** One member's disk for chunks. The optional fields are absent on older nodes. */
+/** One member's disk for chunks. */
 export interface DiskStatus {
   /** The member. */
   readonly memberId: number
   /** The size of its copies. */
   readonly bytes: number
-  /** The size of its chunks that no other member in reach has. Absent on older nodes. */
+  /** The size of its chunks that no other member in reach has. */
   readonly soleBytes?: number
   /** Whether it has no space for more chunks. */
   readonly isFull: boolean
@@ -487,7 +474,7 @@ export interface NetworkStatus {
    * `isRunning` if it is behind another router or has just answered through the DHT.
    */
   readonly unreached: readonly UnreachedStatus[]
-  /** The network of `localAddress`. Absent on a node that has only loopback, and on older nodes. */
+  /** The network of `localAddress`. Absent on a node that has only loopback. */
   readonly lan?: LanStatus
 }
 
@@ -551,16 +538,13 @@ export interface MemberReport extends Load {
   readonly appliedIndex: number
   /** How long it has applied nothing, although its leader has committed more. */
   readonly stalledMs: number
-  /** The term and index of the last entry of its log. Absent on older nodes. */
+  /** The term and index of the last entry of its log. */
   readonly lastEntry?: { readonly term: number; readonly index: number } | undefined
-  /**
-   * Whether a write to its log has failed on a full disk. Absent on older nodes, where the alarm
-   * `disk-full` says so.
-   */
+  /** Whether a write to its log has failed on a full disk. */
   readonly isLogFull?: boolean | undefined
   /**
    * The linked members that lack an entry which was committed two seconds ago. Only a leader
-   * reports them. Absent on older nodes.
+   * reports them.
    */
   readonly behind?: readonly MemberBehind[] | undefined
   /** The members that it has no link to. */
@@ -569,16 +553,13 @@ export interface MemberReport extends Load {
   readonly alarms: readonly Alarm[]
   /** Its data directory. */
   readonly directory: string
-  /** How it is run. Absent up to 0.6.0. */
+  /** How it is run. */
   readonly launch?: Launch | undefined
   /** Free space in that directory; null when the system does not tell. */
   readonly freeBytes: number | null
-  /**
-   * The free space that chunks may still use on its disk. Absent without buckets, and on older
-   * nodes.
-   */
+  /** The free space that chunks may still use on its disk. Absent without buckets. */
   readonly chunkRoomBytes?: number | undefined
-  /** The public address of its router. Absent without NAT or a DHT, and on older nodes. */
+  /** The public address of its router. Absent without NAT or a DHT. */
   readonly routerAddress?: string | undefined
   /**
    * The round-trip time within which a majority of the voters answers it. Absent if it reaches
@@ -590,7 +571,7 @@ export interface MemberReport extends Load {
    * voter leads.
    */
   readonly chosenTerm?: number | undefined
-  /** The memory of its machine or cgroup, or its `--memory`. Absent up to 0.4.0. */
+  /** The memory of its machine or cgroup, or its `--memory`. */
   readonly memoryBytes?: number | undefined
   /** True if it has `--https`. */
   readonly servesHttps?: boolean | undefined
@@ -598,7 +579,7 @@ export interface MemberReport extends Load {
   readonly httpsPort?: number | undefined
   /** True if it has `--dns-hook`. */
   readonly hasDnsHook?: boolean | undefined
-  /** The functions of its host, a hundred at most. Absent without a host, and on older nodes. */
+  /** The functions of its host, a hundred at most. Absent without a host. */
   readonly functions?: readonly FunctionLoad[] | undefined
   /** How many clients are connected to it. */
   readonly clients: number
@@ -696,7 +677,7 @@ export interface MemberStatus {
   readonly isOftenAway?: boolean
   /** Whether this node believes it to be the leader. */
   readonly isLeader: boolean
-  /** Its version of raft-p2p; null without a link. Absent on nodes up to 0.5.0. */
+  /** Its version of raft-p2p; null without a link. */
   readonly version?: string | null
   /** Its memory, and the largest state that fits into it. Absent if it is unknown. */
   readonly memory?: { readonly bytes: number; readonly stateBytesMax: number } | undefined
@@ -709,9 +690,9 @@ export interface MemberStatus {
    * type.
    */
   readonly link: 'direct' | 'down' | 'self'
-  /** The type of that link; null without a link. Absent on older nodes. */
+  /** The type of that link; null without a link. */
   readonly carrier?: Carrier | null
-  /** The name of the node that relays that link, if one does. Absent on older nodes. */
+  /** The name of the node that relays that link, if one does. */
   readonly relay?: string | null
   /** The round-trip time of that link; null when there is no measurement. */
   readonly rttMs: number | null
@@ -742,7 +723,7 @@ export interface ChangeResult {
   readonly voters: readonly number[]
   /** The memberIds of the learners after the change. */
   readonly learners: readonly number[]
-  /** What a change of members or settings destroys or puts at risk. Nodes before 0.6.0 omit it. */
+  /** What a change of members or settings destroys or puts at risk. */
   readonly losses?: readonly Loss[]
 }
 

@@ -5,28 +5,12 @@
  */
 
 export function encodeAsciiJson(value: unknown): Uint8Array {
-  const text = JSON.stringify(value)
+  const text = JSON.stringify(value).replace(
+    /[\x80-\uffff]/g,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
   const bytes = new Uint8Array(text.length)
-  for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i)
-    if (code > 0x7f) return encodeEscaped(text)
-    bytes[i] = code
-  }
-  return bytes
-}
-
-function encodeEscaped(text: string): Uint8Array {
-  let length = text.length
-  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) length += 5
-  const bytes = new Uint8Array(length)
-  for (let i = 0, at = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i)
-    bytes[at++] = code > 0x7f ? 0x5c : code
-    if (code <= 0x7f) continue
-    bytes[at++] = 0x75
-    for (let shift = 12; shift >= 0; shift -= 4)
-      bytes[at++] = '0123456789abcdef'.charCodeAt((code >> shift) & 15)
-  }
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
   return bytes
 }
 

@@ -13,11 +13,6 @@ const BOMS: readonly (readonly [Encoding, readonly number[]])[] = [
   ['utf-16be', [0xfe, 0xff]],
 ]
 /**
- * The Windows-1252 characters of the bytes 0x80 to 0x9f, with NUL for the five unassigned ones. The
- * table is needed because the TextDecoder of Node 20 reads Windows-1252 as Latin-1.
- */
-const WINDOWS_1252 = '€\0‚ƒ„…†‡ˆ‰Š‹Œ\0Ž\0\0‘’“”•–—˜™š›œ\0žŸ'
-/**
  * Matches text that is not Windows-1252: a UTF-8 sequence means mixed encodings, and four non-ASCII
  * bytes in a row mean another code page, such as Windows-1251 or GBK.
  */
@@ -80,5 +75,5 @@ function strictly(bytes: Uint8Array, encoding: Encoding): string | null {
 function western(bytes: Uint8Array): string | null {
   const latin1 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
   if (NOT_WESTERN.test(latin1) || /[\x81\x8d\x8f\x90\x9d]/.test(latin1)) return null
-  return latin1.replaceAll(/[\x80-\x9f]/g, (char) => WINDOWS_1252.charAt(char.charCodeAt(0) - 0x80))
+  return new TextDecoder('windows-1252').decode(bytes)
 }

@@ -6,7 +6,7 @@
 import { onCluster } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { step } from '../../diagnosis/diagnosis.ts'
-import { ACCESS_LEVEL, GAPS, type Gap } from '../../protocol/access-setting.ts'
+import { GAPS, type Gap } from '../../protocol/access-setting.ts'
 import { type Check, check } from './machine-checks.ts'
 
 export function accessChecks(statuses: readonly NodeStatus[]): Check[] {
@@ -22,21 +22,18 @@ function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
 
 /**
  * Reports the ways in which the `access` setting lets callers in. A status has no `access` field if
- * the node is older than 0.6.0, or if the user's grants are too narrow to see it.
+ * the user's grants are too narrow to see it.
  */
 function gapChecks(statuses: readonly NodeStatus[]): Check[] {
   const known = statuses.filter(({ access, clusterId }) => access && clusterId !== null)
   if (known.length === 0) return []
   const open = new Set(known.flatMap(({ access }) => access?.open ?? []))
-  const isMixed = known.some(({ featureLevel }) => featureLevel < ACCESS_LEVEL)
-  if (open.size === 0) {
-    const setting = known[0]?.access?.setting
-    return isMixed && setting === 'strict'
-      ? [check('access', 'warning', 'access is strict only once all members run 0.6.0 or later')]
-      : [check('access', 'ok', `access is ${setting}, and leaves nothing open`)]
-  }
+  if (open.size === 0)
+    return [
+      check('access', 'ok', `access is ${known[0]?.access?.setting}, and leaves nothing open`),
+    ]
   const close = step(
-    `${isMixed ? 'Upgrade all members. Then, i' : 'I'}f no program relies on that, close it all`,
+    'If no program relies on that, close it all',
     onCluster('config set access=strict'),
   )
   const texts = [...open].map((gap) => GAPS[gap as Gap] ?? gap)

@@ -237,7 +237,7 @@ export const changeSettings: Action<SettingsArguments> = async (client, given, v
   const lines = linesOf(plan?.losses ?? [])
   if (lines.length > 0 && !view.json) {
     // Ask only if stdout is a terminal too. A script that was started from a terminal and captures
-    // the output was not asked by earlier releases, and must not block now.
+    // the output must not block.
     if (options.dryRun || !view.isTerminal || view.confirm === null)
       await view.print(`${lines.join('\n')}\n`)
     else await requireConsent(view, 'setting', lines)

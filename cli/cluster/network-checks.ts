@@ -12,7 +12,6 @@ import { type Check, check } from './machine-checks.ts'
 
 export function networkChecks(status: NodeStatus): Check[] {
   const { name, network, members, electionMs } = status
-  const tooOld = `${name} runs an older version, which does not report this`
   const links = members.flatMap((member) =>
     member.link === 'self' ? [] : `${member.name} ${linkText(member)}`,
   )
@@ -21,7 +20,7 @@ export function networkChecks(status: NodeStatus): Check[] {
   const zones = zoneSuggestions(status)
   return [
     network === undefined
-      ? check('nat', 'skipped', tooOld)
+      ? check('nat', 'skipped', `${name} does not report this`)
       : check('nat', network.nat === 'unknown' ? 'skipped' : 'ok', natText({ name, network })),
     check(
       'links',
@@ -29,11 +28,7 @@ export function networkChecks(status: NodeStatus): Check[] {
       links.length === 0 ? `${name} knows no other member` : `from ${name}: ${links.join(', ')}`,
     ),
     far === null || electionMs === undefined
-      ? check(
-          'timeouts',
-          'skipped',
-          far === null ? 'no round trip to another voter is measured' : tooOld,
-        )
+      ? check('timeouts', 'skipped', 'no round trip to another voter is measured')
       : check(
           'timeouts',
           'ok',

@@ -9,7 +9,6 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
-import { REKEYING_LEVEL, USERS_LEVEL } from '../../protocol/users.ts'
 import {
   CommandError,
   failureOf,
@@ -53,8 +52,6 @@ export async function withRevocation(
 }
 
 async function exposedUsers(client: Client): Promise<string[]> {
-  const { featureLevel = 1 } = await client.status()
-  if (featureLevel < USERS_LEVEL) return []
   const users = await usersOf(client).catch((error) => {
     // A custom state machine has no users.
     if (failureOf(error).code === 'unsupported') return []
@@ -62,7 +59,7 @@ async function exposedUsers(client: Client): Promise<string[]> {
   })
   return users
     .filter((user) => user.hasToken || user.hasPassword)
-    .filter((user) => featureLevel < REKEYING_LEVEL || !isFunctionUser(user))
+    .filter((user) => !isFunctionUser(user))
     .map(({ name }) => name)
 }
 

@@ -4,9 +4,9 @@
  */
 import type { NodeStatus } from '../../client/client.ts'
 
-/** Returns null if the node reports no versions, which is so up to 0.5.0. */
+/** Returns null if the node has no members yet. */
 export function versionsText({ members }: NodeStatus): string | null {
-  if (!members.some(({ version }) => version)) return null
+  if (members.length === 0) return null
   const versions = [...new Set(members.map(({ version }) => version))]
   if (versions.length === 1) return `${versions[0]} on every member`
   const groups = versions.map((version) => {

@@ -4,7 +4,7 @@ import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { pastable } from '../../options/data-flag.ts'
 
-/** Returns null for a node before 0.5.0, which does not tell the values of its flags. */
+/** Returns null if the node does not tell them. */
 export async function sharedFlagsOf(client: Client): Promise<readonly string[] | null> {
   const answer = await callAdmin(client, 'flags', { shared: true }).catch(() => null)
   return answer !== null && 'shared' in answer ? answer.shared : null

@@ -1,55 +1,21 @@
 /** The commands that run, stop or retire the node of this machine. */
-import { JOIN_FLAGS } from '../../options/config.ts'
+import { HEADINGS, JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { COMMON, DATA, DESTRUCTIVE, flagsOf, TIMEOUT, TOPIC } from '../flags.ts'
 
-export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = {
-  'Topic and settings': [
-    'topic-file',
-    'default-topic-file',
-    'allow-phrase',
-    'config',
-    'print-config',
-  ],
-  'This node': ['name', 'data', 'listen', 'advertise', 'stay-left', 'repl'],
-  'Founding and membership': ['expect', 'founders', 'max-voters', 'replace-after', 'admit', 'away'],
-  'Finding other nodes': [
-    ...['dht', 'bootstrap', 'dht-port', 'no-lan', 'no-local', 'no-punch', 'peer', 'no-relay'],
-    'relay-rate',
-  ],
-  'TLS and access': [
-    'tls-cert',
-    'tls-key',
-    'tls-client-ca',
-    'access',
-    'require-token',
-    'network-user',
-  ],
-  'Files and S3': [
-    ...['s3', 's3-domain', 'objects-dir', 'zone', 'capacity', 'repair-after', 'repair-rate'],
-    'scrub-interval',
-  ],
-  'Restore points': ['restore-points', 'restore-points-share'],
-  'Apps and HTTPS': [
-    ...['functions', 'functions-trust-proxy', 'functions-idle', 'functions-unconfined', 'https'],
-    'http-port',
-    'dns-hook',
-    'dns-timeout',
-  ],
-  'Raft and etcd': [
-    'heartbeat',
-    'election',
-    'snapshot-entries',
-    'etcd-version',
-    'etcd-open-members',
-  ],
-  Limits: [
-    ...['memory', 'max-state', 'history-size', 'max-key', 'max-value', 'max-steps', 'max-watches'],
-    'max-clients',
-  ],
-  'Your own state machine': ['machine', 'machine-exec', 'machine-timeout'],
-  Output: ['log', 'log-level', 'json'],
-}
+/** The flags that `join` has besides the options of a node. */
+const OWN_FLAGS = [
+  { flag: 'config', heading: 'Topic and settings' },
+  { flag: 'print-config', heading: 'Topic and settings' },
+  { flag: 'json', heading: 'Output' },
+]
+
+export const JOIN_HEADINGS: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  HEADINGS.map((heading) => [
+    heading,
+    [...JOIN_FLAGS, ...OWN_FLAGS].filter((one) => one.heading === heading).map(({ flag }) => flag),
+  ]),
+)
 
 const USUAL_FLAGS: readonly string[] = [
   ...['topic-file', 'name', 'data', 'listen', 'dht', 'peer'],

@@ -305,17 +305,14 @@ async function shellOn({ io, json }: Invocation, data: string): Promise<void> {
  * at once, which is as safe as kill -9.
  */
 class Ending {
-  readonly ended: Promise<{ code: number; reason: string }>
+  readonly #ending = Promise.withResolvers<{ code: number; reason: string }>()
+  readonly ended = this.#ending.promise
   readonly #log: Log
-  #resolve: (end: { code: number; reason: string }) => void = () => {}
   #stop: (() => Promise<void>) | null = null
   #reason: string | null = null
 
   constructor(log: Log) {
     this.#log = log
-    this.ended = new Promise((resolve) => {
-      this.#resolve = resolve
-    })
     onEndingSignal((signal) => this.#signalled(signal))
     onLifelineEnd((demoFolder) => {
       this.end('the demo is gone')
@@ -339,7 +336,7 @@ class Ending {
   end(reason: string): void {
     if (this.#reason !== null) return
     this.#reason = reason
-    setTimeout(() => this.#resolve({ code: 0, reason }), LIMITS.stopMsMax).unref()
+    setTimeout(() => this.#ending.resolve({ code: 0, reason }), LIMITS.stopMsMax).unref()
     if (this.#stop !== null) this.#perform(this.#stop, reason)
   }
 
@@ -351,6 +348,6 @@ class Ending {
   #perform(stop: () => Promise<void>, reason: string): void {
     stop()
       .catch((error) => this.#log('warn', 'node.stop-failed', { error }))
-      .finally(() => this.#resolve({ code: 0, reason }))
+      .finally(() => this.#ending.resolve({ code: 0, reason }))
   }
 }

@@ -41,8 +41,7 @@ export async function ownLaunch(
 }
 
 /**
- * Returns how the node of this directory was launched, or null if that is unknown, as after a
- * `join` of 0.6.0.
+ * Returns how the node of this directory was launched, or null if that is unknown.
  */
 export function launchIn(env: Io['env'], directory: string): Launch | null {
   return (

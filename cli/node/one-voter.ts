@@ -3,9 +3,8 @@
  * voters stop working when either is off.
  */
 import { advice, onMachine, type Text } from '../../base/pure/advice.ts'
-import { ONE_VOTER_LEVEL } from '../../node/members/change-request.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
-import { CommandError, type Invocation, switchFlag } from '../command.ts'
+import { type Invocation, switchFlag } from '../command.ts'
 import { needsPlan, offer } from '../output/confirm.ts'
 
 export interface VotesAfterLeaving {
@@ -20,14 +19,9 @@ export interface VotesAfterLeaving {
  */
 export async function votesAfterLeaving(
   invocation: Invocation,
-  { members, memberId, featureLevel }: NodeStatus,
+  { members, memberId }: NodeStatus,
 ): Promise<VotesAfterLeaving> {
   const isWanted = switchFlag(invocation, 'one-voter')
-  if (isWanted && featureLevel < ONE_VOTER_LEVEL)
-    throw new CommandError(
-      'unsupported',
-      `--one-voter needs feature level ${ONE_VOTER_LEVEL}, but the cluster uses ${featureLevel}; upgrade all members first`,
-    )
   const steady = members.filter((one) => one.memberId !== memberId && !one.isOftenAway)
   if (steady.length !== 2 || steady.some(({ role }) => role !== 'voter')) {
     const lines = isWanted
@@ -41,8 +35,7 @@ export async function votesAfterLeaving(
   const off = steady.some(({ link }) => link === 'down') ? ` ${standBy} is off now.` : ''
   const both = `${voter} and ${standBy} both keep their votes, so the cluster stops whenever either is off.${off}`
   const one = `${voter} has the only vote, and acknowledges writes from its own disk. ${standBy} is its stand-by, and may be off.`
-  const mayAsk =
-    featureLevel >= ONE_VOTER_LEVEL && needsPlan(invocation) && !switchFlag(invocation, 'dry-run')
+  const mayAsk = needsPlan(invocation) && !switchFlag(invocation, 'dry-run')
   const oneVoter =
     isWanted ||
     (mayAsk && (await offer(invocation, `${both} The alternative: ${one}`, 'Keep one voter?')))

@@ -23,9 +23,8 @@ export interface Plan {
   /** The fields that `--dry-run --json` prints beside `dryRun` and `plan`. */
   readonly value?: object
   /**
-   * Marks a command that asked for no confirmation in earlier releases. Existing scripts must keep
-   * working even when they are started from a terminal, so such a command does not ask with
-   * `--json` or with redirected output.
+   * Marks a command that scripts may run without `--yes`, even when they are started from a
+   * terminal. Such a command does not ask with `--json` or with redirected output.
    */
   readonly wasUnasked?: boolean
   /** Skips the prompt, because nothing is lost, or only the one item that the user has named. */

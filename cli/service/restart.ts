@@ -12,7 +12,7 @@ import { standingIn } from '../../directory/identity-file.ts'
 import { revivalText } from '../../directory/launch-file.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { VERSION } from '../../options/version.ts'
-import { NOTES_LEVEL, RESTART_NOTE } from '../../protocol/notes.ts'
+import { RESTART_NOTE } from '../../protocol/notes.ts'
 import { CommandError, type Invocation, markDone, type Run, report, warn } from '../command.ts'
 import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
@@ -132,8 +132,8 @@ export class Service {
     await this.#until(
       'the cluster cannot spare this node',
       `Nothing was changed. To restart it anyway: ${this.#systemd.restartCommand}`,
-      async (client, { featureLevel, leaderId, members, name, electionMs = 0 }) => {
-        const canClaim = featureLevel >= NOTES_LEVEL && leaderId !== null && members.length > 2
+      async (client, { leaderId, members, name, electionMs = 0 }) => {
+        const canClaim = leaderId !== null && members.length > 2
         const ifText = canClaim ? await readNote(client, RESTART_NOTE) : ''
         const reason = whyNeeded(await client.status())
         if (ifText !== seen || reason !== null) [seen, seenMs] = [ifText, performance.now()]

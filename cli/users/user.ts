@@ -6,14 +6,12 @@
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
-import type { Client } from '../../client/client.ts'
 import { checkName } from '../../functions/build/names.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'
 import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { credentialsText, grantText } from '../../protocol/user-text.ts'
-import { type GrantedKeys, ROAMING_LEVEL, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
+import { type GrantedKeys, ROOT_ROLE, type UserInfo } from '../../protocol/users.ts'
 import {
-  CommandError,
   EXIT,
   type Invocation,
   markDone,
@@ -63,7 +61,7 @@ async function perform(
     invocation,
     'admin',
     async (client, view) => {
-      const kind = await tokenKindOf(invocation, client)
+      const kind = tokenKindOf(invocation)
       const args = { name, ...(hasGrants && { read, write }), ...kind }
       let wasAdmin = false
       if (action === 'remove' || action === 'revoke' || action === 'token') {
@@ -87,16 +85,7 @@ async function perform(
       // Prepare the hint before the request. An administrator who renews their own token is refused
       // afterwards.
       const contextCommand = mayHint ? await contextCommandOf(client) : null
-      const result = await callAdmin(client, `users.${action}`, args).catch((error) => {
-        // A node of 0.5.0 does not know the field `admin`, and quotes it in its error.
-        if (!kind.admin || error.code !== 'bad-request' || !error.message.endsWith('got "admin"'))
-          throw error
-        throw new CommandError(
-          'unsupported',
-          '--admin needs a node of 0.6.0 or later, but this one is older',
-          'Upgrade it first',
-        )
-      })
+      const result = await callAdmin(client, `users.${action}`, args)
       if (wasAdmin) view.remark(AFTER_ADMIN)
       if (action === 'remove')
         return report(invocation, result, [`The user ${name} is removed. Its keys stay.`])
@@ -117,27 +106,12 @@ async function perform(
   )
 }
 
-/**
- * Returns the request's `roaming` and `admin` fields. They are omitted unless needed, because older
- * nodes refuse them even if they are false.
- */
-async function tokenKindOf(
-  invocation: Invocation,
-  client: Client,
-): Promise<{ roaming?: boolean; admin?: true }> {
+/** Returns the request's `roaming` and `admin` fields. Without them a token keeps its kind. */
+function tokenKindOf(invocation: Invocation): { roaming?: boolean; admin?: true } {
   const admin = switchFlag(invocation, 'admin')
   const roaming = admin || switchFlag(invocation, 'roaming')
   if (!roaming && !switchFlag(invocation, 'no-roaming')) return {}
-  // A linearizable read first, so that the status has the current feature level.
-  await callAdmin(client, 'users.list', {})
-  const { featureLevel = 1 } = await client.status()
-  if (featureLevel >= ROAMING_LEVEL) return { roaming, ...(admin && { admin }) }
-  if (!roaming) return {}
-  throw new CommandError(
-    'unsupported',
-    `a roaming token needs feature level ${ROAMING_LEVEL}, from 0.5.0 on, but the cluster uses level ${featureLevel}`,
-    'Upgrade all members first',
-  )
+  return { roaming, ...(admin && { admin }) }
 }
 
 function planOf(action: string, user: UserInfo, takesOnlyGrants: boolean): Plan {

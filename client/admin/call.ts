@@ -1,7 +1,6 @@
 /** Sends any operation of the table in protocol/admin/, with the types of its row. */
 import { checkOptions } from '../../base/options/check.ts'
 import { badRequest, parseArguments, withDefaults } from '../../protocol/admin/arguments.ts'
-import { type AskedNode, runWithPlan } from '../../protocol/admin/plans.ts'
 import type { Plan } from '../../protocol/admin/row.ts'
 import {
   ADMIN_TABLE,
@@ -15,7 +14,6 @@ import {
   type PublicName,
   type ResultOf,
 } from '../../protocol/admin/table.ts'
-import type { RaftError } from '../../protocol/errors.ts'
 import type { Loss, NodeStatus } from '../../protocol/status.ts'
 import type { CallOptions } from '../connection/call.ts'
 import { askFiles, type FileConnection } from '../file-requests.ts'
@@ -61,23 +59,8 @@ export async function dryRun<Name extends DryRunName>(
   options: CallOptions = {},
 ): Promise<DryRunOf<Name>> {
   const args = { ...given, dryRun: true }
-  const { hasPlan } = ADMIN_TABLE[name]
-  const node: AskedNode = {
-    send: (...request) => callAdmin(client, ...request, options),
-    status: () => client.status(options),
-  }
-  const wireName = hasPlan ? DRY_RUN_PREFIX + name : name
-  const answer = await asRead(() => client.admin(wireName, args, options), options).catch(
-    async (error: RaftError) => {
-      // A node before 0.6.0 checks for the admin role before it looks up the operation's name, so
-      // an unknown operation can fail with either code.
-      const mayBeUnknown = hasPlan && ['bad-request', 'unauthorised'].includes(error.code)
-      if (mayBeUnknown && /^0\.[1-5]\./.test((await node.status()).version)) return {}
-      throw error
-    },
-  )
-  const isPlanned = 'losses' in (answer as object)
-  return (isPlanned ? answer : await runWithPlan(node, name, args)) as DryRunOf<Name>
+  const wireName = ADMIN_TABLE[name].hasPlan ? DRY_RUN_PREFIX + name : name
+  return asRead(() => client.admin(wireName, args, options), options) as Promise<DryRunOf<Name>>
 }
 
 function asRead<T>(send: () => Promise<T>, options: CallOptions): Promise<T> {

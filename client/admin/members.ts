@@ -104,7 +104,7 @@ export async function promoteMember(
 
 /**
  * Marks a member as often away: it has no vote, its copies of files do not count, and `status` does
- * not report its absence as a fault. `off` ends the mark. It needs feature level 5.
+ * not report its absence as a fault. `off` ends the mark.
  */
 export async function markMemberAway(
   client: AdminClient,

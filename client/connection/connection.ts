@@ -121,6 +121,8 @@ const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 const SLOTS = 2 * WINDOW_MAX
 const ROUND_MAX = 2 ** 32 / SLOTS - 1
 const OWN_ID = 1
+/** The versions of nodes that this client does not work with. */
+const TOO_OLD = /^0\.[1-6]\.\d+$/
 /** "Message too big" (RFC 6455). */
 const CLOSE_TOO_BIG = 1009
 /**
@@ -172,11 +174,6 @@ export class Connection {
   leader: LeaderInfo = { leaderId: null, leaderUrl: null, term: 0 }
   /** The number of clients connected to the node, as it last reported. */
   clients = 0
-  /**
-   * Whether the node supports `stream` requests, watches whose changes it pushes. A node of 0.1.0
-   * would close the connection at such a request.
-   */
-  hasStreams = false
   /** When the last message came, by performance.now(). */
   heardMs = 0
   /**
@@ -421,7 +418,6 @@ export class Connection {
       // another cluster. The status names the leader too.
       const news = decodeJsonObject(answer.json)
       if (typeof news?.clients === 'number') this.clients = news.clients
-      this.hasStreams = news?.streams === true
       const leader = this.#introduced ? readLeader(news) : null
       if (leader !== null) this.#hearLeader(leader)
       return
@@ -472,6 +468,11 @@ export class Connection {
     const introduction = readIntroduction(
       answer.type === 'json' ? decodeJsonObject(answer.json) : null,
     )
+    if (TOO_OLD.test(introduction.version)) {
+      const message = `${this.url} runs raft-p2p ${introduction.version}, but this version needs 0.7.0 or later. Stop all nodes with Ctrl-C, systemctl or kill, upgrade them, and start them again`
+      this.#end({ code: 'unsupported', message, refused: true, tooBig: false })
+      return
+    }
     this.leader = introduction.leader ?? this.leader
     this.#identify(introduction)
     if (!this.#isOver()) this.#owner.introduced(this, introduction)
@@ -694,6 +695,7 @@ function readLeader(body: Record<string, unknown> | null): LeaderInfo | null {
 function readIntroduction(status: Record<string, unknown> | null) {
   const members = Array.isArray(status?.members) ? status.members : []
   return {
+    version: `${status?.version}`,
     clusterId: typeof status?.clusterId === 'string' ? status.clusterId : null,
     memberId: typeof status?.memberId === 'number' ? status.memberId : null,
     leader: readLeader(status),

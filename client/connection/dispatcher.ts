@@ -563,10 +563,9 @@ export class Dispatcher implements ConnectorEvents {
         break
       case 'stream': {
         const { cursor, creditBytes } = request
-        connection.post(call, (frame, requestId) => {
-          if (!connection.hasStreams) writeRequest(frame, { type: 'watch', requestId, cursor })
-          else writeRequest(frame, { type: 'stream', requestId, cursor, creditBytes })
-        })
+        connection.post(call, (frame, requestId) =>
+          writeRequest(frame, { type: 'stream', requestId, cursor, creditBytes }),
+        )
         call.unwatch = () => connection.unwatch(call)
         break
       }

@@ -61,8 +61,7 @@ const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** HTTP's 401 in the range of WebSocket codes that is free for applications. */
 const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
-const USER_UNANSWERED =
-  'the node does not answer a roaming token: it is not ready, or older than 0.5.0'
+const USER_UNANSWERED = 'the node does not answer a roaming token: it is not ready'
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
   const { keys = [] } = access

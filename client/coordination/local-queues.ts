@@ -29,11 +29,9 @@ export function amongOldest(
   { prefix, places, token }: { prefix: string; places: number; token: number },
   signal: AbortSignal,
 ): Promise<void> {
-  const queues = WAITERS.get(db) ?? new Map<string, Waiter[]>()
-  WAITERS.set(db, queues)
+  const queues = WAITERS.getOrInsertComputed(db, () => new Map())
   const name = prefix + places
-  const waiters = queues.get(name) ?? []
-  queues.set(name, waiters)
+  const waiters = queues.getOrInsert(name, [])
   const asking = Math.min(places + 1, ASKING_MAX)
   return new Promise((wake) => {
     const waiter = { token, wake }

@@ -26,10 +26,7 @@ export async function lookUntil<T>(
   look: () => Promise<T | null>,
 ): Promise<T> {
   const stop = linkedSignal(signal)
-  let onStart = (): void => {}
-  const started = new Promise<void>((resolve) => {
-    onStart = resolve
-  })
+  const { promise: started, resolve: onStart } = Promise.withResolvers<void>()
   const events = db.watch(target, { signal: stop.signal, onStart })
   let isWatched = true
   const nextChange = async (): Promise<void> => {

@@ -12,7 +12,6 @@ import {
   KEY_TTL_MS_MAX,
   type KvItem,
   LEASE_MS_DEFAULT,
-  LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
   UNCHANGED,
 } from '../../protocol/protocol.ts'
@@ -24,7 +23,7 @@ import type { LeaseClient } from './lease-client.ts'
 import type { Held } from './locks.ts'
 import { lookUntil } from './look-until.ts'
 import { decodeResult, encodeResult, type Result } from './result-values.ts'
-import { isUnsupported, retried } from './retry.ts'
+import { retried } from './retry.ts'
 import { Wait } from './wait.ts'
 
 export interface OnceOptions {
@@ -234,21 +233,19 @@ class Start {
     const { run, runner } = this.#keys
     const { signal } = this.#wait
     try {
-      const { succeeded, revision, results } = await expiring(db, markMs, (expiry) =>
-        db.txn(
-          {
-            if: [
-              [run, 'revision', '=', before?.revision ?? 0],
-              [runner, 'absent'],
-            ],
-            do: [
-              ['put', run, String(lease), { mediaType: STARTED, ...expiry }],
-              ['put', runner, '', { lease }],
-            ],
-            else: [['get', runner]],
-          },
-          { signal },
-        ),
+      const { succeeded, revision, results } = await db.txn(
+        {
+          if: [
+            [run, 'revision', '=', before?.revision ?? 0],
+            [runner, 'absent'],
+          ],
+          do: [
+            ['put', run, String(lease), { mediaType: STARTED, ...expiryOf(markMs) }],
+            ['put', runner, '', { lease }],
+          ],
+          else: [['get', runner]],
+        },
+        { signal },
       )
       if (succeeded) return revision
       return results[0]?.lease === lease ? results[0].createRevision : null
@@ -278,11 +275,11 @@ export async function finishRun(
   const cancel = onAbort(options.signal, () => {
     void clock.wait(FINISH_MS, signal).then(() => stop.abort(options.signal?.reason))
   })
-  const store = (condition: readonly Compare[]): Promise<{ readonly succeeded: boolean }> =>
-    expiring(db, keepMs, (expiry) => {
-      const put = ['put', run, result.value, { mediaType: result.mediaType, ...expiry }] as const
-      return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
-    })
+  const store = (condition: readonly Compare[]): Promise<{ readonly succeeded: boolean }> => {
+    const attributes = { mediaType: result.mediaType, ...expiryOf(keepMs) }
+    const put = ['put', run, result.value, attributes] as const
+    return db.txn({ if: condition, do: [put, ['delete', runner]] }, cleanUp)
+  }
   // A node that acts for an HTTP caller (delegate.ts) cannot know whether that caller sent this
   // result before, so it may be stored already.
   let isInDoubt = options.isDelegated === true
@@ -313,26 +310,8 @@ export async function finishRun(
   throw lost('had ended, and another caller ran the function again')
 }
 
-/**
- * Runs a transaction whose put expires after `ttlMs`. Below feature level 2 this needs a lease, and
- * a TTL above 24 hours means no expiry.
- */
-async function expiring<Outcome extends { readonly succeeded: boolean }>(
-  db: LeaseClient,
-  ttlMs: number,
-  write: (expiry: Pick<PutAttributes, 'ttlMs' | 'lease'>) => Promise<Outcome>,
-): Promise<Outcome> {
-  if (ttlMs === FOREVER) return write({})
-  try {
-    return await write({ ttlMs: Math.min(Math.ceil(ttlMs), KEY_TTL_MS_MAX) })
-  } catch (error) {
-    if (!isUnsupported(error)) throw error
-  }
-  if (ttlMs > LEASE_TTL_MS_MAX) return write({})
-  const { lease } = await db.grantLease(Math.ceil(ttlMs))
-  const outcome = await write({ lease })
-  if (!outcome.succeeded) await db.revokeLease(lease).catch(() => {})
-  return outcome
+function expiryOf(ttlMs: number): Pick<PutAttributes, 'ttlMs'> {
+  return ttlMs === FOREVER ? {} : { ttlMs: Math.min(Math.ceil(ttlMs), KEY_TTL_MS_MAX) }
 }
 
 function keepMsOf({ keepMs = KEEP_MS_DEFAULT }: OnceOptions): number {

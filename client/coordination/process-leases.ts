@@ -11,10 +11,7 @@ const TOLD_MAX = 1_000
 
 export class ProcessLeases {
   readonly #pid: number
-  /**
-   * Sends a report. If the node can see this process, it resolves with true, or with HOLDS_CHANGES
-   * if later reports may list only the changes.
-   */
+  /** Sends a report. If the node can see this process, it resolves with HOLDS_CHANGES. */
   readonly #send: (name: string, json: Uint8Array) => Promise<unknown>
   /** Maps each lease to the ids of the other processes that must also exit before it ends. */
   readonly #leases = new Map<number, readonly number[]>()
@@ -81,10 +78,8 @@ export class ProcessLeases {
   #tell(): Promise<void> {
     if (!this.#isSeen) return Promise.resolve()
     if (this.#telling !== null) return this.#telling
-    let sent = (): void => {}
-    this.#sent = new Promise((resolve) => {
-      sent = resolve
-    })
+    const { promise, resolve: sent } = Promise.withResolvers<void>()
+    this.#sent = promise
     this.#telling = Promise.resolve().then(async () => {
       this.#telling = null
       const connection = this.#connection
@@ -94,13 +89,13 @@ export class ProcessLeases {
       const leases = live.slice(-TOLD_MAX).map((one) => [one, ...(this.#leases.get(one) ?? [])])
       const ended = changed?.filter((lease) => !this.#leases.has(lease)) ?? null
       const json = encodeJson({ pid: this.#pid, leases, ended })
-      const asked = this.#send(HOLD_LEASES, json).catch(() => true)
+      const asked = this.#send(HOLD_LEASES, json).catch(() => null)
       // This runs after the microtask in which the dispatcher writes the queued calls.
       queueMicrotask(sent)
       const answer = await asked
       if (connection !== this.#connection) return
       this.#takesChanges = answer === HOLDS_CHANGES
-      this.#isSeen = this.#takesChanges || answer === true
+      this.#isSeen = answer !== false
     })
     return this.#telling
   }

@@ -57,10 +57,3 @@ function mayPass(error: unknown): error is RaftError {
   if (!(error instanceof RaftError) || FINAL.has(error.code)) return false
   return error.retriable || error.maybeApplied || PASSING.has(error.code)
 }
-
-/**
- * Whether the call was refused without effect, because the cluster has a member that runs 0.1.0.
- */
-export function isUnsupported(error: unknown): boolean {
-  return error instanceof RaftError && error.code === 'unsupported'
-}

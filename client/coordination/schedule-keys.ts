@@ -6,9 +6,6 @@
  *                           the time of the first registration, without a note
  *     schedule/NAME/since   when the current cron pattern, which is the note, took effect
  *     schedule/NAME/open/   the ticks that are to be retried unless their runs end (open-ticks.ts)
- *
- * Clients of 0.1.0 take a tick if the first key's value is lower than its time, and do not know the
- * other keys.
  */
 import type { Step, TransactionParts } from '../../protocol/kv/transaction.ts'
 import type { KvItem } from '../../protocol/protocol.ts'

@@ -22,7 +22,7 @@ export function passAmong(
   const wanted = url.replace(/^(wss?:\/\/)localhost(?=[:/])/, '$1127.0.0.1')
   const there = endpoints.filter((one) => [url, wanted].includes(clientUrl(one.url)))
   const endpoint = there.find((one) => !runsInOtherContainer(one)) ?? there[0]
-  const token = (role === 'write' ? endpoint?.writeToken : undefined) ?? endpoint?.adminToken
+  const token = role === 'write' ? endpoint?.writeToken : endpoint?.adminToken
   if (endpoint === undefined || token === undefined) return null
   return { url: clientUrl(endpoint.url), token, fingerprint: endpoint.fingerprint }
 }

@@ -69,10 +69,8 @@ export class NodeSearch implements NodeFinder {
     this.named = where.seeds
     this.#punches = punches
     this.#patienceEndMs = isPatient ? performance.now() + PATIENCE_MS : 0
-    let settle = (): void => {}
-    this.settled = new Promise((resolve) => {
-      settle = resolve
-    })
+    const { promise, resolve: settle } = Promise.withResolvers<void>()
+    this.settled = promise
     const giveUp = (): void => {
       if (this.needsMoreTime()) this.#timer = setTimeout(giveUp, MORE_MS)
       else settle()

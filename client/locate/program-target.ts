@@ -6,7 +6,6 @@
 
 import { CommandError, failureOf } from '../../base/command-error.ts'
 import { loadNativeCode } from '../../base/native-code.ts'
-import { processExists } from '../../base/process-exists.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
 import { namesHere } from '../../discovery/hint-rules.ts'
 import { loadConfigFile } from '../../options/given-options.ts'
@@ -80,9 +79,7 @@ export async function writePassAt(url: string): Promise<LocalPass | null> {
     const wanted = await wantedWith({})
     const named = namesDirectory(wanted) ? await localNodes(wanted) : []
     const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
-      // Check the pid too: a restarted 0.1.0 node keeps its killed predecessor's endpoint record
-      // until it listens.
-      (endpoint) => !runsInOtherContainer(endpoint) && processExists(endpoint.pid),
+      (endpoint) => !runsInOtherContainer(endpoint),
     )
     return passAmong(running, url, 'write')
   } catch {

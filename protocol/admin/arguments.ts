@@ -30,12 +30,15 @@ export function parseArguments(row: Row, given: unknown): Arguments {
 
 /**
  * Checks the arguments of a call by the native protocol. Unknown fields are allowed unless the row
- * is strict, because a newer client may send fields that this node lacks.
+ * is strict, because a newer client may send fields that this node lacks. Null counts as
+ * absent here too.
  */
 export function checkNativeArguments(row: Row, given: unknown): Arguments {
-  const args = row.isStrict ? knownOnly(row, given ?? {}) : isObject(given) ? given : {}
-  for (const [name, one] of Object.entries(fieldsOf(row)))
-    if (!one.isLenient) requireFit(name, one, args[name])
+  const args = { ...(row.isStrict ? knownOnly(row, given ?? {}) : isObject(given) ? given : {}) }
+  for (const [name, one] of Object.entries(fieldsOf(row))) {
+    if (args[name] === null && !one.fits(null) && one.fits(undefined)) delete args[name]
+    requireFit(name, one, args[name])
+  }
   return args
 }
 

@@ -13,11 +13,6 @@ export interface Field<T> {
   readonly schema: JsonSchema
   /** If set, an error never shows the value. */
   readonly isSecret?: true
-  /**
-   * Set if an earlier release ignored a value of the wrong type on the native protocol. On that
-   * protocol the check is then left to the handler.
-   */
-  readonly isLenient?: true
   /** The value that is sent if the caller gives none. */
   readonly fallback?: unknown
 }
@@ -108,10 +103,6 @@ export function withDefault<T>(inner: Field<T>, fallback: T): Field<T> & { reado
 
 export function described<T>(inner: Field<T>, description: string): Field<T> {
   return { ...inner, schema: { ...inner.schema, description } }
-}
-
-export function lenient<T>(inner: Field<T>): Field<T> {
-  return { ...inner, isLenient: true }
 }
 
 /**

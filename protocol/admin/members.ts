@@ -5,7 +5,6 @@ import {
   described,
   FLAG,
   field,
-  lenient,
   list,
   object,
   optional,
@@ -32,21 +31,19 @@ const SETTINGS = field<Readonly<Record<string, number | string | boolean>>>(
 )
 const CONDITIONS = {
   dryRun: DRY_RUN,
-  ifConfig: lenient(
-    optional(
-      whole('the index of a configuration', 1),
-      'make the change only if this is still the `configIndex` that `config.get` returns',
-    ),
+  ifConfig: optional(
+    whole('the index of a configuration', 1),
+    'make the change only if this is still the `configIndex` that `config.get` returns',
   ),
 }
 const OF_MEMBER = {
   id: described(MEMBER, 'the node to act on'),
   ...CONDITIONS,
 }
-const LOSE_DATA = lenient(optional(FLAG, 'go on even if the member has the last copy of an object'))
+const LOSE_DATA = optional(FLAG, 'go on even if the member has the last copy of an object')
 const ROTATION = {
-  revoke: lenient(optional(FLAG, "renew the cluster's secret, and tell no client the new one")),
-  graceMs: lenient(optional(PERIOD, 'how long the old tokens stay valid')),
+  revoke: optional(FLAG, "renew the cluster's secret, and tell no client the new one"),
+  graceMs: optional(PERIOD, 'how long the old tokens stay valid'),
 }
 
 export const CHANGE = object<ChangeResult>({
@@ -99,7 +96,7 @@ export const MEMBER_OPERATIONS = {
     ...CHANGING,
     summary: 'hand leadership over',
     command: 'leader transfer',
-    args: { to: lenient(optional(MEMBER, 'the next leader')), ...CONDITIONS },
+    args: { to: optional(MEMBER, 'the next leader'), ...CONDITIONS },
   },
   leave: {
     ...CHANGING,
@@ -120,8 +117,8 @@ export const MEMBER_OPERATIONS = {
     summary: 'an invitation for new machines',
     command: 'invite',
     args: {
-      once: lenient(optional(FLAG, 'for one machine only')),
-      validMs: lenient(optional(PERIOD, 'how long the invitation is valid')),
+      once: optional(FLAG, 'for one machine only'),
+      validMs: optional(PERIOD, 'how long the invitation is valid'),
     },
     result: object({ clusterId: orNull(TEXT), key: orNull(TEXT) }),
   },

@@ -1,11 +1,9 @@
 /**
  * Works out what an admin operation would destroy. The result is a *plan*, which the node makes for
- * every front end. A plan only calls other operations, so a client can make it too if its node is
- * older than 0.6.0.
+ * every front end.
  */
 
 import { counted, durationText, sizeText } from '../../base/pure/amounts.ts'
-import { parseRetention } from '../../base/retention.ts'
 import { GAPS, type Gap } from '../access-setting.ts'
 import { RaftError } from '../errors.ts'
 import type { LayoutPlan } from '../objects.ts'
@@ -28,8 +26,8 @@ export interface AskedNode {
   /** Runs an operation in the caller's name, without a plan. */
   send<Name extends OperationName>(name: Name, args: ArgumentsOf<Name>): Promise<ResultOf<Name>>
   status(): Promise<NodeStatus>
-  /** Brings valid settings into their stored form. The client library has no such parser. */
-  normalise?(settings: Settings): Settings
+  /** Brings valid settings into their stored form. */
+  normalise(settings: Settings): Settings
 }
 
 type Planner<Name extends OperationName> = (
@@ -107,10 +105,10 @@ const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
   },
   async 'points.remove'(node, { blob }) {
     const points = (await node.send('points.list', {})).filter((one) => one.blob === blob)
-    const holds = points.length > 0 ? [] : await node.send('points.holds', {}).catch(nullIfUnknown)
+    const holds = points.length > 0 ? [] : await node.send('points.holds', {})
     return pointLosses(
       points.map(({ id }) => id),
-      holds?.includes(blob) ? 1 : 0,
+      holds.includes(blob) ? 1 : 0,
     )
   },
   'snapshot.purge': async () =>
@@ -221,7 +219,7 @@ async function changeSettings(
     // A dry run lets the cluster validate the values first.
     await node.send('config.set', { ...args, dryRun: true })
     const given = Object.fromEntries(risky)
-    const { access, ...ofPoints } = node.normalise?.(given) ?? given
+    const { access, ...ofPoints } = node.normalise(given)
     const status = await node.status()
     if (status.points?.count && Object.keys(ofPoints).length > 0)
       losses.push(...(await retentionLosses(node, ofPoints)))
@@ -232,16 +230,10 @@ async function changeSettings(
 }
 
 async function retentionLosses(node: AskedNode, settings: Settings): Promise<Loss[]> {
-  const schedule = (settings.restorePoints ?? settings['restore-points'])?.toString()
-  const share = settings.restorePointsShare ?? settings['restore-points-share']
+  const schedule = settings.restorePoints?.toString()
+  const share = settings.restorePointsShare
   const wanted = { schedule, percent: share === undefined ? share : Number(share) }
-  const isReadable = schedule === undefined || schedule === 'off' || parseRetention(schedule)
-  const plan = isReadable && (await node.send('points.plan', wanted).catch(nullIfUnknown))
-  if (!plan)
-    return lost(
-      'points',
-      `This may remove restore points. A node of ${(await node.status()).version} cannot say which.`,
-    )
+  const plan = await node.send('points.plan', wanted)
   const all = await node.send('points.list', {})
   const lossOf = (points: readonly number[], when: string): Loss[] => {
     const table = pointLines(all.filter(({ id }) => points.includes(id)))
@@ -303,13 +295,4 @@ function cutOff(credentials: string, name: string): Loss[] {
 
 function lost(kind: string, ...texts: string[]): Loss[] {
   return texts.map((text) => ({ kind, text }))
-}
-
-/**
- * Returns null for `bad-request`, which is all that a node answers if it is too old to know a
- * request.
- */
-function nullIfUnknown(error: { readonly code?: string }): null {
-  if (error.code === 'bad-request') return null
-  throw error
 }

@@ -79,10 +79,7 @@ export const FILE_ROWS = Object.fromEntries<Row>(
   Object.values(STORE_OPERATIONS).map((row) => [row.filesType, row]),
 ) as Readonly<Record<keyof FileRequests, Row>>
 
-/**
- * A node before 0.6.0 would ignore `dryRun` in an operation with `hasPlan`, and run it. So such a
- * dry run is sent with this prefix before its name, and an old node refuses that unknown name.
- */
+/** The dry run of an operation with `hasPlan` is sent with this prefix before its name. */
 export const DRY_RUN_PREFIX = 'dry-run:'
 
 export function isOperationName(name: string): name is OperationName {

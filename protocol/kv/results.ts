@@ -7,8 +7,8 @@ import { type ByteReader, unknownCode } from '../bytes.ts'
 /**
  * `failed`: the condition did not hold. The statuses listed after `done` are refusals: nothing
  * changed, whatever the condition. `no-lease`: there is no such lease, or it has ended. `claimed`:
- * the key is a claim (claims.ts), which only the end of its lease may remove. Clients of 0.1.0 do
- * not know `claimed`, so nodes send an error instead.
+ * the key is a claim (claims.ts), which only the end of its lease may remove. Nodes send an
+ * error in place of `claimed`.
  */
 export const RESULTS = [
   'failed',

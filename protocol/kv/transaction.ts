@@ -41,8 +41,7 @@ export interface PutAttributes {
   readonly lease?: number | undefined
   /**
    * The key is deleted after this time, from 1 ms to 100 years: never earlier, and up to a second
-   * later. It is ignored if `lease` is set. Fails with `unsupported` until every member runs 0.2.0
-   * or later.
+   * later. It is ignored if `lease` is set.
    */
   readonly ttlMs?: number | undefined
   /** The `Content-Type` of the value. */

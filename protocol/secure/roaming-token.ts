@@ -7,7 +7,7 @@
  * The parts are in base64url. The cluster stores the hash of the whole text, so nobody can make an
  * ordinary token roam.
  *
- * Roaming needs feature level 5. The token does not depend on the cluster's secret, so it outlasts
+ * The token does not depend on the cluster's secret, so it outlasts
  * `token rotate`, also with `--revoke`. A link opens in three steps, and can never become a peer's
  * link:
  *

@@ -141,7 +141,6 @@ export function monitoringPage(source: Source): Page {
       '## Status fields',
       '`GET /v1/status` and the method `status` of a client or a node give a `NodeStatus`. ' +
         '`raft-p2p status --json` prints one object with its fields and those of a `Diagnosis`.',
-      'An *older node* runs an earlier release of raft-p2p, which lacks the field.',
       ...statusBlocks(source),
     ],
     problems: mismatches(

@@ -79,14 +79,12 @@ test('a program gets plain text', () => {
   assert.is(errorBody('quota', onCluster('status')).message, 'raft-p2p status')
 })
 
-test('the commands in the errors of 0.5.0 get the flags, here marked by @', () => {
+test('the commands in a message without `commands` get the flags, here marked by @', () => {
   for (const text of [
     'delete keys, or see `raft-p2p status@`',
     'bring the other zone back, or run `raft-p2p bucket set a.b --zones 1@`',
     'let them in with: raft-p2p members add <whole key>@',
     'it enters again with: raft-p2p rejoin',
-    'get it beside a node with raft-p2p token --role admin, or connect with the topic',
-    'Look at `raft-p2p members` on another machine',
     `"${DATA}": there is no user of this name; \`raft-p2p user list@\` shows all`,
     'this version of raft-p2p supports levels up to 5',
   ])

@@ -80,7 +80,7 @@ declarations('a flag takes a value in all actions of a command, or in none', () 
 declarations('each flag of join stands under one heading', () => {
   const join = COMMANDS.find((spec) => nameOf(spec) === 'join')
   assert.ok(join?.flagHeadings)
-  assert.equal(flagSections(join).at(-1), ['Options', []], 'add it to JOIN_HEADINGS')
+  assert.equal(flagSections(join).at(-1), ['Options', []])
   assert.equal(
     Object.values(join.flagHeadings).flat().sort(),
     Object.keys(join.flags).map(flagName).sort(),

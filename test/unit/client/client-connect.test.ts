@@ -52,6 +52,20 @@ connecting('a token that is withdrawn fails the calls that wait', async () => {
   }
 })
 
+connecting('a node before 0.7.0 is refused, with the way to upgrade it', async () => {
+  const cluster = await StandInCluster.start(1)
+  try {
+    cluster.node(1).version = '0.6.0'
+    const error = await failure(connect(cluster.urls))
+    assert.is(error.code, 'unsupported')
+    assert.match(error.message, /runs raft-p2p 0\.6\.0.*Stop all nodes/)
+    cluster.node(1).version = '0.10.0'
+    ;(await within(connect(cluster.urls))).close()
+  } finally {
+    await cluster.stop()
+  }
+})
+
 connecting('a node of another cluster is refused', async () => {
   const cluster = await StandInCluster.start(2)
   try {

@@ -132,11 +132,11 @@ once('a watch that waits for a change keeps no write from a node that has too mu
     const node = cluster.node(1)
     let refusals = 3
     node.judge = (request) => {
-      if (request.type === 'watch') return 'ignore'
+      if (request.type === 'stream') return 'ignore'
       return isOperation(request) && refusals-- > 0 ? 'overloaded' : 'serve'
     }
     const change = failure(db.watch('other/', { from: 1 }).next())
-    await eventually('the watch', () => node.requests.some(({ type }) => type === 'watch'))
+    await eventually('the watch', () => node.requests.some(({ type }) => type === 'stream'))
     await db.put('k', 'w')
     assert.is(cluster.runs, 2)
     db.close()

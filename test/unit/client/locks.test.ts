@@ -25,15 +25,10 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
   )
 }
 
-const all = suite('locks')
+const test = suite('locks')
 
-/** Runs a test against a 0.1.0 cluster and against a current one. */
-function test(name: string, run: (level: number) => Promise<void>): void {
-  for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
-}
-
-test('one caller at a time, in the order in which they came, with rising tokens', async (level) => {
-  const world = new SimulatedWorld(level)
+test('one caller at a time, in the order in which they came, with rising tokens', async () => {
+  const world = new SimulatedWorld()
   const seen: string[] = []
   const tokens: number[] = []
   const calls = [1, 2, 3].map((number) => {
@@ -61,8 +56,8 @@ test('one caller at a time, in the order in which they came, with rising tokens'
   assert.is(world.model.leases.size, 0)
 })
 
-test('it is free at once when the work throws, and the caller gets the error', async (level) => {
-  const world = new SimulatedWorld(level)
+test('it is free at once when the work throws, and the caller gets the error', async () => {
+  const world = new SimulatedWorld()
   const failed = codeOf(
     lock(world.process(), () => {
       throw new Error('the work failed')
@@ -75,8 +70,8 @@ test('it is free at once when the work throws, and the caller gets the error', a
   assert.is(await next, startMs)
 })
 
-test('a holder that is cut off stops before its lease ends, and fails with lock-lost', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a holder that is cut off stops before its lease ends, and fails with lock-lost', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const other = world.process()
   let leases = 0
@@ -101,8 +96,8 @@ test('a holder that is cut off stops before its lease ends, and fails with lock-
   assert.is(await Promise.race([call, world.run(TTL_MS)]), 'lock-lost')
 })
 
-test('a short outage costs nothing', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a short outage costs nothing', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const call = lock(holder, async ({ signal }) => {
     await holder.wait(60_000, signal)
@@ -118,8 +113,8 @@ test('a short outage costs nothing', async (level) => {
   assert.is(await call, false)
 })
 
-test('a holder that was frozen finds its signal aborted, and another has a higher token', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a holder that was frozen finds its signal aborted, and another has a higher token', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const other = world.process()
   const held: Held[] = []
@@ -145,8 +140,8 @@ test('a holder that was frozen finds its signal aborted, and another has a highe
   assert.is(await second, 'ok')
 })
 
-test('a holder of a long lease hears soon that its machine has slept', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a holder of a long lease hears soon that its machine has slept', async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   let sleptMs = 0
   // Timers stop while a machine is suspended, and the wall clock goes on.
@@ -169,8 +164,8 @@ test('a holder of a long lease hears soon that its machine has slept', async (le
   assert.is(await Promise.race([call, world.run(1_000)]), 'lock-lost')
 })
 
-test('a transaction with the proof of an old holder changes nothing', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a transaction with the proof of an old holder changes nothing', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const other = world.process()
   const write = async (process: SimulatedProcess, { proof }: Held, value: string) => {
@@ -195,8 +190,8 @@ test('a transaction with the proof of an old holder changes nothing', async (lev
   assert.equal(results, [true, true, false])
 })
 
-test('work that ends in the moment after the thaw has lost the lock too', async (level) => {
-  const world = new SimulatedWorld(level)
+test('work that ends in the moment after the thaw has lost the lock too', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   let end = () => {}
   const call = codeOf(
@@ -215,8 +210,8 @@ test('work that ends in the moment after the thaw has lost the lock too', async 
   assert.is(await call, 'lock-lost')
 })
 
-test('a wait ends after its time or with the signal, and leaves nothing behind', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a wait ends after its time or with the signal, and leaves nothing behind', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   void lock(holder, () => holder.wait(60_000))
   await world.run(0)
@@ -236,8 +231,8 @@ test('a wait ends after its time or with the signal, and leaves nothing behind',
   assert.is(world.model.leases.size, 1)
 })
 
-test('a wait ends after its time, although each lease is too old when its claim is written', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a wait ends after its time, although each lease is too old when its claim is written', async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   const { db } = process
   const slowly = <Given extends unknown[], T>(call: (...given: Given) => Promise<T>) => {
@@ -258,15 +253,15 @@ test('a wait ends after its time, although each lease is too old when its claim 
   assert.is(await Promise.race([call, world.run(10_000)]), 'timeout')
 })
 
-test('a free lock is had with waitMs 0', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a free lock is had with waitMs 0', async () => {
+  const world = new SimulatedWorld()
   const call = lock(world.process(), () => 'had', { waitMs: 0 })
   await world.run(1)
   assert.is(await call, 'had')
 })
 
-test("the caller's signal aborts that of the work, and the result still counts", async (level) => {
-  const world = new SimulatedWorld(level)
+test("the caller's signal aborts that of the work, and the result still counts", async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   const stop = new AbortController()
   const call = lock(
@@ -283,8 +278,8 @@ test("the caller's signal aborts that of the work, and the result still counts",
   assert.is(await call, true)
 })
 
-test('a caller that lost its position while it waited queues again', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a caller that lost its position while it waited queues again', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const frozen = world.process()
   const other = world.process()
@@ -303,8 +298,8 @@ test('a caller that lost its position while it waited queues again', async (leve
   assert.equal(order, ['other', 'frozen'])
 })
 
-test('a wait outlasts the history', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a wait outlasts the history', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const other = world.process()
   void lock(holder, () => holder.wait(30_000))
@@ -315,8 +310,8 @@ test('a wait outlasts the history', async (level) => {
   assert.is(await next, 'had')
 })
 
-test('names with a slash are locks of their own', async (level) => {
-  const world = new SimulatedWorld(level)
+test('names with a slash are locks of their own', async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   void lock(process, () => process.wait(60_000), { name: 'a/b' })
   const call = lock(world.process(), () => 'free', { name: 'a', waitMs: 0 })
@@ -324,8 +319,8 @@ test('names with a slash are locks of their own', async (level) => {
   assert.is(await call, 'free')
 })
 
-test('a semaphore lets so many in, and the next one as soon as any of them leaves', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a semaphore lets so many in, and the next one as soon as any of them leaves', async () => {
+  const world = new SimulatedWorld()
   const startMs = world.nowMs
   const entered: number[] = []
   for (const [at, seconds] of [50, 10, 10, 10].entries()) {
@@ -345,8 +340,8 @@ test('a semaphore lets so many in, and the next one as soon as any of them leave
   )
 })
 
-test('observers see who is elected, and when no one is', async (level) => {
-  const world = new SimulatedWorld(level)
+test('observers see who is elected, and when no one is', async () => {
+  const world = new SimulatedWorld()
   const a = world.process()
   const b = world.process()
   const observer = world.process()
@@ -389,8 +384,8 @@ test('observers see who is elected, and when no one is', async (level) => {
   assert.is(await watched, 'aborted')
 })
 
-test("leadership ends with the caller's signal", async (level) => {
-  const world = new SimulatedWorld(level)
+test("leadership ends with the caller's signal", async () => {
+  const world = new SimulatedWorld()
   const a = world.process()
   const b = world.process()
   const stop = new AbortController()
@@ -408,8 +403,8 @@ test("leadership ends with the caller's signal", async (level) => {
 })
 
 for (const places of [1, 2]) {
-  test(`callers of ${places} places keep waiting through an outage`, async (level) => {
-    const world = new SimulatedWorld(level)
+  test(`callers of ${places} places keep waiting through an outage`, async () => {
+    const world = new SimulatedWorld()
     const holder = world.process()
     const order: number[] = []
     for (let left = places; left > 0; left--)
@@ -431,8 +426,8 @@ for (const places of [1, 2]) {
   })
 }
 
-test('a caller waits for room when the state is full, and its timeout names the cause', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a caller waits for room when the state is full, and its timeout names the cause', async () => {
+  const world = new SimulatedWorld()
   world.isFull = true
   const patient = lock(world.process(), () => 'had')
   const brief = lock(world.process(), () => 'had', { waitMs: 5_000 }).catch((error) => error)
@@ -443,14 +438,14 @@ test('a caller waits for room when the state is full, and its timeout names the 
   assert.is(await patient, 'had')
 })
 
-test('waitMs ends a call that gets no answer', async (level) => {
+test('waitMs ends a call that gets no answer', async () => {
   for (const [waitMs, isQueued, endsMs] of [
     [1_000, false, 1_000],
     [1_000, true, 1_150],
     [1, false, 500],
     [0, false, 3_000],
   ] as const) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const holder = world.process()
     const other = world.process()
     void lock(holder, () => holder.wait(60_000))
@@ -468,8 +463,8 @@ test('waitMs ends a call that gets no answer', async (level) => {
   }
 })
 
-test('a wait may be longer than a timer', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a wait may be longer than a timer', async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   const waits: number[] = []
   const clock: Clock = {
@@ -482,8 +477,8 @@ test('a wait may be longer than a timer', async (level) => {
   assert.ok(Math.max(...waits) < 2 ** 31)
 })
 
-test('close() ends a wait, also in an outage', async (level) => {
-  const world = new SimulatedWorld(level)
+test('close() ends a wait, also in an outage', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   const other = world.process()
   void codeOf(lock(holder, () => holder.wait(60_000)))
@@ -498,8 +493,8 @@ test('close() ends a wait, also in an outage', async (level) => {
   assert.not([...world.timers].some(({ process }) => process === other))
 })
 
-test("a user's keys under the prefix block nothing, and are not overwritten", async (level) => {
-  const world = new SimulatedWorld(level)
+test("a user's keys under the prefix block nothing, and are not overwritten", async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   const { lease } = await process.db.grantLease(60_000)
   await process.db.put('lock/job/state', 'open', { lease })
@@ -512,8 +507,8 @@ test("a user's keys under the prefix block nothing, and are not overwritten", as
   assert.is((await elected(process.db, 'job', undefined, process).next()).value, null)
 })
 
-test('a range delete lets no second caller in', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a range delete lets no second caller in', async () => {
+  const world = new SimulatedWorld()
   const holders = new Set<AbortSignal>()
   const calls = [1, 2, 3, 4, 5].map(() => {
     const process = world.process()
@@ -530,12 +525,11 @@ test('a range delete lets no second caller in', async (level) => {
     await world.run(1_000)
     assert.ok([...holders].filter(({ aborted }) => !aborted).length <= 1)
   }
-  // A cluster of 0.1.0 deletes the claims. The holder is told, and the others queue again.
-  assert.equal(await Promise.all(calls), [level === 1 ? 'lock-lost' : 'ok', 'ok', 'ok', 'ok', 'ok'])
+  assert.equal(await Promise.all(calls), ['ok', 'ok', 'ok', 'ok', 'ok'])
 })
 
-test('a holder hears at once that its lock is broken', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a holder hears at once that its lock is broken', async () => {
+  const world = new SimulatedWorld()
   const holder = world.process()
   let lease = 0
   const call = codeOf(
@@ -553,7 +547,7 @@ test('a holder hears at once that its lock is broken', async (level) => {
   assert.is(await Promise.race([call, world.run(0)]), 'lock-lost')
 })
 
-all('the reads of a semaphore grow with its callers, not with their square', async () => {
+test('the reads of a semaphore grow with its callers, not with their square', async () => {
   const world = new SimulatedWorld()
   const process = world.process()
   const calls = Array.from({ length: 200 }, () =>
@@ -566,4 +560,4 @@ all('the reads of a semaphore grow with its callers, not with their square', asy
   assert.is(process.reads, 197)
 })
 
-all.run()
+test.run()

@@ -24,15 +24,10 @@ function codeOf(call: Promise<unknown>): Promise<unknown> {
   )
 }
 
-const all = suite('once')
+const test = suite('once')
 
-/** Runs a test against a 0.1.0 cluster and against a current one. */
-function test(name: string, run: (level: number) => Promise<void>): void {
-  for (const level of [1, 2]) all(`${name} (level ${level})`, () => run(level))
-}
-
-test('it runs on one caller, and all get the result', async (level) => {
-  const world = new SimulatedWorld(level)
+test('it runs on one caller, and all get the result', async () => {
+  const world = new SimulatedWorld()
   let runs = 0
   const call = () => {
     const process = world.process()
@@ -54,9 +49,9 @@ test('it runs on one caller, and all get the result', async (level) => {
   assert.is(runs, 1)
 })
 
-test('a result is JSON, bytes or nothing, and is kept for its time', async (level) => {
+test('a result is JSON, bytes or nothing, and is kept for its time', async () => {
   for (const value of [null, 'text', [1], Uint8Array.of(0, 255), undefined]) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const first = run(world.process(), () => value, { keepMs: 60_000 })
     await world.run(0)
     const second = run(world.process(), () => value, { keepMs: 60_000 })
@@ -66,7 +61,7 @@ test('a result is JSON, bytes or nothing, and is kept for its time', async (leve
     await world.run(61_000)
     assert.is(world.model.items.size, 0)
   }
-  const world = new SimulatedWorld(level)
+  const world = new SimulatedWorld()
   const kept = run(world.process(), () => 1, { keepMs: Number.POSITIVE_INFINITY })
   await world.run(2 * DAY_MS)
   assert.equal([await kept, world.model.items.size, world.model.leases.size], [1, 1, 0])
@@ -79,8 +74,8 @@ test('a result is JSON, bytes or nothing, and is kept for its time', async (leve
   }
 })
 
-test('a function that throws does not run again, unless the caller wants it', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a function that throws does not run again, unless the caller wants it', async () => {
+  const world = new SimulatedWorld()
   const fail = () => {
     throw new Error('no mail')
   }
@@ -93,9 +88,9 @@ test('a function that throws does not run again, unless the caller wants it', as
   assert.is(await again, 'sent')
 })
 
-test('when the runner dies, the others fail or run it again, after its lease', async (level) => {
+test('when the runner dies, the others fail or run it again, after its lease', async () => {
   for (const retry of [false, true]) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const runner = world.process()
     const other = world.process()
     void run(runner, () => runner.wait(60_000))
@@ -113,8 +108,8 @@ test('when the runner dies, the others fail or run it again, after its lease', a
   }
 })
 
-test('a frozen runner that another caller replaced fails, and its result is dropped', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a frozen runner that another caller replaced fails, and its result is dropped', async () => {
+  const world = new SimulatedWorld()
   const runner = world.process()
   const other = world.process()
   const tokens: number[] = []
@@ -132,14 +127,14 @@ test('a frozen runner that another caller replaced fails, and its result is drop
   await world.run(0)
   assert.equal([await first, await second], ['lock-lost', 'new'])
   assert.ok((tokens[1] ?? 0) > (tokens[0] ?? 0))
-  if (level === 2) assert.is(world.model.leases.size, 0, 'a result takes no lease')
+  assert.is(world.model.leases.size, 0, 'a result takes no lease')
   const late = run(world.process(), () => 'newer')
   await world.run(0)
   assert.is(await late, 'new')
 })
 
-test('a run that is deleted while it goes on is followed by the next one, and overlaps with none', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a run that is deleted while it goes on is followed by the next one, and overlaps with none', async () => {
+  const world = new SimulatedWorld()
   const first = world.process()
   const second = world.process()
   let running = 0
@@ -157,8 +152,8 @@ test('a run that is deleted while it goes on is followed by the next one, and ov
   assert.equal([await old, await next], ['lock-lost', 'new'])
 })
 
-test('a result that is too large counts as a run that did not finish', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a result that is too large counts as a run that did not finish', async () => {
+  const world = new SimulatedWorld()
   const first = codeOf(run(world.process(), () => 'x'.repeat(70_000)))
   await world.run(0)
   const second = codeOf(run(world.process(), () => 'small'))
@@ -178,13 +173,13 @@ function loseAnswer(process: SimulatedProcess, fault = () => {}): void {
   }
 }
 
-test('an outage just as the key is taken delays the run', async (level) => {
+test('an outage just as the key is taken delays the run', async () => {
   for (const [fault, ms] of [
     ['isDown', 5_000],
     ['isDown', 60_000],
     ['isCutOff', 60_000],
   ] as const) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const process = world.process()
     const set = (isOn: boolean) =>
       Object.assign(fault === 'isDown' ? world : process, { [fault]: isOn })
@@ -199,8 +194,8 @@ test('an outage just as the key is taken delays the run', async (level) => {
   }
 })
 
-test('other callers do not take a long outage at the start for an unfinished run', async (level) => {
-  const world = new SimulatedWorld(level)
+test('other callers do not take a long outage at the start for an unfinished run', async () => {
+  const world = new SimulatedWorld()
   const first = world.process()
   const second = world.process()
   loseAnswer(first, () => Object.assign(first, { isCutOff: true }))
@@ -217,8 +212,8 @@ test('other callers do not take a long outage at the start for an unfinished run
   assert.equal(await Promise.all(calls), ['first', 'first'])
 })
 
-test('a caller that gives up before its function began leaves the job to the others', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a caller that gives up before its function began leaves the job to the others', async () => {
+  const world = new SimulatedWorld()
   const process = world.process()
   loseAnswer(process, () => Object.assign(world, { isDown: true }))
   const first = codeOf(run(process, () => assert.unreachable(), { waitMs: 1_000 }))
@@ -231,8 +226,8 @@ test('a caller that gives up before its function began leaves the job to the oth
   assert.is(await second, 'ran')
 })
 
-test('giving up does not reopen a job that another caller left unfinished', async (level) => {
-  const world = new SimulatedWorld(level)
+test('giving up does not reopen a job that another caller left unfinished', async () => {
+  const world = new SimulatedWorld()
   await codeOf(run(world.process(), () => Promise.reject(new Error('no mail'))))
   const process = world.process()
   loseAnswer(process, () => Object.assign(world, { isDown: true }))
@@ -243,9 +238,9 @@ test('giving up does not reopen a job that another caller left unfinished', asyn
   assert.is(await codeOf(run(world.process(), () => assert.unreachable())), 'unfinished')
 })
 
-test('a result is stored although its answer is lost, or the state is full for ten minutes', async (level) => {
+test('a result is stored although its answer is lost, or the state is full for ten minutes', async () => {
   for (const isFull of [false, true]) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const process = world.process()
     const first = run(process, () => {
       if (!isFull) loseAnswer(process)
@@ -261,8 +256,8 @@ test('a result is stored although its answer is lost, or the state is full for t
   }
 })
 
-test('an error behind the run says that the function has run', async (level) => {
-  const world = new SimulatedWorld(level)
+test('an error behind the run says that the function has run', async () => {
+  const world = new SimulatedWorld()
   const stop = new AbortController()
   const work = () => {
     world.isFull = true
@@ -275,9 +270,9 @@ test('an error behind the run says that the function has run', async (level) => 
   assert.equal([maybeApplied, retriable], [true, false])
 })
 
-test('a killed run with retry leaves nothing for ever, and a long one keeps its result', async (level) => {
+test('a killed run with retry leaves nothing for ever, and a long one keeps its result', async () => {
   for (const isKilled of [true, false]) {
-    const world = new SimulatedWorld(level)
+    const world = new SimulatedWorld()
     const process = world.process()
     const call = codeOf(run(process, () => process.wait(60_000), { retry: true, keepMs: 5_000 }))
     await world.run(0)
@@ -288,8 +283,8 @@ test('a killed run with retry leaves nothing for ever, and a long one keeps its 
   }
 })
 
-test('a caller that waits for a run older than the history does not poll', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a caller that waits for a run older than the history does not poll', async () => {
+  const world = new SimulatedWorld()
   const runner = world.process()
   const other = world.process()
   void run(runner, () => runner.wait(120_000).then(() => 'sent'))
@@ -302,13 +297,13 @@ test('a caller that waits for a run older than the history does not poll', async
   assert.is(other.reads, 4)
 })
 
-test('a result may be kept for longer than a day', async (level) => {
-  const world = new SimulatedWorld(level)
+test('a result may be kept for longer than a day', async () => {
+  const world = new SimulatedWorld()
   await run(world.process(), () => 1, { keepMs: 7 * DAY_MS })
   await world.run(7 * DAY_MS)
   assert.is(world.model.items.size, 1)
   await world.run(1_000)
-  assert.is(world.model.items.size, level === 1 ? 1 : 0)
+  assert.is(world.model.items.size, 0)
 })
 
-all.run()
+test.run()

@@ -6,9 +6,9 @@
 import { createStorage, prefixStorage, type Storage, type WatchEvent } from 'unstorage'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Client, connect, RaftError, type WatchOptions } from '../../../client/node.ts'
+import { type Client, connect, type WatchOptions } from '../../../client/node.ts'
 import { unstorageDriver } from '../../../client/unstorage.ts'
-import { deadlineOf, errorBody } from '../../../protocol/protocol.ts'
+import { deadlineOf } from '../../../protocol/protocol.ts'
 import { closeLabs, openLab } from '../../support/gateway-lab.ts'
 import { eventually } from '../../support/wait.ts'
 
@@ -137,28 +137,6 @@ test('an item expires after its ttl, or that of the driver, and not with 0', asy
   await storage.setItemRaw('d', Uint8Array.of(1), { ttl: 9 })
   assert.equal(await Promise.all(['b', 'c', 'd'].map(endOf)), [7, Number.POSITIVE_INFINITY, 9])
   assert.equal((await db.leases()).leases, [])
-})
-
-test('below feature level 2, items of about the same age share a lease, for up to a day', async () => {
-  let refusals = 0
-  const put: Client['put'] = async (key, value, options) => {
-    if (options?.ttlMs === undefined) return db.put(key, value, options)
-    refusals++
-    throw new RaftError(errorBody('unsupported', ''))
-  }
-  const old = { put, grantLease: db.grantLease.bind(db), keepLease: db.keepLease.bind(db) }
-  const driver = unstorageDriver(old as Client)
-  const leases = async () => (await db.leases()).leases.map(({ ttlMs, keys }) => [ttlMs, keys])
-  for (const ttl of [60, 61, 0, 50_000, 86_400, 86_401]) await driver.setItem(`${ttl}`, '', { ttl })
-  assert.equal(await leases(), [
-    [131_072, 2],
-    [86_400_000, 2],
-  ])
-  // This simulates a process that was paused until the leases had expired.
-  for (const { lease } of (await db.leases()).leases) await db.revokeLease(lease)
-  for (const ttl of [60, 86_400]) await driver.setItem(`${ttl}`, '', { ttl })
-  assert.equal(await storage.getKeys(), ['0', '60', '86400', '86401'])
-  assert.is(refusals, 1)
 })
 
 test.run()

@@ -38,7 +38,7 @@ const FLEETING =
 const steady = (value: unknown) =>
   JSON.stringify(value, (key, one) => (FLEETING.test(key) ? typeof one : one), 1)
 
-/** With `cli` the nodes are of that earlier release, which lacks the new routes. */
+/** With `cli` the nodes are of that release. */
 export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
   const test = suite('front ends')
   const tokens = {} as Record<Role, string>
@@ -115,7 +115,7 @@ export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
     const code = RANKS[role] < RANKS[row.role] ? 'unauthorised' : refusal
     let first: (Outcome & { after: string }) | undefined
     for (const end of ['library', 'http', 'command'] as const) {
-      if ((end === 'http' && cli) || (end === 'command' && fixed.words === null)) continue
+      if (end === 'command' && fixed.words === null) continue
       const where = `${name}${dryRun ? ', dry' : ''}, ${role}, ${end}`
       await prepare?.(db)
       const { args = {}, words = '' } = (await use?.(db)) ?? fixed
@@ -146,7 +146,7 @@ export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
     }
   }
 
-  for (const name of PUBLIC_NAMES.filter((one) => !(cli && one.startsWith('snapshot.')))) {
+  for (const name of PUBLIC_NAMES) {
     test(name, async () => {
       const { loses, isOnlyTried } = CASES[name]
       if (ADMIN_TABLE[name].hasPlan) assert.ok(loses, 'the case must name its losses')
@@ -174,7 +174,7 @@ export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
       ['buckets.create', { bucket: 'other', dryRun: true }, /^"dryRun" is unknown here/],
       ['buckets.remove', { bucket: 'photos', dryRun: true }, /^only an empty bucket/],
     ] as const) {
-      for (const end of cli ? [send.library] : [send.library, send.http])
+      for (const end of [send.library, send.http])
         assert.match(`${(await end(name, 'admin', args)).message}`, message)
     }
     const misplaced = administer(db, 'buckets.remove', { bucket: 'trial' }, {

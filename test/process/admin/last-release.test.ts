@@ -1,12 +1,12 @@
 // timeout: 300 s
 // long
-/** The library and the commands name the same losses on nodes that cannot, and only try. */
+/** The library and the commands of this build administer nodes of the last release. */
 import { test } from 'uvu'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 import { compareFrontEnds } from './front-ends.ts'
 
-if (haveRelease('0.5.0')) compareFrontEnds(['admin'], releaseCli('0.5.0'))
+if (haveRelease(LAST_RELEASE)) compareFrontEnds(['admin'], releaseCli(LAST_RELEASE))
 else {
-  test.skip('on nodes of 0.5.0')
+  test.skip('on nodes of the last release')
   test.run()
 }

@@ -2,7 +2,7 @@
 // long
 /**
  * The queues of locks in ordinary use, with real nodes: stray writes, outages, many callers,
- * operators, and the library of 0.1.0.
+ * operators, and the library of the last release.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
@@ -23,13 +23,13 @@ import {
   raft,
   startCluster,
 } from '../../support/process/harness.ts'
-import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, importRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 
 type Library = typeof import('../../../client/node.ts')
 
 const library: Library = await import(pathToFileURL(LIBRARY).href)
 const test = suite('queues')
-const withRelease = haveRelease('0.1.0') ? test : test.skip
+const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
 
 let nodes: NodeProcess[] = []
 let urls: string[] = []
@@ -225,10 +225,10 @@ test('an HTTP caller keeps its place for longer than its lease, and gives it up 
 withRelease(
   'the libraries of both versions exclude each other, at nodes of both versions',
   async () => {
-    const released = await importRelease<Library>('0.1.0', 'client/node.js')
+    const released = await importRelease<Library>(LAST_RELEASE, 'client/node.js')
     const oldNode = new NodeProcess({
       args: ['--expect', '1', '--no-lan'],
-      cli: releaseCli('0.1.0'),
+      cli: releaseCli(LAST_RELEASE),
       topic: `old-${process.pid}`,
     })
     await agreed([oldNode])

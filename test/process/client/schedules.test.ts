@@ -1,7 +1,7 @@
 // long
 /**
  * Schedules and the cursors of watches with the built library and real nodes, also beside the
- * library and a node of 0.1.0.
+ * library of the last release.
  */
 import { pathToFileURL } from 'node:url'
 import { suite } from 'uvu'
@@ -16,10 +16,10 @@ import {
   raft,
   startCluster,
 } from '../../support/process/harness.ts'
-import { haveRelease, importRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, importRelease, LAST_RELEASE } from '../../support/release.ts'
 
 const test = suite('schedules of the built library')
-const withRelease = haveRelease('0.1.0') ? test : test.skip
+const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
 const clients: Library.Client[] = []
 let url = ''
 
@@ -94,7 +94,7 @@ test('a full state is reported, and the schedule goes on when there is room', as
 withRelease(
   'both libraries share a schedule: each tick runs once, in turn or at a time',
   async () => {
-    const dbs = [await open(), await open(url, await importRelease('0.1.0', 'client/node.js'))]
+    const dbs = [await open(), await open(url, await importRelease(LAST_RELEASE, 'client/node.js'))]
     const ran: { atMs: number; by: number }[] = []
     const ends = dbs.map(() => new AbortController())
     const ended = dbs.map((db, by) => {
@@ -123,14 +123,13 @@ withRelease(
   },
 )
 
-withRelease('a node of 0.1.0 serves schedules, and watches from a cursor', async () => {
-  const old = await start({ cli: releaseCli('0.1.0'), args: ['--expect', '1'] })
-  const db = await open(old)
+test('the command watches from a cursor inside one revision', async () => {
+  const db = await open()
   for (const key of 'abcde') await db.put(`k/${key}`, '')
   const { revision } = await db.deleteRange({ prefix: 'k/' })
   const watch = async (from: string, limit: string): Promise<{ key: string; cursor: string }[]> => {
     const args = ['watch', 'k/', '--from', from, '--limit', limit, '--cursors', '--json']
-    const { stdout } = await raft([...args, '--connect', old])
+    const { stdout } = await raft([...args, '--connect', url])
     return stdout
       .trim()
       .split('\n')
@@ -139,7 +138,6 @@ withRelease('a node of 0.1.0 serves schedules, and watches from a cursor', async
   const first = await watch(String(revision), '2')
   const rest = await watch(first.at(-1)?.cursor ?? '', '3')
   assert.is([...first, ...rest].map(({ key }) => key).join(), 'k/a,k/b,k/c,k/d,k/e')
-  await db.schedule('old', '* * * * * *', () => db.close())
 })
 
 test.run()

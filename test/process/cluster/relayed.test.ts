@@ -1,5 +1,5 @@
 // long
-/** Two nodes that cannot dial each other, in a cluster with a relay and with the real 0.1.0. */
+/** Two nodes that cannot dial each other, in a cluster with one relay. */
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -15,17 +15,15 @@ import {
   NodeProcess,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease } from '../../support/release.ts'
-import { clientOf, nodeOf, outputOf, type Version } from '../data/versions.ts'
+import { clientOf, outputOf } from '../data/versions.ts'
 
-const withRelease = haveRelease('0.1.0') ? test : test.skip
 test.after(cleanUp)
 
 /** The election timeout is long, so that the writes keep using the link that moves. */
 const FLAGS = '--expect 5 --dht off --no-lan --no-local --election 10s'.split(' ')
 
-function start(version: Version, ...args: string[]) {
-  return nodeOf(version, { data: temporaryDirectory(), args: [...FLAGS, ...args] })
+function start(...args: string[]) {
+  return new NodeProcess({ data: temporaryDirectory(), args: [...FLAGS, ...args] })
 }
 
 /** It advertises its router, and the test goes to the port on which it listens. */
@@ -53,11 +51,11 @@ async function router() {
   return Object.assign(state, { url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` })
 }
 
-withRelease('they found it through the relay, and move to a direct link under writes', async () => {
+test('they found it through the relay, and move to a direct link under writes', async () => {
   const peers: string[] = []
   const open = []
-  for (const [version, ...args] of [['0.1.0'], ['present', '--no-relay'], ['present']] as const) {
-    const node = start(version, ...args, ...(peers.length > 0 ? ['--peer', peers.join()] : []))
+  for (const args of [['--no-relay'], ['--no-relay'], []]) {
+    const node = start(...args, ...(peers.length > 0 ? ['--peer', peers.join()] : []))
     peers.push((await node.url()).replace('http', 'ws'))
     open.push(node)
   }

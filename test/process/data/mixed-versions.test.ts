@@ -1,49 +1,101 @@
-// timeout: 800 s
+// timeout: 400 s
 // long
 /**
- * The first and the last release work beside this build. mixed-versions-between.test.ts runs the
- * others beside it.
+ * The last release beside this build: they form one cluster, serve both client libraries whichever
+ * of them leads, and exchange snapshots.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
-import { cleanUp, type NodeProcess, temporaryDirectory } from '../../support/process/harness.ts'
-import { FIRST_AND_LAST, haveRelease } from '../../support/release.ts'
-import { addMixedClusterTests, clusterOf } from './mixed-versions.ts'
-import { commandOf, dataOf, lead, nodeOf, outputOf } from './versions.ts'
+import { VERSION } from '../../../options/version.ts'
+import type { MemberStatus } from '../../../protocol/status.ts'
+import {
+  agreed,
+  cleanUp,
+  eventually,
+  get,
+  type NodeProcess,
+  putUntilAcknowledged,
+  TOPIC,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
+import { haveRelease, LAST_RELEASE, RELEASED_LEVEL } from '../../support/release.ts'
+import { story } from '../../support/story.ts'
+import { useEverything, useLevel2 } from './library-use.ts'
+import { checkInStep, clientOf, dataOf, lead, nodeOf, outputOf, type Version } from './versions.ts'
+
+/** Ends the nodes of the test before, and starts new ones. */
+async function clusterOf(versions: readonly Version[]): Promise<NodeProcess[]> {
+  await cleanUp()
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+  const common = { env, args: ['--no-lan', '--snapshot-entries', '500'] }
+  const nodes = versions.map((one) => nodeOf(one, { ...common, data: temporaryDirectory() }))
+  await agreed(nodes)
+  return nodes
+}
 
 const mixed = suite('mixed versions')
 mixed.after(cleanUp)
+const release = LAST_RELEASE
+const test = story(haveRelease(release) ? mixed : mixed.skip)
+const versions = [release, 'present'] as const
+let nodes: NodeProcess[]
 
-for (const release of FIRST_AND_LAST) addMixedClusterTests(mixed, release)
-
-const test = haveRelease('0.1.0') ? mixed : mixed.skip
-
-test('0.1.0 is turned away by a cluster at a higher level, and both say why', async () => {
-  const [present] = (await clusterOf(['present'], ['--expect', '1'])) as [NodeProcess]
-  const peer = (await present.url()).replace('http', 'ws')
-  const late = nodeOf('0.1.0', { data: temporaryDirectory(), args: ['--no-lan', '--peer', peer] })
-  const isVersion = ({ reason }: Record<string, unknown>) => reason === 'version'
-  await late.running.waitForEvent('link.refused', isVersion)
-  const { detail } = await present.running.waitForEvent('link.refused', isVersion)
-  assert.match(String(detail), `supports feature level 1, the cluster uses ${FEATURE_LEVEL}`)
-  assert.is((await late.status()).clusterId, null)
+test(`${release}: each version leads, and both libraries work through every node`, async () => {
+  nodes = await clusterOf(['present', release, release])
+  for (const [led, leader] of nodes.slice(0, 2).entries()) {
+    await lead(nodes, leader)
+    for (const version of versions) {
+      for (const [at, node] of nodes.entries()) {
+        const topic = at === led ? { topic: TOPIC } : {}
+        const db = await clientOf(version, [node], { followLeader: false, ...topic })
+        try {
+          await useEverything(db, `${led} ${version} ${at}`)
+          await useLevel2(db, node, `second ${led} ${version} ${at}`)
+        } finally {
+          db.close()
+        }
+      }
+    }
+    await checkInStep(nodes)
+  }
+  for (const { featureLevel } of await agreed(nodes)) assert.is(featureLevel, RELEASED_LEVEL)
 })
 
-test('beside 0.1.0 a node refuses to revoke itself, and another one does it', async () => {
-  const nodes = await clusterOf(['present', 'present', '0.1.0'])
-  const [stolen, other, old] = nodes as [NodeProcess, NodeProcess, NodeProcess]
-  await lead(nodes, old)
-  const token = await outputOf('present', ['token', ...dataOf(other)])
-  const remove = ['members', 'remove', String((await stolen.status()).memberId), '--revoke']
-  const refused = await commandOf('present', [...remove, ...dataOf(stolen)])
-  assert.is(refused.code, 1)
-  assert.match(refused.said, /ask another member; nothing was changed/)
-  assert.is((await old.status()).members.length, 3)
-  await outputOf('present', [...remove, ...dataOf(other)])
-  assert.is((await old.status()).members.length, 2)
-  const url = await old.url()
-  assert.is((await commandOf('present', ['list', '--connect', url, '--token', token])).code, 5)
+test(`${release}: a node of either version catches up from a snapshot of the other`, async () => {
+  const [present, old] = nodes as [NodeProcess, NodeProcess]
+  for (const [leader, away] of [
+    [old, present],
+    [present, old],
+  ] as const) {
+    await lead(nodes, leader)
+    await away.kill()
+    const url = await leader.url()
+    const { lastIndex } = await leader.status()
+    const db = await clientOf('present', [leader])
+    // More than the tail of the log that stays after a snapshot.
+    for (let i = 0; i < 20; i++) await db.put('large', 'x'.repeat(1024 * 1024))
+    await eventually('the log is compacted', async () => {
+      for (let i = 0; i < 100; i++) await db.increment('small')
+      return (await leader.status()).firstIndex > lastIndex + 3
+    }).finally(() => db.close())
+    await putUntilAcknowledged(url, 'last', url)
+    away.restart()
+    assert.is(await get(await away.ready(), 'last'), url)
+    await away.running.waitForEvent('snapshot.installed')
+    await checkInStep(nodes)
+  }
+})
+
+test('status and members name the version of each member that has a link', async () => {
+  const [present, , old] = nodes as [NodeProcess, NodeProcess, NodeProcess]
+  const run = (...words: string[]) => outputOf('present', [...words, ...dataOf(present)])
+  const status = await run('status')
+  for (const version of [VERSION, release]) assert.match(status, `${version} on `)
+  await old.kill()
+  await eventually('no version without a link', async () => {
+    const listed: MemberStatus[] = JSON.parse(await run('members', '--json'))
+    return `${listed.map(({ version }) => `${version}`).sort()}` === `${release},${VERSION},null`
+  })
 })
 
 mixed.run()

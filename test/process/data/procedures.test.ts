@@ -13,7 +13,7 @@ import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
 import { randomTopic } from '../../../options/topic.ts'
 import { CLI, cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { type Credentials, endpointOf, raw } from '../../support/process/s3-cluster.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 import { type AppNode, STATEFUL_APP } from '../functions/workerd/app-cluster.ts'
 import { FurnishedCluster } from './furnished-cluster.ts'
 
@@ -131,13 +131,13 @@ const PROCEDURES: Record<string, (cluster: FurnishedCluster) => Promise<unknown>
 let handedOn: FurnishedCluster | null = null
 test.after(cleanUp)
 
-const withRelease = haveRelease('0.3.0') ? test : test.skip
+const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
 withRelease('upgrade', async () => {
   handedOn = null
   await cleanUp()
   const cluster = await new FurnishedCluster().start({
     topic: randomTopic(),
-    cli: releaseCli('0.3.0'),
+    cli: releaseCli(LAST_RELEASE),
   })
   // All nodes are upgraded at once, because the tests in upgrade/ cover the rolling upgrade.
   await Promise.all(cluster.apps.map(({ node }) => node.stop()))

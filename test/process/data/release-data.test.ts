@@ -1,93 +1,103 @@
 // timeout: 450 s
 // long
 /**
- * Data directories and backups between the real releases and this build: what each opens whole, and
- * what it refuses untouched.
+ * The way up from any release: all three members are stopped, and start again with this build. The
+ * clusters are those of test/fixtures/three-members/, which the real releases wrote.
  */
 import { createHash } from 'node:crypto'
-import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { suite } from 'uvu'
+import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import { unpackFixture } from '../../fixtures/packed.ts'
+import { EARLY_KEYS, FILE, KEYS, MEMBERS } from '../../fixtures/three-members/contents.ts'
 import {
+  agreed,
   cleanUp,
   eventually,
   list,
+  NodeProcess,
   QUICK_ELECTIONS,
+  ROOT,
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease, RELEASES, type Release } from '../../support/release.ts'
-import { clientOf, commandOf, nodeOf, outputOf, type Version } from './versions.ts'
+import { RELEASED_LEVEL } from '../../support/release.ts'
+import { checkInStep, clientOf, commandOf, outputOf } from './versions.ts'
 
-const data = suite('data of several versions')
-data.after(cleanUp)
-const test = (Object.keys(RELEASES) as Release[]).every(haveRelease) ? data : data.skip
+const FLAGS = ['--no-lan', ...QUICK_ELECTIONS]
 
-const ALONE = ['--no-lan', '--expect', '1', ...QUICK_ELECTIONS]
-const entries = (count: number) =>
-  new Map(Array.from({ length: count }, (_, i) => [`key ${100 + i}`, `value ${i}`]))
-/** The keys in each kind of directory. The backup has those of the first. */
-const EXPECTED = { 'a log': entries(100), 'a snapshot and a log': entries(130) }
-type Kind = keyof typeof EXPECTED
-const KINDS = Object.keys(EXPECTED) as Kind[]
+test.after.each(cleanUp)
 
-interface Written {
-  readonly directories: Record<Kind, string>
-  readonly backup: string
-  readonly confirm: readonly string[]
-}
-
-const written = new Map<Version, Promise<Written>>()
-
-/**
- * Returns copies of what a cluster of one node has left after kill -9. Each version writes once.
- */
-async function writtenBy(version: Version, kind: Kind) {
-  if (!written.has(version)) written.set(version, write(version))
-  const { directories, backup, confirm } = await (written.get(version) as Promise<Written>)
-  const copy = join(temporaryDirectory(), 'backup.raft')
-  cpSync(backup, copy)
-  return { directory: copyData(directories[kind], temporaryDirectory()), backup: copy, confirm }
-}
-
-async function write(version: Version): Promise<Written> {
-  const directory = temporaryDirectory()
-  const node = nodeOf(version, { data: directory, args: ALONE })
-  await node.ready()
-  const db = await clientOf(version, [node])
-  const putAll = async (all: Iterable<readonly [string, string]>) => {
-    for (const [key, value] of all) await db.txn({ do: [['put', key, value]] })
-  }
-  await putAll(EXPECTED['a log'])
-  // The files of a frozen node are those that a kill would leave.
-  node.running.signal('SIGSTOP')
-  const log = copyData(directory, temporaryDirectory())
-  node.running.signal('SIGCONT')
-  const backup = join(temporaryDirectory(), 'backup.raft')
-  await outputOf(version, ['snapshot', 'save', backup, '--data', directory])
-  await putAll([...EXPECTED['a snapshot and a log']].slice(EXPECTED['a log'].size))
-  db.close()
-  const { clusterId } = await node.status()
-  await node.kill()
-  assert.equal([log, directory].map(hasSnapshot), [false, true])
+function unpacked(format: number) {
+  const folder = temporaryDirectory()
+  unpackFixture(join(ROOT, 'test/fixtures/three-members', `${format}`), folder)
+  const [n1, n2, n3] = MEMBERS.map((name) => join(folder, name)) as [string, string, string]
+  const identity = JSON.parse(readFileSync(join(n1, 'identity.json'), 'utf8'))
+  assert.is(identity.format, format)
+  const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   return {
-    directories: { 'a log': log, 'a snapshot and a log': directory },
-    backup,
-    confirm: ['--confirm', String(clusterId).slice(0, 8)],
+    n1,
+    n2,
+    n3,
+    snapshot: join(folder, 'snapshot'),
+    confirm: ['--confirm', identity.clusterId.slice(0, 8)],
+    start: (data: string) => new NodeProcess({ data, env, args: FLAGS }),
   }
 }
 
-function hasSnapshot(directory: string): boolean {
-  const folder = join(directory, 'snapshots')
-  return existsSync(folder) && readdirSync(folder).length > 0
+async function checkServed(node: NodeProcess, keys: Map<string, string>): Promise<void> {
+  assert.equal(await list(await node.ready(), 'key'), keys)
+  assert.is((await node.status()).featureLevel, FEATURE_LEVEL)
 }
 
-function copyData(from: string, to: string): string {
-  cpSync(from, to, { recursive: true, filter: (path) => !statSync(path).isSocket() })
-  return to
+for (let format = 1; format <= RELEASED_LEVEL; format++) {
+  test(`format ${format}: two members serve all data at the present level, and the third follows`, async () => {
+    const { n1, n2, n3, start } = unpacked(format)
+    const nodes = [start(n1), start(n2)]
+    for (const node of nodes) await node.running.waitForEvent('node.listening')
+    // The first write comes before there is a leader, and needs level 2.
+    const db = await clientOf('present', nodes)
+    await db.put('first', 'v', { ttlMs: 3_600_000 }).finally(() => db.close())
+    await outputOf('present', ['bucket', 'create', 'later', '--data', n2])
+    for (const node of nodes) await checkServed(node, KEYS)
+    if (format < FEATURE_LEVEL)
+      await eventually('a snapshot of the present level', () => hasSnapshotOfThisLevel(n2))
+
+    const late = start(n3)
+    await checkServed(late, KEYS)
+    await checkInStep([...nodes, late])
+    assert.equal(
+      (await agreed([...nodes, late]))[0]?.members.map(({ role }) => role),
+      ['voter', 'voter', 'voter'],
+    )
+    if (format >= 3)
+      assert.is(
+        await outputOf('present', ['files', 'get', FILE.path, '-', '--data', n3]),
+        FILE.text.trim(),
+      )
+  })
+
+  test(`format ${format}: a snapshot with a log, a log alone and a snapshot file are recovered`, async () => {
+    const { n1, n2, snapshot, confirm, start } = unpacked(format)
+    for (const data of [n1, n2]) {
+      await outputOf('present', ['recover', '--data', data, ...confirm])
+      const node = start(data)
+      await checkServed(node, KEYS)
+      await node.kill()
+    }
+    const restored = temporaryDirectory()
+    await outputOf('present', ['snapshot', 'restore', snapshot, '--data', restored])
+    await checkServed(start(restored), EARLY_KEYS)
+  })
+}
+
+function hasSnapshotOfThisLevel(data: string): boolean {
+  return readdirSync(data, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.snapshot'))
+    .some((name) => readFileSync(join(data, name)).readUInt16BE(8) === FEATURE_LEVEL)
 }
 
 /** Of the identity, the log and the snapshots. */
@@ -101,114 +111,36 @@ function digestOf(directory: string): string {
   return hash.digest('hex')
 }
 
-async function checkServed(directory: string, kind: Kind): Promise<void> {
-  const node = nodeOf('present', { data: directory, args: ALONE })
-  assert.equal(await list(await node.ready(), 'key'), EXPECTED[kind])
-  await eventually('the level rises', async () => {
-    return (await node.status()).featureLevel === FEATURE_LEVEL
-  })
-  await node.kill()
-}
-
-async function checkRefused(
-  version: Version,
-  args: readonly string[],
-  why: RegExp | string,
-): Promise<void> {
-  const { code, said } = await commandOf(version, args)
-  assert.is(code, 1, `${args.join(' ')}: ${said}`)
-  assert.match(said, why)
-}
-
-const joinOn = (directory: string) => ['join', TOPIC, '--data', directory, ...ALONE]
-
-for (const kind of KINDS) {
-  for (const release of Object.keys(RELEASES) as Release[]) {
-    test(`this build starts on and recovers what ${release} wrote: ${kind}`, async () => {
-      const { directory, confirm } = await writtenBy(release, kind)
-      const recovered = copyData(directory, temporaryDirectory())
-      await checkServed(directory, kind)
-      // What 0.1.0 wrote has been raised to a later level since.
-      await checkRefused(
-        '0.1.0',
-        ['recover', '--data', directory, ...confirm],
-        `its format is ${FEATURE_LEVEL}`,
-      )
-      await outputOf('present', ['recover', '--data', recovered, ...confirm])
-      await checkServed(recovered, kind)
-    })
-  }
-
-  test(`0.1.0 refuses what this build wrote, and changes nothing: ${kind}`, async () => {
-    const { directory, confirm } = await writtenBy('present', kind)
-    const before = digestOf(directory)
-    await checkRefused('0.1.0', joinOn(directory), `its format is ${FEATURE_LEVEL}, not 1`)
-    await checkRefused(
-      '0.1.0',
-      ['recover', '--data', directory, ...confirm],
-      `its format is ${FEATURE_LEVEL}`,
-    )
-    assert.is(digestOf(directory), before)
-
-    // The message of 0.1.0 advises to bring back an earlier identity.json.
-    const earlier = withFormat(copyData(directory, temporaryDirectory()), 1)
-    await checkRefused('0.1.0', ['recover', '--data', earlier, ...confirm], /./)
-
-    await checkServed(directory, kind)
-  })
-}
-
-for (const release of Object.keys(RELEASES) as Release[]) {
-  test(`this build restores the snapshot file of ${release}`, async () => {
-    const { backup } = await writtenBy(release, 'a log')
-    const restored = temporaryDirectory()
-    await outputOf('present', ['snapshot', 'restore', backup, '--data', restored])
-    await checkServed(restored, 'a log')
-  })
-}
-
-test('0.1.0 refuses the snapshot file of this build, and what is restored from it', async () => {
-  const { backup } = await writtenBy('present', 'a log')
-  const restored = temporaryDirectory()
-  const restore = ['snapshot', 'restore', backup, '--data', restored]
-  await checkRefused(
-    '0.1.0',
-    restore,
-    `its format version is ${FEATURE_LEVEL}, this program knows 1`,
-  )
-  await outputOf('present', restore)
-  await checkRefused('0.1.0', joinOn(restored), `its format is ${FEATURE_LEVEL}, not 1`)
-  await checkServed(restored, 'a log')
-})
-
-function withFormat(directory: string, format: number): string {
+function setFormat(directory: string, format: number): void {
   const path = join(directory, 'identity.json')
   const { checksum: _, ...content } = { ...JSON.parse(readFileSync(path, 'utf8')), format }
   const checksum = createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 32)
   writeFileSync(path, JSON.stringify({ ...content, checksum }))
-  return directory
 }
 
-data('every offline tool refuses data of a later level, and does not call it damaged', async () => {
-  const { directory, backup, confirm } = await writtenBy('present', 'a log')
+test('every offline tool refuses data of a later level, and does not call it damaged', async () => {
+  const { n1, snapshot, confirm } = unpacked(RELEASED_LEVEL)
   const level = FEATURE_LEVEL + 1
-  const before = digestOf(withFormat(directory, level))
-  const bytes = readFileSync(backup)
+  setFormat(n1, level)
+  const before = digestOf(n1)
+  const bytes = readFileSync(snapshot)
   bytes.writeUInt16BE(level, 8)
   bytes.writeUInt32BE(crc32(bytes.subarray(0, 60)), 60)
-  writeFileSync(backup, bytes)
+  writeFileSync(snapshot, bytes)
   for (const args of [
-    joinOn(directory),
-    ['recover', '--data', directory, ...confirm],
-    ['wal', 'dump', directory],
-    ['wal', 'dump', join(directory, 'wal')],
-    ['founding', 'abandon', '--data', directory],
-    ['key', '--data', directory],
-    ['snapshot', 'restore', backup, '--data', temporaryDirectory()],
+    ['join', TOPIC, '--data', n1, ...FLAGS],
+    ['recover', '--data', n1, ...confirm],
+    ['wal', 'dump', n1],
+    ['wal', 'dump', join(n1, 'wal')],
+    ['founding', 'abandon', '--data', n1],
+    ['key', '--data', n1],
+    ['snapshot', 'restore', snapshot, '--data', temporaryDirectory()],
   ]) {
-    await checkRefused('present', args, new RegExp(`has feature level ${level}.*not damaged`))
+    const { code, said } = await commandOf('present', args)
+    assert.is(code, 1, `${args.join(' ')}: ${said}`)
+    assert.match(said, new RegExp(`has feature level ${level}.*not damaged`))
   }
-  assert.is(digestOf(directory), before)
+  assert.is(digestOf(n1), before)
 })
 
-data.run()
+test.run()

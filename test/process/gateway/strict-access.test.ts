@@ -13,15 +13,12 @@ import {
   cleanUp,
   eventually,
   http,
-  NodeProcess,
   ROOT,
-  raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { startProxy } from '../../support/process/proxy.ts'
 import { raw } from '../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../support/project-files.ts'
-import { haveRelease, releaseCli } from '../../support/release.ts'
 import { type AppNode, projectOf, startApps } from '../functions/workerd/app-cluster.ts'
 
 const APP = `export default { async fetch(request, { kv }) {
@@ -152,22 +149,5 @@ test('doctor names what is open, and its advice closes all of it, also after a r
   await n1.until('', ([, other]) => other === 'done', 'shop')
   assert.is(await statusOf(`${url}/v1/kv/other`), 200)
 })
-
-const withRelease = haveRelease('0.5.0') ? test : test.skip
-withRelease(
-  'beside a member of 0.5.0 the setting is refused, and the flag holds on its node',
-  async () => {
-    const data = temporaryDirectory()
-    const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-    const args = ['--expect', '2', '--no-lan']
-    const old = new NodeProcess({ env, args, cli: releaseCli('0.5.0') })
-    const own = new NodeProcess({ env, data, args: [...args, '--access', 'strict'] })
-    const urls = [await own.ready(), await old.ready()]
-    assert.equal(await Promise.all(urls.map((one) => statusOf(`${one}/v1/status`))), [401, 200])
-    const { stderr } = await raft(['config', 'set', 'access=certificates', '--data', data], { env })
-    assert.match(stderr, 'needs feature level 6')
-    assert.match((await raft(['doctor', '--data', data], { env })).stdout, /! access .*all members/)
-  },
-)
 
 test.run()

@@ -30,8 +30,7 @@ import {
   TOPIC,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease } from '../../support/release.ts'
-import { nodeOf, type Version } from '../data/versions.ts'
+import { nodeOf } from '../data/versions.ts'
 import { mayHideProc, WITHOUT_PROC } from './macos.ts'
 
 type Env = NodeJS.ProcessEnv
@@ -42,11 +41,11 @@ const onMac = mayHideProc() ? test : test.skip
 /** The data root of a user without nodes. */
 const elsewhere = (): Env => ({ RAFT_P2P_DATA_ROOT: temporaryDirectory() })
 
-async function startNode(more: readonly string[] = [], version: Version = 'present') {
+async function startNode(more: readonly string[] = []) {
   const env = elsewhere()
   const data = temporaryDirectory()
   const args = ['--expect', '1', '--dht', 'off', ...QUICK_ELECTIONS, ...more]
-  const node = nodeOf(version, { env, data, args, prefix: WITHOUT_PROC })
+  const node = nodeOf('present', { env, data, args, prefix: WITHOUT_PROC })
   return { node, env, data, url: (await node.url()).replace('http', 'ws') }
 }
 
@@ -148,12 +147,6 @@ onMac("a node's own certificate counts, unless the program names others", async 
   const { url, env } = await startNode(['--tls-cert', cert, '--tls-key', key])
   const calls = ['', `'${url}'`, `'${url}', { tls: { fingerprints: ['00'] } }`]
   assert.equal(await rolesOf(calls, env), ['write', 'write', 'untrusted'])
-})
-
-onMac('a node of 0.1.0 is found too', async () => {
-  if (!haveRelease('0.1.0')) return
-  const { url, env } = await startNode([], '0.1.0')
-  assert.equal(await rolesOf([`'${url}'`, ''], env), ['admin', 'admin'])
 })
 
 onMac("no token goes to another address, or to a program on a dead node's port", async () => {

@@ -10,7 +10,7 @@ import {
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { createLab, type Lab, namespacesAllowed } from '../../support/process/netns.ts'
-import { haveRelease, type Release, releaseCli } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE, type Release, releaseCli } from '../../support/release.ts'
 
 const NETWORKS = 25
 const RELEASE = process.env.TEST_RELEASE as Release | undefined
@@ -35,7 +35,7 @@ function datagrams(): { read: number; sent: number } {
 
 const isAllowed = namespacesAllowed()
 if (!isAllowed) console.log('SKIP network namespaces: not permitted here')
-const inLab = isAllowed && haveRelease('0.4.0') ? test : test.skip
+const inLab = isAllowed && haveRelease(LAST_RELEASE) ? test : test.skip
 
 test.before.each(async () => {
   lab = await createLab(3)
@@ -56,7 +56,7 @@ test.after.each(async () => {
 
 for (const runtime of ['node', 'bun', 'deno'] as const) {
   inLab(
-    `${runtime} reads each own packet once, and meets 0.4.0 on its last interface`,
+    `${runtime} reads each own packet once, and meets the last release on its last interface`,
     async () => {
       const node = start(0, RELEASE === undefined ? { runtime } : { cli: releaseCli(RELEASE) })
       await eventually('some rounds of questions', () => datagrams().sent > 6 * NETWORKS)
@@ -70,7 +70,7 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
       ] as const) {
         lab.exec(host, `ip rule add ipproto tcp dport ${port} prohibit`.split(' '))
       }
-      const others = [1, 2].map((host) => start(host, { cli: releaseCli('0.4.0') }))
+      const others = [1, 2].map((host) => start(host, { cli: releaseCli(LAST_RELEASE) }))
       for (const other of others) await other.running.waitForEvent('link.up')
       assert.equal(
         node.running.events.filter(({ event }) => event === 'discovery.warning'),

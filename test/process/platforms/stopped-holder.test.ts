@@ -1,8 +1,5 @@
 // long
-/**
- * A stopped node whose lock refuses connections, as on macOS, keeps its directory: whichever
- * version it is, and whichever asks.
- */
+/** A stopped node whose lock refuses connections, as on macOS, keeps its directory. */
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -14,7 +11,7 @@ import {
   type NodeProcess,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { haveRelease } from '../../support/release.ts'
+import { haveRelease, LAST_RELEASE } from '../../support/release.ts'
 import { nodeOf, type Version } from '../data/versions.ts'
 import { MACOS_ERRORS, mayHideProc, WITHOUT_PROC } from './macos.ts'
 
@@ -59,13 +56,16 @@ function isStopped({ pid }: NodeProcess): boolean {
   return readFileSync(`/proc/${pid}/stat`, 'latin1').includes(') T ')
 }
 
-const withRelease = mayHideProc() && haveRelease('0.1.0') ? test : test.skip
+const withRelease = mayHideProc() && haveRelease(LAST_RELEASE) ? test : test.skip
 
 test.after.each(cleanUp)
 withRelease(
-  'without /proc, until kill -9; also after 0.1.0 has removed its socket',
-  keepsItsDirectory('present', ['present', '0.1.0', 'present'], WITHOUT_PROC),
+  'without /proc, until kill -9',
+  keepsItsDirectory('present', ['present', LAST_RELEASE], WITHOUT_PROC),
 )
-withRelease('a node of 0.1.0 too', keepsItsDirectory('0.1.0', ['present'], WITHOUT_PROC))
+withRelease(
+  'a node of the last release too',
+  keepsItsDirectory(LAST_RELEASE, ['present'], WITHOUT_PROC),
+)
 withRelease('and where the kernel lists its sockets', keepsItsDirectory('present', ['present'], []))
 test.run()

@@ -18,7 +18,7 @@ import { freePort } from '../../../support/free-port.ts'
 import { NAMED_CERTIFICATES } from '../../../support/network/certificate.ts'
 import { eventually, http, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
-import { importRelease, type Release } from '../../../support/release.ts'
+import { importRelease, LAST_RELEASE } from '../../../support/release.ts'
 import { seededBytes } from '../../../support/seeded-bytes.ts'
 import { fileWith } from '../../etcd/programs.ts'
 import { call, sqlApp } from '../../functions/databases/sql-app.ts'
@@ -33,10 +33,6 @@ export type Round = 'before' | 'after'
 
 export interface Feature {
   readonly name: string
-  /** The first release that has it. */
-  readonly since: Release
-  /** The first release whose cluster does without it, because another row takes its place. */
-  readonly before?: Release
   /** Returns flags of a node. The upgraded node gets the same. */
   flags?(at: number): string[] | Promise<string[]>
   readonly env?: NodeJS.ProcessEnv
@@ -53,9 +49,7 @@ export interface Feature {
 }
 
 export function featuresOf(cluster: Installation): Feature[] {
-  return [keys, files, apps, operations, access, limits]
-    .flatMap((rowsOf) => rowsOf(cluster))
-    .filter(({ since, before }) => cluster.has(since) && !(before && cluster.has(before)))
+  return [keys, files, apps, operations, access, limits].flatMap((rowsOf) => rowsOf(cluster))
 }
 
 const MIB = 2 ** 20
@@ -69,8 +63,7 @@ const codeOf = (call: Promise<unknown>) =>
     ({ code }) => code,
   )
 
-const adminLibraryOf = ({ release }: Installation) =>
-  importRelease<typeof Admin>(release, 'node/admin.js')
+const adminLibrary = () => importRelease<typeof Admin>(LAST_RELEASE, 'server/admin.js')
 
 function keys(cluster: Installation): Feature[] {
   let lease: number
@@ -80,7 +73,6 @@ function keys(cluster: Installation): Feature[] {
   return [
     {
       name: 'the commands for keys',
-      since: '0.1.0',
       setUp: () => cluster.run('put shop/greeting grüße'),
       async probe() {
         const compare = [{ key: 'shop/stock', target: 'value', op: '=', value: '2' }]
@@ -100,13 +92,11 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'the library',
-      since: '0.1.0',
       probe: (round) => useEverything(cluster.db, `library ${round}`),
       afterAll: async () => useEverything(await cluster.connect('present'), 'present library'),
     },
     {
       name: 'a lock, a lease and a job that has run once',
-      since: '0.1.0',
       async setUp() {
         lease = (await cluster.db.grantLease(3_600_000)).lease
         await cluster.db.put('leased', 'held', { lease })
@@ -122,7 +112,6 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'tokens',
-      since: '0.1.0',
       probe: () => cluster.run('token'),
       async afterAll() {
         assert.is(await cluster.run('token', { version: 'present' }), cluster.token)
@@ -130,7 +119,6 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'keys that expire, etcd and export',
-      since: '0.2.0',
       async probe(round) {
         await useLevel2(cluster.db, cluster.app().node, `level 2 ${round}`)
         const input = await cluster.run('export --prefix shop/')
@@ -141,12 +129,11 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'a user',
-      since: '0.3.0',
       async setUp() {
         user = await cluster.run('user add alice --read shop/')
       },
       async probe() {
-        const db = await cluster.connect(cluster.release, user)
+        const db = await cluster.connect(LAST_RELEASE, user)
         const results = [await db.get('shop/greeting'), await codeOf(db.put('shop/greeting', ''))]
         db.close()
         return results
@@ -154,7 +141,6 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'a roaming user',
-      since: '0.5.0',
       async setUp() {
         roaming = await cluster.run('user add laptop --roaming --read shop/')
       },
@@ -162,7 +148,6 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'appends beyond 64 KiB',
-      since: '0.6.0',
       async probe() {
         for (const part of [LONG_VALUE, LONG_VALUE]) await cluster.db.append('appended', part)
         assert.is(await cluster.db.get('appended'), LONG_VALUE + LONG_VALUE)
@@ -171,7 +156,6 @@ function keys(cluster: Installation): Feature[] {
     },
     {
       name: 'a purge',
-      since: '0.6.0',
       async setUp() {
         erased = (await cluster.db.put('erased', 'a secret')).revision
         await cluster.db.delete('erased')
@@ -195,7 +179,6 @@ function files(cluster: Installation): Feature[] {
   return [
     {
       name: 'files',
-      since: '0.3.0',
       flags: async () => ['--s3', `127.0.0.1:${await freePort()}`],
       async setUp() {
         await cluster.run(['user', 'add', 'editor', '--write-bucket', '*'])
@@ -223,7 +206,6 @@ function files(cluster: Installation): Feature[] {
     },
     {
       name: 'a public bucket',
-      since: '0.3.0',
       async setUp() {
         await cluster.run('bucket create site --public')
         assert.is((await cluster.s3(2, 'PUT', PAGE, bodyOf(PAGE))).status, 200)
@@ -237,7 +219,6 @@ function files(cluster: Installation): Feature[] {
     },
     {
       name: 'packs with deleted records',
-      since: '0.5.0',
       async setUp() {
         for (const path of packed) await cluster.s3(0, 'PUT', path, bodyOf(path))
         for (const path of packed.slice(2, 5)) await cluster.s3(0, 'DELETE', path)
@@ -254,7 +235,6 @@ function files(cluster: Installation): Feature[] {
     },
     {
       name: "the library's files, with a condition and a range",
-      since: '0.6.0',
       async probe() {
         const { files } = await cluster.admin()
         const { etag } = await files.put('files', 'library', uploaded)
@@ -267,7 +247,6 @@ function files(cluster: Installation): Feature[] {
     },
     {
       name: 'a date and an executable bit, and stale reads',
-      since: '0.6.0',
       async setUp() {
         const script = fileWith('#!/bin/sh')
         chmodSync(script, 0o755)
@@ -287,7 +266,6 @@ function files(cluster: Installation): Feature[] {
       // Only a cluster in which two members store files keeps earlier versions, as does
       // test/fixtures/v6.
       name: 'files salvage',
-      since: '0.6.0',
       probe: () => cluster.run('files salvage files --json'),
     },
   ]
@@ -322,7 +300,6 @@ function apps(cluster: Installation): Feature[] {
   return [
     {
       name: 'a function with a secret',
-      since: '0.1.0',
       async setUp() {
         await cluster.run(['deploy', 'hello', moduleOf('first')])
         await cluster.run('functions secret hello SECRET', { input: 'sesame' })
@@ -336,7 +313,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'an app with a Durable Object, D1 and R2',
-      since: '0.3.0',
       async setUp() {
         await cluster.run(['deploy', STATEFUL_APP])
         await cluster.run('functions secret stateful SECRET', { input: 'sesame' })
@@ -366,7 +342,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a Workflow that waits',
-      since: '0.3.0',
       async setUp() {
         for (const round of ROUNDS) {
           await ask(`order/order-${round}`)
@@ -381,7 +356,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a shared database',
-      since: '0.5.0',
       setUp: () => cluster.run(['deploy', sqlApp('job', { database_name: 'main' })]),
       async probe(round) {
         await ask(call('sql', `REPLACE INTO cells VALUES ('job-${round}', 'shared')`), 'job')
@@ -393,7 +367,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a site',
-      since: '0.5.0',
       setUp: () => cluster.run(['deploy', 'pages', siteOf('first')]),
       async probe(round) {
         await ask('page.json', 'pages')
@@ -405,7 +378,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a server',
-      since: '0.5.0',
       setUp() {
         const code = `require('node:http')
           .createServer(({ method }, response) => response.end(JSON.stringify(method)))
@@ -416,7 +388,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a server that is kept running',
-      since: '0.6.0',
       setUp() {
         const code = `setInterval(() => console.log('kept at', Date.now()), 1000)
           require('node:http').createServer().listen(3000)`
@@ -427,7 +398,6 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a large site',
-      since: '0.6.0',
       setUp: () => cluster.run(['deploy', 'album', writeFiles(temporaryDirectory(), ASSETS)]),
       async probe(round) {
         await checkAsset(0, 'photos/large.jpg')
@@ -441,9 +411,8 @@ function apps(cluster: Installation): Feature[] {
     },
     {
       name: 'a deploy and a rollback by a program, with retries',
-      since: '0.6.0',
       async probe(round) {
-        const apps = new (await adminLibraryOf(cluster)).Apps(await cluster.admin())
+        const apps = new (await adminLibrary()).Apps(await cluster.admin())
         const name = 'retried'
         if (round === 'before') await cluster.run(['deploy', name, moduleOf(''), '--retries', '2'])
         const { version } = await apps.deploy(moduleOf(round), { name })
@@ -471,7 +440,6 @@ function operations(cluster: Installation): Feature[] {
   return [
     {
       name: 'members, settings and a snapshot',
-      since: '0.1.0',
       async probe(round) {
         const file = join(temporaryDirectory(), 'snapshot')
         await cluster.run(['snapshot', 'save', file])
@@ -490,7 +458,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'zones',
-      since: '0.4.0',
       flags: (at) => ['--zone', `${zones[at]}`],
       setUp: () => cluster.run(`bucket set ${Bucket} --zones 2 --max-size 1GB`),
       probe: async () => (await cluster.run('layout')).match(RegExp(zones.join('|'), 'g'))?.sort(),
@@ -501,14 +468,12 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'a bucket at its quota',
-      since: '0.4.0',
       setUp: () => cluster.run('bucket set site --max-objects 1'),
       probe: () => checkQuota(0),
       afterNode: checkQuota,
     },
     {
       name: 'a domain',
-      since: '0.4.0',
       flags: () => ['--https', '127.0.0.1:0', '--http-port', '0'],
       setUp() {
         const [{ cert, key }] = NAMED_CERTIFICATES
@@ -522,7 +487,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'a webhook',
-      since: '0.4.0',
       async setUp() {
         const receiver = createServer((request, response) => {
           alerts.push(`${request.url}`)
@@ -545,7 +509,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'a schedule of backups',
-      since: '0.4.0',
       async setUp() {
         // The last node to be upgraded owns the schedule.
         await cluster.run(['backup', 'schedule', ...scheduled, '--cron', FAR_CRON], { at: 2 })
@@ -561,8 +524,7 @@ function operations(cluster: Installation): Feature[] {
       },
     },
     {
-      name: 'backups by command: format 1 of 0.4.0, and format 2 from 0.5.0 on',
-      since: '0.4.0',
+      name: 'backups by command',
       setUp: () => cluster.run(['backup', 'init', manual, '--no-encryption']),
       async probe(round) {
         const backup = (action: string, ...words: string[]) =>
@@ -574,7 +536,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'the second copies of a backup',
-      since: '0.6.0',
       async probe() {
         const verify = ['backup', 'verify', manual, '--no-encryption', '--json']
         flipBit(join(manual, `${filesIn(manual).findLast((path) => path.startsWith('backups/'))}`))
@@ -585,7 +546,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'export --all',
-      since: '0.6.0',
       async probe() {
         const out = join(temporaryDirectory(), 'out')
         await cluster.run(['export', '--all', out])
@@ -596,9 +556,8 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'an admin operation of a program, with its dry run',
-      since: '0.6.0',
       async probe() {
-        const { administer } = await adminLibraryOf(cluster)
+        const { administer } = await adminLibrary()
         const db = await cluster.admin()
         const { blob } = await administer(db, 'points.take', { reason: 'by a program' })
         const { losses } = await administer(db, 'points.remove', { blob, dryRun: true })
@@ -608,7 +567,6 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'restore points',
-      since: '0.4.0',
       async probe() {
         await cluster.run('points take')
         await cluster.db.put('shop/greeting', 'a mistake')
@@ -635,7 +593,6 @@ function access(cluster: Installation): Feature[] {
   return [
     {
       name: 'an administrator on a laptop',
-      since: '0.6.0',
       async setUp() {
         administrator = await cluster.run('user add operator --admin')
       },
@@ -643,7 +600,6 @@ function access(cluster: Installation): Feature[] {
     },
     {
       name: 'a revoked link',
-      since: '0.6.0',
       async setUp() {
         const url = await cluster.app().node.url()
         const headers = { authorization: `Bearer ${cluster.token}` }
@@ -660,7 +616,6 @@ function access(cluster: Installation): Feature[] {
     {
       // The harness asks for the status without a token, so only the probe makes access strict.
       name: 'strict access',
-      since: '0.6.0',
       setUp: () => cluster.run('config set access=certificates'),
       async probe() {
         const kept = await cluster.run('config get access')
@@ -690,10 +645,9 @@ function limits(cluster: Installation): Feature[] {
     for (let now = (await stateOf()).bytes; now < bytes; now += MIB / 4)
       await cluster.db.put(`ballast/${filled++}`, Buffer.alloc(MIB / 4))
   }
-  const largestKey = 'k'.repeat(cluster.has('0.3.0') ? 4096 : 1024)
-  const largestValue = 'v'.repeat(cluster.has('0.3.0') ? 1.5 * MIB : MIB)
-  // With this memory, the state has room for 8 MiB. The releases before 0.5.0 ignore the variable,
-  // as they ignore the memory of their machine.
+  const largestKey = 'k'.repeat(4096)
+  const largestValue = 'v'.repeat(1.5 * MIB)
+  // With this memory, the state has room for 8 MiB.
   const smallMachine = { env: { RAFT_P2P_MEMORY: '128MiB' }, roomBytes: 8 * MIB }
   const limitedByMemory = () =>
     eventually('a limit from memory', async () => (await stateOf()).limitedBy !== undefined)
@@ -701,7 +655,6 @@ function limits(cluster: Installation): Feature[] {
   return [
     {
       name: 'the largest key and value',
-      since: '0.1.0',
       setUp: () => cluster.db.put(largestKey, largestValue),
       async probe() {
         const { db } = cluster
@@ -709,40 +662,13 @@ function limits(cluster: Installation): Feature[] {
         await db.put(largestKey, largestValue)
         return [
           isKept,
-          // 0.3.0 has raised both limits to these sizes.
           await codeOf(db.put('k'.repeat(4096 + 1), '')),
           await codeOf(db.put('new', Buffer.alloc(1.5 * MIB + 1))),
         ]
       },
     },
     {
-      name: 'a state near max-state',
-      since: '0.1.0',
-      before: '0.3.0',
-      async setUp() {
-        await cluster.run('config set max-state=8MiB')
-        await eventually('the limit', async () => (await stateOf()).bytesMax <= 8 * MIB)
-        await fillTo((await stateOf()).bytesMax - 1.75 * MIB)
-      },
-      async probe() {
-        await cluster.db.put('last', largestValue)
-        const code = await codeOf(cluster.db.put('beyond', largestValue))
-        await cluster.db.delete('last')
-        return [code, (await stateOf()).bytesMax, await ballast()]
-      },
-    },
-    {
-      name: 'a state above the limit that later versions take from memory',
-      since: '0.3.0',
-      before: '0.5.0',
-      env: smallMachine.env,
-      setUp: () => fillTo(smallMachine.roomBytes + MIB / 2),
-      probe: ballast,
-      afterAll: limitedByMemory,
-    },
-    {
       name: 'a state near the limit from memory',
-      since: '0.5.0',
       env: smallMachine.env,
       async setUp() {
         await limitedByMemory()

@@ -1,5 +1,5 @@
 /**
- * Three nodes of a release, and the commands and the library of that release. The operator upgrades
+ * Three nodes of the last release, and the commands and the library of that release. The operator upgrades
  * only the nodes, so scripts and programs go on to use these.
  */
 import * as assert from 'uvu/assert'
@@ -12,7 +12,7 @@ import {
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { type Credentials, endpointOf, raw } from '../../../support/process/s3-cluster.ts'
-import { RELEASES, type Release } from '../../../support/release.ts'
+import { LAST_RELEASE } from '../../../support/release.ts'
 import { AppNode } from '../../functions/workerd/app-cluster.ts'
 import { clientOf, commandOf, nodeOf, outputOf, type Version } from '../versions.ts'
 
@@ -28,7 +28,6 @@ interface CommandOptions {
 }
 
 export class Installation {
-  readonly release: Release
   readonly apps: AppNode[] = []
   /** A client of the release's library, which stays open throughout the upgrade. */
   db!: Client
@@ -39,15 +38,11 @@ export class Installation {
   #admin: Promise<Client> | undefined
   readonly #closers: (() => unknown)[] = []
 
-  constructor(release: Release) {
-    this.release = release
-  }
-
   async start(flagsOf: (at: number) => Promise<string[]>, env: NodeJS.ProcessEnv): Promise<void> {
     const shared = { RAFT_P2P_DATA_ROOT: temporaryDirectory(), ...env }
     for (const at of [0, 1, 2]) {
       const functions = `127.0.0.1:${await freePort()}`
-      const node = nodeOf(this.release, {
+      const node = nodeOf(LAST_RELEASE, {
         env: shared,
         data: temporaryDirectory(),
         listen: `127.0.0.1:${await freePort()}`,
@@ -59,7 +54,7 @@ export class Installation {
     // A token of a later generation must outlast the upgrade too.
     await this.run('token rotate --revoke')
     this.token = await this.run('token')
-    this.db = await this.connect(this.release)
+    this.db = await this.connect(LAST_RELEASE)
   }
 
   get nodes(): NodeProcess[] {
@@ -68,12 +63,6 @@ export class Installation {
 
   app(at = 0): AppNode {
     return this.apps[at % this.apps.length] as AppNode
-  }
-
-  /** Says whether the cluster began on this release or a later one. */
-  has(release: Release): boolean {
-    const all = Object.keys(RELEASES)
-    return all.indexOf(this.release) >= all.indexOf(release)
   }
 
   async connect(version: Version, token = this.token): Promise<Client> {
@@ -85,7 +74,7 @@ export class Installation {
   /** Returns a client of the release's library with the role `admin`. It stays open too. */
   admin(): Promise<Client> {
     this.#admin ??= this.run('token --role admin').then((token) =>
-      this.connect(this.release, token),
+      this.connect(LAST_RELEASE, token),
     )
     return this.#admin
   }
@@ -98,7 +87,7 @@ export class Installation {
   /** Works like `run`, on a machine that has only this token and a node's address. */
   async runAs(token: string, line: string): Promise<string> {
     const as = ['--connect', await this.app().node.url(), '--token', token]
-    return outputOf(this.release, [...line.split(' '), ...as])
+    return outputOf(LAST_RELEASE, [...line.split(' '), ...as])
   }
 
   /** Returns the exit code and the output of a command that must fail. */
@@ -125,7 +114,7 @@ export class Installation {
     for (const close of this.#closers.splice(0)) close()
   }
 
-  #command(line: Line, { version = this.release, at = 0, input = '' }: CommandOptions) {
+  #command(line: Line, { version = LAST_RELEASE, at = 0, input = '' }: CommandOptions) {
     const words = typeof line === 'string' ? line.split(' ') : line
     return [version, words, input, { RAFT_P2P_DATA: this.app(at).node.options.data }] as const
   }

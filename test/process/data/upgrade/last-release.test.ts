@@ -7,8 +7,6 @@ import { checkUpgrade } from './procedure.ts'
 
 const withRelease = haveRelease(LAST_RELEASE) ? test : test.skip
 
-withRelease(`${LAST_RELEASE} is upgraded under traffic, and gives the same results`, () =>
-  checkUpgrade(LAST_RELEASE),
-)
+withRelease(`${LAST_RELEASE} is upgraded under traffic, and gives the same results`, checkUpgrade)
 
 test.run()

@@ -1,19 +1,19 @@
 /**
- * The general test of an upgrade. A cluster of a release uses each of its features in features.ts.
+ * The general test of an upgrade. A cluster of the last release uses each of its features in features.ts.
  * Its nodes are then upgraded one by one under traffic, with their command lines unchanged. Each
  * probe must give the same result as before.
  */
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../../node/members/feature-level.ts'
 import { agreed, CLI, cleanUp, eventually } from '../../../support/process/harness.ts'
-import { RELEASES, type Release } from '../../../support/release.ts'
+import { RELEASED_LEVEL } from '../../../support/release.ts'
 import { checkInStep, lead } from '../versions.ts'
 import { type Feature, featuresOf, type Round } from './features.ts'
 import { Installation } from './installation.ts'
 import { startTraffic, type Traffic } from './traffic.ts'
 
-export async function checkUpgrade(release: Release): Promise<void> {
-  const cluster = new Installation(release)
+export async function checkUpgrade(): Promise<void> {
+  const cluster = new Installation()
   try {
     await upgrade(cluster, featuresOf(cluster))
   } finally {
@@ -54,7 +54,7 @@ async function upgradeNode(cluster: Installation, at: number, traffic: Traffic):
     await traffic.during(lead(cluster.nodes, leader.node))
     await traffic.flow()
   }
-  assert.is((await app.node.status()).featureLevel, RELEASES[cluster.release].featureLevel)
+  assert.is((await app.node.status()).featureLevel, RELEASED_LEVEL)
   assert.equal(await traffic.during(app.node.stop()), { code: 0, signal: null })
   cluster.apps[at] = app.with({ cli: CLI })
   await traffic.during(agreed(cluster.nodes), at)

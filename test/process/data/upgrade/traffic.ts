@@ -30,7 +30,7 @@ export interface Traffic {
 
 export async function startTraffic(cluster: Installation): Promise<Traffic> {
   const all = [await keyTraffic(cluster)]
-  if (cluster.has('0.3.0')) all.push(await dataTraffic(cluster))
+  all.push(await dataTraffic(cluster))
   return {
     flow: () => Promise.all(all.map((one) => one.flow())),
     during: (step, absent) =>

@@ -94,7 +94,8 @@ export interface Service {
   /** Works like `awaitChange`, after `readClaim` has returned `waiting`. */
   awaitClaim(request: ClaimRequest, wake: () => void): (() => void) | null
   /**
-   * Returns the named users as far as this node has applied them, or null if its state machine has none.
+   * Returns the named users as far as this node has applied them, or null if its state machine has
+   * none.
    */
   users?(): UserDirectory | null
   /** Sets the one listener for changes of users and roles. */

@@ -10,9 +10,6 @@
 export const ACCESS_SETTINGS = ['open', 'certificates', 'strict'] as const
 export type AccessSetting = (typeof ACCESS_SETTINGS)[number]
 
-/** The feature level of the setting. Members of an earlier level would ignore it. */
-export const ACCESS_LEVEL = 6
-
 /** What `open` allows, and `strict` refuses. */
 export const GAPS = {
   'local-programs':

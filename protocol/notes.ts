@@ -5,8 +5,6 @@
  */
 import type { Shape } from '../base/pure/shapes.ts'
 
-export const NOTES_LEVEL = 4
-
 export const NOTE_CHARS_MAX = 24_000
 /**
  * The size limit of all notes together. Each configuration entry repeats them, and the header of a

@@ -4,9 +4,6 @@
 import { decodeAsciiJson, encodeAsciiJson } from '../base/pure/ascii-json.ts'
 import { ByteReader, ByteWriter, orNull } from './bytes.ts'
 
-export const OBJECTS_LEVEL = 3
-/** The feature level of zones, capacities and the limits of buckets. */
-export const LAYOUT_LEVEL = 4
 /** The bucket of an app, that is a stateful function, has a name with this prefix. */
 export const APP_BUCKET_PREFIX = 'fn-'
 /** The prefix of the R2 objects in an app's bucket. */

@@ -3,7 +3,6 @@ import { integer } from '../base/pure/shapes.ts'
 import { type ErrorBody, errorBody } from './protocol.ts'
 import type { BackupStatus } from './status.ts'
 
-export const POINTS_LEVEL = 4
 /**
  * A restore point that is in use is renewed this often. It counts as unused after ten times as
  * long.

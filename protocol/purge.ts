@@ -1,7 +1,6 @@
 /** What commands and nodes agree on about `snapshot purge` (docs/internals/snapshots.md). Pure. */
 import { type Checked, hex, integer, listOf, objectOf } from '../base/pure/shapes.ts'
 
-export const PURGE_LEVEL = 6
 /** The name of the note (notes.ts) with the last purge. */
 export const PURGE_NOTE = 'purge'
 

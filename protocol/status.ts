@@ -63,7 +63,8 @@ export interface NodeStatus {
   /** The number of keys in the store. Absent on a blank node, and with a custom state machine. */
   readonly keys?: number | undefined
   /**
-   * Log time as this node estimates it: the clock by which leases and keys expire. Absent on a blank node.
+   * Log time as this node estimates it: the clock by which leases and keys expire. Absent on a
+   * blank node.
    */
   readonly logTimeMs?: number
   /** The hash of the state that this node has applied. */
@@ -220,7 +221,8 @@ export interface ObjectsStatus {
   readonly disks: readonly DiskStatus[]
   /**
    * Whether members get chunks in proportion to their capacities. In a store that was created at
-   * feature level 3, it is false until a capacity is set, and all members get equal shares meanwhile.
+   * feature level 3, it is false until a capacity is set, and all members get equal shares
+   * meanwhile.
    */
   readonly isWeighted?: boolean
   /** The free space for further files. */

@@ -10,10 +10,6 @@ import { ByteReader, ByteWriter } from './bytes.ts'
 import { writeAscii } from './kv/items.ts'
 import { ALL_LEVELS, choice, fits, levelOf, list, optional, record } from './schema.ts'
 
-export const USERS_LEVEL = 3
-/** From this feature level, the nodes give functions and their users new keys after a rotation. */
-export const REKEYING_LEVEL = 4
-export const ROAMING_LEVEL = 5
 /**
  * The operation codes (first bytes) of a user change, whose body is ASCII JSON, and of an envelope.
  * The operation table must not use these codes.
@@ -88,7 +84,7 @@ export const USER_CHANGE = record({
   /** The SHA-256 of the token. */
   tokenHash: [3, optional(hex(64))],
   /** Whether that token is a roaming one (secure/roaming-token.ts). */
-  roaming: [ROAMING_LEVEL, optional(flag)],
+  roaming: [5, optional(flag)],
   /** The method, salt and hash of the password, as the gateway has written them. */
   passwordHash: [3, optional(text(256))],
   /**

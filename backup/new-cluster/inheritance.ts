@@ -4,7 +4,6 @@
 import { randomBytes } from 'node:crypto'
 import { escapeControls } from '../../base/text/escape.ts'
 import { lastingName } from '../../node/local/node-restored.ts'
-import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { changedAccess, firstAccess, revokedAccess } from '../../node/members/member-secret.ts'
 import type { AccessRecord } from '../../node/raft/types.ts'
 import { INVITATION_MS } from '../../node/runtime/member-admin.ts'
@@ -33,7 +32,7 @@ export function withNotes(old: OldState, changes: Readonly<Record<string, unknow
  */
 export function withInvitation(old: OldState): [OldState, key: string | null] {
   const given = old.record.access
-  const at = { nowMs: old.applied.logTimeMs, level: FEATURE_LEVEL }
+  const at = { nowMs: old.applied.logTimeMs }
   // Complete a pending revocation first. If it completed later, it would cancel the invitation.
   const access = given?.revoking ? revokedAccess(given, randomId() + randomId(), at) : given
   if (access === undefined || access.epoch === 0) return [old, null]

@@ -1,10 +1,9 @@
 /** The requests of a long backup or undo. They outlast an election, or a lost connection. */
 
 import { CommandError } from '../../base/command-error.ts'
-import { advice, onCluster } from '../../base/pure/advice.ts'
 import { ChunkLostError, DisksFullError } from '../../protocol/errors.ts'
 import { BATCH_MAX } from '../../protocol/object-names.ts'
-import { POINTS_LEVEL, RENEW_MS } from '../../protocol/points.ts'
+import { RENEW_MS } from '../../protocol/points.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import type { Client, NodeStatus } from '../client.ts'
 import { askFiles } from '../file-requests.ts'
@@ -97,12 +96,7 @@ export function currentStatus(
             `${work} needs a majority of the voters, but this node knows no leader`,
           )
     }
-    if (status.featureLevel >= POINTS_LEVEL) return status
-    throw new CommandError(
-      'unsupported',
-      `${work} needs feature level ${POINTS_LEVEL}, but the cluster uses ${status.featureLevel}`,
-      advice`Upgrade all members first. Until then there is: ${onCluster('snapshot save')}`,
-    )
+    return status
   }
   return persistently(attempt, retrying)
 }
@@ -144,9 +138,7 @@ export function reachableChunk(
   chunk: string,
   signal: AbortSignal,
 ): Promise<Uint8Array | null> {
-  // A node of 0.4.0 reports a lost chunk only in the text of its error.
-  const isLost = (error: Error): boolean =>
-    error instanceof ChunkLostError || error.message.includes(`copy of chunk ${chunk}`)
+  const isLost = (error: Error): boolean => error instanceof ChunkLostError
   return readChunk(client, chunk, { signal, givesUp: isLost }).catch((error) => {
     if (isLost(error)) return null
     throw error
@@ -154,15 +146,14 @@ export function reachableChunk(
 }
 
 /**
- * Returns those of the blobs that are still in use, so that a later snapshot may name them. For a
- * node before 0.6.0 it returns none.
+ * Returns those of the blobs that are still in use, so that a later snapshot may name them.
  */
 export async function usedBlobs(client: Client, blobs: readonly string[]): Promise<Set<string>> {
   const used = new Set<string>()
   for (let at = 0; at < blobs.length; at += BATCH_MAX) {
     const page = { blobs: blobs.slice(at, at + BATCH_MAX) }
     const answer = await persistently(() => askFiles(client, 'usedBlobs', page)).catch(
-      nullIfUnknown,
+      nullWithoutFiles,
     )
     for (const blob of answer?.head ?? []) used.add(blob)
   }
@@ -171,15 +162,15 @@ export async function usedBlobs(client: Client, blobs: readonly string[]): Promi
 
 /**
  * Whether a backup holds chunks back from garbage collection (`points.hold`), or did until minutes
- * ago. It is false for a node of 0.4.0, which cannot tell.
+ * ago.
  */
 export async function isBackingUp(client: Client): Promise<boolean> {
-  const answer = await persistently(() => askFiles(client, 'holds', {})).catch(nullIfUnknown)
+  const answer = await persistently(() => askFiles(client, 'holds', {})).catch(nullWithoutFiles)
   return Boolean(answer?.head.length)
 }
 
-function nullIfUnknown(error: CommandError): null {
-  // This code is the only sign that a node is too old for a request, or runs another state machine.
+function nullWithoutFiles(error: CommandError): null {
+  // This code is the only sign that a node runs another state machine.
   if (error.code === 'bad-request') return null
   throw error
 }

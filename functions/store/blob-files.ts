@@ -23,8 +23,6 @@ export interface Upload extends BlobId {
   readonly isAsset?: true
 }
 
-/** The feature level with which assets were first stored as files. */
-export const ASSET_FILES_LEVEL = 6
 /** Each upload holds its whole file in memory. */
 const PARALLEL_UPLOADS = 4
 const bucket = ASSETS_BUCKET

@@ -111,8 +111,8 @@ export function checkInvite(path: string, identity: IdentityRecord, topic: strin
 
 /**
  * Whether a recovery or restore in this directory has replaced the invited cluster. The ids do not
- * show that for a directory that was recovered in format 4, or after the restore of a backup that is older than the
- * invited cluster.
+ * show that for a directory that was recovered in format 4, or after the restore of a backup that
+ * is older than the invited cluster.
  */
 function hasReplaced(path: string, identity: IdentityRecord, invited: string): boolean {
   const { bound } = identity.founding

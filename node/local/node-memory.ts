@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { type MachineMemory, machineMemory } from '../../base/machine-memory.ts'
 import type { Log } from '../../options/log.ts'
 import { mayHold, memoryToHold } from '../../options/memory.ts'
+import { MEMORY_LIMIT_LEVEL } from '../../protocol/levels.ts'
 import { shortageText } from '../runtime/monitors/memory-shortage.ts'
 import {
   decodeRecordHeader,
@@ -19,11 +20,6 @@ import { StartError } from './start-error.ts'
  * How often the memory is read again, because the limit of a container can change while it runs.
  */
 const REREAD_MS = 10_000
-/**
- * A start is refused only for data of at least this feature level. Data of a lower level was
- * written without a limit from memory, and an estimate must not keep it from opening.
- */
-const REFUSED_FROM_LEVEL = 5
 const WAY_OUT =
   'Add memory or swap, or move the data directory to a larger machine. Then start the node, and delete keys or files'
 
@@ -70,7 +66,7 @@ export function checkStoredData(
   // (state/kv/block.ts) are not completely full.
   const peakBytes = 1.25 * (bytes + logBytes)
   const text = `${shortageText('its snapshot and log', bytes, memory, memoryToHold(peakBytes))} ${WAY_OUT}.`
-  if (level >= REFUSED_FROM_LEVEL && !mayHold(memory, bytes))
+  if (level >= MEMORY_LIMIT_LEVEL && !mayHold(memory, bytes))
     throw new StartError(
       'memory',
       `${text} The data is unchanged. To try anyway, name a larger size with --memory.`,

@@ -49,8 +49,6 @@ export type ChangeAnswer =
 /** The longest grace period of a secret, and the longest life of an invitation: a year. */
 export const ACCESS_MS_MAX = 366 * 24 * 3_600_000
 
-export const ONE_VOTER_LEVEL = 6
-
 const ID_CHARS_MAX = 128
 const REASON_CHARS_MAX = 200
 /**

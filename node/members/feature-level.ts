@@ -83,5 +83,3 @@ export function raiseFeatureLevel(
   const reason = `every member supports feature level ${level}`
   raft.changeConfiguration(NO_TICKET, [{ type: 'featureLevel', level }], { ifIndex: null, reason })
 }
-
-export const POSTS_LEVEL = 5

@@ -50,7 +50,7 @@ export function firstAccess(randomId: () => string): AccessRecord {
   }
 }
 
-type Moment = { readonly nowMs: number; readonly level?: number }
+type Moment = { readonly nowMs: number }
 
 /** Returns the record after a change, or why the change is refused. `nowMs` is log time. */
 export function changedAccess(

@@ -9,6 +9,7 @@ import { mark } from '../../base/pure/marks.ts'
 import { type Checked, hex, integer, listOf, objectOf, optional } from '../../base/pure/shapes.ts'
 import { runWhole, type Sliced } from '../../base/pure/slices.ts'
 import { ByteWriter, MalformedError, orNull } from '../../protocol/bytes.ts'
+import { PURGE_LEVEL } from '../../protocol/levels.ts'
 import { noteValue } from '../../protocol/notes.ts'
 import {
   type Command,
@@ -17,7 +18,7 @@ import {
   levelOfCommand,
   operationOf,
 } from '../../protocol/protocol.ts'
-import { isPurge, PURGE_LEVEL, PURGE_NOTE } from '../../protocol/purge.ts'
+import { isPurge, PURGE_NOTE } from '../../protocol/purge.ts'
 import type { StateHash } from '../../protocol/status.ts'
 import { decodeConfigurationRecord } from '../raft/configuration.ts'
 import type { Entry, Index } from '../raft/types.ts'

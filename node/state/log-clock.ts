@@ -22,6 +22,7 @@
 
 import { mark } from '../../base/pure/marks.ts'
 import { ByteReader, ByteWriter, orNull } from '../../protocol/bytes.ts'
+import { OUTAGE_LEVEL, UNLOGGED_LEVEL } from '../../protocol/levels.ts'
 import type { Raft } from '../raft/raft.ts'
 import type { Entry, EntryId, Index } from '../raft/types.ts'
 import { OutageMeter } from './outage-meter.ts'
@@ -43,12 +44,6 @@ const CHECKPOINT_MS_MAX = 60_000
  * early. Changing it needs a feature level.
  */
 export const STAMP_AGE_MS_MAX = 100
-
-/** The feature level from which a time entry may report an outage. */
-export const OUTAGE_LEVEL = 3
-
-/** The feature level from which leases are renewed in memory (replica/lease-renewals.ts). */
-export const UNLOGGED_LEVEL = 5
 
 /** The renewals since the previous time entry that have no entry of their own. */
 export interface Unlogged {

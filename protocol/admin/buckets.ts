@@ -4,7 +4,6 @@ import { CORS_PATTERN } from '../object-names.ts'
 import {
   type BucketInfo,
   type BucketLimits,
-  LAYOUT_LEVEL,
   type LayoutPlan,
   type MemberSettings,
   parseZone,
@@ -76,8 +75,6 @@ export const BUCKET_OPERATIONS = {
     filesType: 'setPublic',
     args: { bucket: BUCKET, isPublic: FLAG },
   },
-  // This is an operation of its own and not a field of `setPublic`, because 0.3.0 would ignore it
-  // and publish the whole bucket.
   'buckets.public-prefix': {
     ...CHANGING,
     summary: 'make the objects that begin with `key` public or private',
@@ -104,7 +101,6 @@ export const BUCKET_OPERATIONS = {
       'change the given limits of a bucket, and return all that are set. The value null removes a limit',
     command: 'bucket set',
     filesType: 'limitBucket',
-    level: LAYOUT_LEVEL,
     args: {
       bucket: BUCKET,
       quotaBytes: optional(orNull(WHOLE)),
@@ -184,7 +180,6 @@ export const LAYOUT_OPERATIONS = {
     summary: 'what a change of the layout would do, for one page of the chunks',
     command: null,
     filesType: 'planLayout',
-    level: LAYOUT_LEVEL,
     args: { ...LAYOUT_CHANGE, after: KEY_PART },
     result: unchecked<LayoutPlan & { readonly next: string | null }>(),
   },
@@ -193,7 +188,6 @@ export const LAYOUT_OPERATIONS = {
     summary: 'set the `zone`, `capacity` or `isDraining` of members',
     command: 'layout set',
     filesType: 'setLayout',
-    level: LAYOUT_LEVEL,
     hasPlan: true,
     args: LAYOUT_CHANGE,
     result: NOTHING,

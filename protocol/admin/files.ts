@@ -61,8 +61,7 @@ export const FILE_OPERATIONS = {
     },
     result: unchecked<FilePage>(),
   },
-  // With `versions`, an object of another version stays, and the answer lists its key. Nodes before
-  // 0.6.0 ignore that, and answer null.
+  // With `versions`, an object of another version stays, and the answer lists its key.
   'files.remove': {
     ...WRITE,
     summary: 'delete objects, of which an absent one is no error',
@@ -84,9 +83,8 @@ export const FILE_OPERATIONS = {
     args: PATH,
     result: NOTHING,
   },
-  // With `keepsExisting` the upload fails if the key exists. Nodes before 0.5.0 ignore that. With
-  // `etag` it fails unless the object has that ETag. From 0.6.0 on, the answer confirms both.
-  // Earlier nodes ignore `metadata`.
+  // With `keepsExisting` the upload fails if the key exists. With
+  // `etag` it fails unless the object has that ETag. The answer confirms both.
   'files.create': {
     ...WRITE,
     effect: 'read',
@@ -118,8 +116,6 @@ export const FILE_OPERATIONS = {
     args: { md5: textThat('an MD5 in hex', hex(32)) },
     result: unchecked<FileInfo>(),
   },
-  // Nodes before 0.6.0 lack this operation. A client recognises them by listings without
-  // `metadata`.
   'files.set-metadata': {
     ...WRITE,
     summary: 'change the date and mode of an object that has this ETag',
@@ -129,7 +125,7 @@ export const FILE_OPERATIONS = {
   },
   'files.open': {
     ...READ,
-    summary: 'begin a download from `start` to before `end`, which nodes before 0.6.0 ignore',
+    summary: 'begin a download from `start` to before `end`',
     filesType: 'open',
     args: { ...LOOKUP, start: optional(BYTES), end: optional(BYTES), withMetadata: optional(FLAG) },
     result: unchecked<FileInfo & MaybeStale>(),
@@ -152,7 +148,7 @@ export const FILE_OPERATIONS = {
   },
   // The first call finds the newest version of a damaged file that has lost no chunk. A second
   // call, with the `version` from that answer, makes that version the present one, and answers
-  // null. Without `saysComplete`, and on 0.6.0, the answer is also null if the newest version is
+  // null. Without `saysComplete`, the answer is also null if the newest version is
   // complete.
   'files.salvage': {
     ...ADMIN_WRITE,
@@ -163,7 +159,7 @@ export const FILE_OPERATIONS = {
     result: unchecked<EarlierVersion | 'complete' | null>(),
   },
   // `owned` counts the empty Durable Objects that stay because the workerd instance that owns them
-  // is running. Below feature level 6 the answer is null.
+  // is running.
   'files.sweep': {
     ...ADMIN_WRITE,
     summary: "delete the empty Durable Objects in one page of a function's bucket",

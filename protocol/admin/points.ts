@@ -3,7 +3,6 @@ import { BATCH_MAX, isChunkName, isId } from '../object-names.ts'
 import {
   type Cutting,
   type DeletePoint,
-  POINTS_LEVEL,
   type PointInfo,
   type Revival,
   WHAT_CHARS_MAX,
@@ -28,8 +27,8 @@ import {
 import { BUCKET, BYTES, KEY_PART, KEYS, PATH, VERSIONS } from './object-fields.ts'
 import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
-const READ = { ...ADMIN_READ, level: POINTS_LEVEL, command: null } as const
-const WRITE = { ...ADMIN_WRITE, level: POINTS_LEVEL, command: null, result: NOTHING } as const
+const READ = { ...ADMIN_READ, command: null } as const
+const WRITE = { ...ADMIN_WRITE, command: null, result: NOTHING } as const
 /**
  * The timeout for taking a restore point. A large state takes this long on slow disks and networks.
  */
@@ -47,10 +46,7 @@ const POINT: Field<PointInfo> = object<PointInfo>({
   fingerprint: optional(TEXT),
 })
 
-/**
- * objects/points/requests.ts runs these operations. A node of 0.4.0 lacks `holds`, `planPoints`,
- * `acknowledgeEviction` and `importFile`, and one before 0.6.0 lacks `usedBlobs` and `readRows`.
- */
+/** objects/points/requests.ts runs these operations. */
 export const POINT_OPERATIONS = {
   'points.list': {
     ...READ,
@@ -123,8 +119,7 @@ export const POINT_OPERATIONS = {
   },
   // For each key, the request's body has the length of the object's row in the restore point as
   // u32, and then the row. `versions` has the version that each object must have, or 0 if it must
-  // be absent. An object with another version is reported as `kept`. Nodes before 0.6.0 ignore
-  // that.
+  // be absent. An object with another version is reported as `kept`.
   'points.revive-files': {
     ...WRITE,
     summary: 'restore objects from a point',

@@ -36,8 +36,6 @@ export interface Row {
   readonly isLocal?: true
   readonly args: FieldTable
   readonly result: Field<unknown>
-  /** The node refuses the operation below this feature level. */
-  readonly level?: number
   /**
    * If set, the operation is sent inside the admin operation `files` (FILES_OPERATION in
    * ../objects.ts), as a request with this `type`, and not under its own name.

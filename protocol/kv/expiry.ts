@@ -7,8 +7,6 @@
 
 /** 100 years. */
 export const KEY_TTL_MS_MAX = 36_500 * 24 * 60 * 60 * 1000
-/** The feature level from which a put may have `ttlMs`. */
-export const KEY_TTL_LEVEL = 2
 
 /** Shared leases have ids above this. Granted leases count up from 1, and never get this far. */
 const SHARED_LEASE_BASE = 9e15

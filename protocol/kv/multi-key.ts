@@ -4,6 +4,7 @@
  * and queries, so the functions that handle both single-key and multi-key operations are here too.
  * Pure.
  */
+
 import {
   ByteReader,
   ByteWriter,
@@ -13,6 +14,7 @@ import {
   orNull,
   unknownCode,
 } from '../bytes.ts'
+import { KEY_TTL_LEVEL } from '../levels.ts'
 import { type ClaimOperation, checkedQueue, LEASE_DIGITS_MAX } from './claims.ts'
 import {
   type Comparison,
@@ -21,7 +23,6 @@ import {
   skipComparison,
   writeComparison,
 } from './comparisons.ts'
-import { KEY_TTL_LEVEL } from './expiry.ts'
 import { type KeyRange, keyAfter, type Part } from './keys.ts'
 import {
   decodeKvOperation,

@@ -93,7 +93,6 @@ export const QUERIES = {
  * have it.
  */
 export const ETCD_CODE = 22
-export const ETCD_LEVEL = 2
 
 /** The union of the names of those rows in `Table` whose fields match `Values`. */
 type NamesIn<Table, Values> = {

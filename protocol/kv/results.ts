@@ -29,7 +29,6 @@ export type ResultRefusal = Exclude<ResultStatus, 'failed' | 'done'>
 export const UNCONDITIONAL = RESULTS.filter((status) => status !== 'failed')
 /** The longest value that an append may produce below LONG_APPEND_LEVEL. */
 export const APPENDED_BYTES_MAX = 64 * 1024
-export const LONG_APPEND_LEVEL = 6
 /**
  * The longest value that an append may produce. It is the default of `--max-value`, but does not
  * change with that flag, because all members must agree on it.

@@ -38,7 +38,9 @@ export async function installPackage(scratch: string): Promise<{ folder: string;
   return { folder, file: await install(folder) }
 }
 
-/** A test file cannot build the release itself, because its network has no route to the registry. */
+/**
+ * A test file cannot build the release itself, because its network has no route to the registry.
+ */
 export async function buildRelease(): Promise<void> {
   const build = 'import(process.argv[1]).then((module) => module.haveRelease(module.LAST_RELEASE))'
   const module = new URL('../support/release.ts', import.meta.url).href

@@ -62,7 +62,9 @@ export class Epochs {
     if (isPresent()) this.#heirs.set(socket, caller)
   }
 
-  /** Sends the key of a new epoch to the heirs of the one before. Call it when the tokens change. */
+  /**
+   * Sends the key of a new epoch to the heirs of the one before. Call it when the tokens change.
+   */
   renew(): void {
     const { clientKey } = this.#tokens()
     const epoch = this.#present

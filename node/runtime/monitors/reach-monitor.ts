@@ -196,9 +196,9 @@ export class ReachMonitor {
       const isElsewhere = !near && nat.address !== null && nat.address !== own.address
       const isAwaited = name !== null || members.length === 0
       if (!isRunning && !(isAwaited && (isElsewhere || answers))) return []
-      // `isOverdue` raises the alarm. A node that does not answer may be stopped. Such a node raises the
-      // alarm only while this node knows no members. In a cluster, `status` reports a missing
-      // member.
+      // `isOverdue` raises the alarm. A node that does not answer may be stopped. Such a node
+      // raises the alarm only while this node knows no members. In a cluster, `status` reports a
+      // missing member.
       const isOverdue = isRunning || (members.length === 0 && !answers && forMs >= PATIENCE_MS)
       const where = {
         nat: nat.kind,

@@ -2,14 +2,11 @@
  * Applies one operation from the log to the catalog, identically on every member. A refused change
  * writes nothing. Pure.
  */
+
 import { mark } from '../../../base/pure/marks.ts'
 import type { Sliced } from '../../../base/pure/slices.ts'
-import {
-  encodeMessage,
-  LAYOUT_LEVEL,
-  type Message,
-  type ObjectRights,
-} from '../../../protocol/objects.ts'
+import { LAYOUT_LEVEL } from '../../../protocol/levels.ts'
+import { encodeMessage, type Message, type ObjectRights } from '../../../protocol/objects.ts'
 import {
   abandonBlobs,
   beginBlob,

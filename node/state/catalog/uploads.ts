@@ -2,9 +2,11 @@
  * Applies the changes of multipart uploads. Each part holds one reference to its blob, which
  * completion passes to the object. Pure.
  */
+
 import { mark } from '../../../base/pure/marks.ts'
 import { Pace, type Sliced } from '../../../base/pure/slices.ts'
-import { encodeMessage, LAYOUT_LEVEL } from '../../../protocol/objects.ts'
+import { LAYOUT_LEVEL } from '../../../protocol/levels.ts'
+import { encodeMessage } from '../../../protocol/objects.ts'
 import { commitBlob, releaseBlob } from './blobs.ts'
 import type { Catalog, Upload } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'

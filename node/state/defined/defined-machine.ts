@@ -10,6 +10,7 @@
 
 import { decodeAsciiJson, encodeAsciiJson } from '../../../base/pure/ascii-json.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
+import { TREE_LEVEL } from '../../../protocol/levels.ts'
 import type { Restorer, StateMachine } from '../machine.ts'
 import { DEPTH_MAX, type JsonState } from './json-state.ts'
 import { PatchedState } from './patched-state.ts'
@@ -47,11 +48,6 @@ export function callIn(bytes: Uint8Array): { name: string; args: unknown[] } | n
 type Answer = { readonly value: unknown } | { readonly error: string }
 
 const PIECE_BYTES = 64 * 1024
-/**
- * From this feature level on the state is a TreeState and not a PatchedState, and functions run
- * through `Isolate`.
- */
-const TREE_LEVEL = 2
 
 /**
  * Runs a function with a fixed locale and time zone, and refuses random numbers in a command

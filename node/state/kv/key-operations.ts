@@ -2,7 +2,9 @@
  * What the operations on a single key do, how much they add to the state, and how long they take.
  * Pure.
  */
+
 import { equalBytes } from '../../../protocol/bytes.ts'
+import { LONG_APPEND_LEVEL } from '../../../protocol/levels.ts'
 import {
   APPENDED_BYTES_MAX,
   type Attributes,
@@ -13,7 +15,6 @@ import {
   type KvItem,
   type KvOperation,
   type KvResult,
-  LONG_APPEND_LEVEL,
   LONG_APPENDED_BYTES_MAX,
   type ResultRefusal,
   wholeNumberOf,

@@ -5,7 +5,8 @@
  */
 
 import { Pace, type Sliced } from '../../../base/pure/slices.ts'
-import { isClaim, type KvItem, OPERATIONS } from '../../../protocol/protocol.ts'
+import { CLAIMS_LEVEL } from '../../../protocol/levels.ts'
+import { isClaim, type KvItem } from '../../../protocol/protocol.ts'
 import { unpackBytes } from '../sessions/kept-reply.ts'
 import { CatalogTable } from './catalog-table.ts'
 import { Claims } from './claims.ts'
@@ -137,7 +138,7 @@ export class Keyspace implements Source {
    * removes it.
    */
   isProtected(item: Pick<KvItem, 'key' | 'lease'> | null): boolean {
-    return this.level >= OPERATIONS.claim.level && isClaim(item)
+    return this.level >= CLAIMS_LEVEL && isClaim(item)
   }
 
   #detach(item: KvItem): void {

@@ -15,7 +15,8 @@ import {
   type EtcdRequest,
   REVOKE_CODE,
 } from '../../../protocol/etcd/requests.ts'
-import { OBJECTS_CODE, OBJECTS_LEVEL } from '../../../protocol/objects.ts'
+import { ETCD_LEVEL, OBJECTS_LEVEL, USERS_LEVEL } from '../../../protocol/levels.ts'
+import { OBJECTS_CODE } from '../../../protocol/objects.ts'
 import type { KvItem } from '../../../protocol/protocol.ts'
 import {
   type ClaimRequest,
@@ -26,7 +27,6 @@ import {
   decodeMultiKeyOperation,
   decodeOperation,
   ETCD_CODE,
-  ETCD_LEVEL,
   encodeKvResult,
   encodeKvTtl,
   encodeLeaseList,
@@ -54,7 +54,6 @@ import {
   headBytesOf,
   levelOfUserChange,
   USER_CHANGE_CODE,
-  USERS_LEVEL,
 } from '../../../protocol/users.ts'
 import { applyChange, holdCollection } from '../catalog/apply.ts'
 import type { Catalog } from '../catalog/catalog.ts'

@@ -15,6 +15,7 @@
 import { mark } from '../../../base/pure/marks.ts'
 import { Pace, type Sliced, sortedIndices } from '../../../base/pure/slices.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../protocol/bytes.ts'
+import { UNLOGGED_LEVEL } from '../../../protocol/levels.ts'
 import {
   DEADLINE_MS_MAX,
   DELETED_KEYS_MAX,
@@ -25,7 +26,7 @@ import {
   sharedLeaseOf,
 } from '../../../protocol/protocol.ts'
 import { hashItem, type Lanes, MultisetHash } from '../hash.ts'
-import { STAMP_AGE_MS_MAX, UNLOGGED_LEVEL, type Unlogged } from '../log-clock.ts'
+import { STAMP_AGE_MS_MAX, type Unlogged } from '../log-clock.ts'
 import { packBytes, unpackBytes } from '../sessions/kept-reply.ts'
 import { DEADLINE_STEP_MS, Deadlines } from './deadlines.ts'
 

@@ -10,6 +10,7 @@
 
 import { viewOf } from '../../../base/pure/data-view.ts'
 import { ByteReader, ByteWriter, compareBytes, MalformedError } from '../../../protocol/bytes.ts'
+import { OBJECTS_LEVEL } from '../../../protocol/levels.ts'
 import { isSharedLease, itemFrom, type KvItem, skipItem } from '../../../protocol/protocol.ts'
 import { hashViewed } from '../hash.ts'
 import { Deletions } from './history/deletions.ts'
@@ -61,7 +62,7 @@ export function* piecesOf(keyspace: Keyspace, isLastUse: boolean): Generator<Uin
   for (const record of compactedRevision === 0 && leaseIds.isEmpty ? [] : leaseIds.records()) {
     yield new ByteWriter().u8(ETCD).u64(compactedRevision).raw(record).finish()
   }
-  if (keyspace.level < 3) return
+  if (keyspace.level < OBJECTS_LEVEL) return
   yield new ByteWriter().u8(LEASE_ATTRIBUTES).raw(keyspace.leases.encodeAttributes()).finish()
   for (const record of keyspace.history.deletions.records()) {
     yield new ByteWriter().u8(DELETIONS).raw(record).finish()

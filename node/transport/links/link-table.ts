@@ -92,7 +92,9 @@ export class LinkTable implements LinkEvents {
   readonly #refusedMs = new Map<string, number>()
   // Above 0 inside a call to the transport or inside a callback. Events wait until it is 0 again.
   #depth = 0
-  /** The feature level that a peer must support: that of the cluster, as far as this node knows it. */
+  /**
+   * The feature level that a peer must support: that of the cluster, as far as this node knows it.
+   */
   #levelInUse = FEATURE_LEVEL_MIN
   #waiting: ((events: TransportEvents) => void)[] = []
 

@@ -1,9 +1,11 @@
 /** Lists what members must agree on about catalog and user changes, one fact in each line. */
+
 import * as assert from 'uvu/assert'
 import { CHANGES, OUTCOMES } from '../../../node/state/catalog/changes.ts'
 import { chunkName, KEYS } from '../../../node/state/catalog/records.ts'
+import { USERS_LEVEL } from '../../../protocol/levels.ts'
 import type { Field, Guard } from '../../../protocol/schema.ts'
-import { CHANGE_OUTCOMES, USER_CHANGE, USERS_LEVEL } from '../../../protocol/users.ts'
+import { CHANGE_OUTCOMES, USER_CHANGE } from '../../../protocol/users.ts'
 
 const SAMPLES = [true, null, ['a', 'b'], chunkName('a'.repeat(24), 0)]
 

@@ -2,6 +2,7 @@
  * The feature levels of catalog and user changes. test/fixtures/vN/schema.txt lists what level N
  * brings. `REWRITE=1` writes the list of the unreleased level, and never a released one.
  */
+
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -14,7 +15,7 @@ import {
   encodeChange,
 } from '../../../node/state/catalog/changes.ts'
 import { KvMachine } from '../../../node/state/kv/kv.ts'
-import { OBJECTS_LEVEL } from '../../../protocol/objects.ts'
+import { OBJECTS_LEVEL } from '../../../protocol/levels.ts'
 import {
   choice,
   fits,

@@ -1,6 +1,6 @@
 /**
- * Three nodes of the last release, and the commands and the library of that release. The operator upgrades
- * only the nodes, so scripts and programs go on to use these.
+ * Three nodes of the last release, and the commands and the library of that release. The operator
+ * upgrades only the nodes, so scripts and programs go on to use these.
  */
 import * as assert from 'uvu/assert'
 import type { Client } from '../../../../client/node.ts'

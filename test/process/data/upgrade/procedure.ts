@@ -1,7 +1,7 @@
 /**
- * The general test of an upgrade. A cluster of the last release uses each of its features in features.ts.
- * Its nodes are then upgraded one by one under traffic, with their command lines unchanged. Each
- * probe must give the same result as before.
+ * The general test of an upgrade. A cluster of the last release uses each of its features in
+ * features.ts. Its nodes are then upgraded one by one under traffic, with their command lines
+ * unchanged. Each probe must give the same result as before.
  */
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../../../node/members/feature-level.ts'

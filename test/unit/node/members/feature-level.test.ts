@@ -1,4 +1,6 @@
-/** Mixed versions: when the level rises, that it never falls, and what a node that is too old says. */
+/**
+ * Mixed versions: when the level rises, that it never falls, and what a node that is too old says.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { PEER_FRAMES } from '../../../../node/frames.ts'

@@ -11,11 +11,9 @@ import { BACKUP_NOTES, isOutcome, isPlaces, isVerified } from '../../../../backu
 import { StateReader } from '../../../../backup/state-reader.ts'
 import { manifestIn } from '../../../../functions/bindings/asset-manifest.ts'
 import type { Access } from '../../../../functions/serving/access.ts'
-import { ASSET_FILES_LEVEL } from '../../../../functions/store/blob-files.ts'
 import { blobsPrefix, findBlob, idOfBlob } from '../../../../functions/store/blobs.ts'
 import { noteStarted } from '../../../../functions/store/last-started.ts'
 import type { FunctionRecord } from '../../../../functions/store/record.ts'
-import { ONE_VOTER_LEVEL } from '../../../../node/members/change-request.ts'
 import { encodeConfigurationRecord } from '../../../../node/raft/configuration.ts'
 import type { Catalog } from '../../../../node/state/catalog/catalog.ts'
 import { decodeChange, decodeOutcomes } from '../../../../node/state/catalog/changes.ts'
@@ -26,11 +24,7 @@ import {
   retainedChunks,
 } from '../../../../node/state/catalog/fallbacks.ts'
 import { Copies } from '../../../../objects/chunks/copies.ts'
-import {
-  ACCESS_LEVEL,
-  ACCESS_SETTINGS,
-  callerPrefixOf,
-} from '../../../../protocol/access-setting.ts'
+import { ACCESS_SETTINGS, callerPrefixOf } from '../../../../protocol/access-setting.ts'
 import { ASSETS_BUCKET } from '../../../../protocol/app-storage.ts'
 import { REVOKED_LINKS_NOTE, revokedLinkOf } from '../../../../protocol/notes.ts'
 import { OBJECTS_CODE } from '../../../../protocol/objects.ts'
@@ -162,7 +156,6 @@ test('each note and setting is read with all its fields, also those that the dir
   for (const setting of ['open', 'certificates', 'strict'] as const)
     assert.ok(ACCESS_SETTINGS.includes(setting), setting)
   assert.equal(['*', 'job'].map(callerPrefixOf), ['functions/.callers/', 'functions/.callers/job/'])
-  assert.equal([ACCESS_LEVEL, ASSET_FILES_LEVEL, ONE_VOTER_LEVEL], [6, 6, 6])
 })
 
 // A purge compacts the log, which the fixture has whole. So its note is written here.

@@ -56,7 +56,7 @@ test('a leader that has committed no entry of its term is not confirmed', () => 
   assert.is(confirming(cluster), '')
 })
 
-test('every term survives the wire, and the empty request of 0.4.0 has none', () => {
+test('every term survives the wire, and an empty request has none', () => {
   for (const term of [0, 1, 256, 2 ** 32 + 7, 2 ** 52 + 1])
     assert.is(askerOf('n2', askingBody(term))?.term, term)
   assert.is(askerOf('n2', new Uint8Array(0)), undefined)

@@ -52,7 +52,6 @@ export class StreamPrograms {
     const app = new App(name, { clockPpm: 1_000_000, sleeps: false }, this.#host)
     const streams = new MemberStreams({
       send: (to, frame) => {
-        // A reader of 0.1.0 would lose what it has not read.
         if (frame.event === 'reset' && !this.hasFaults) {
           wrong('stream', `${name} resets a healthy stream: ${Buffer.from(frame.body)}`)
         }

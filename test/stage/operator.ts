@@ -1,10 +1,10 @@
 /**
  * An operator who pastes printed commands into a shell. The environment names no node, so a command
- * finds only what its own words select. With `TEST_RELEASE=0.4.0` that release runs.
+ * finds only what its own words select. With `TEST_RELEASE=0.7.0` that release runs.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
-import { type Diagnosis, diagnose } from '../../diagnosis/diagnosis.ts'
+import type { Diagnosis } from '../../diagnosis/diagnosis.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { BUILD } from '../support/process/disk-cluster.ts'
 import {
@@ -55,9 +55,7 @@ export class Operator {
     let last = ''
     const look = async (): Promise<Seen | false> => {
       last = await this.run(`raft-p2p status --json --data '${data}'`, null)
-      const status = last.includes('"uptimeMs"') && JSON.parse(last)
-      // 0.4.0 prints no findings with --json.
-      const seen = status && { ...diagnose(status), ...status }
+      const seen = last.includes('"uptimeMs"') && JSON.parse(last)
       return seen && holds(seen) ? seen : sleep(1000, false)
     }
     return eventually(() => `${holds}: ${last.slice(-2500)}`, look, 4 * DEADLINE_MS)

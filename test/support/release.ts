@@ -1,5 +1,5 @@
 /**
- * The real releases: each is its commit, built with its own lock file and its own build script. The
+ * The last release, built from its commit with its own lock file and its own build script. The
  * result is kept among the caches of this checkout, so only the first run pays for it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -8,7 +8,6 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
-  readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -20,29 +19,14 @@ import { pathToFileURL } from 'node:url'
 import { ROOT } from './process/harness.ts'
 import { REGISTRY_TRUST } from './process/installed.ts'
 
-export const RELEASES = {
-  '0.1.0': { commit: '531e752', featureLevel: 1 },
-  '0.2.0': { commit: '3c3beb36', featureLevel: 2 },
-  // This commit calls itself 0.2.0, so only its feature level tells it from that release.
-  '0.3.0': { commit: 'fda743b0', featureLevel: 3 },
-  '0.4.0': { commit: 'f320f972', featureLevel: 4 },
-  '0.5.0': { commit: '34272f8a', featureLevel: 5 },
-  '0.6.0': { commit: 'e9900c31', featureLevel: 6 },
-  '0.7.0': { commit: 'b098d4d6', featureLevel: 7 },
-} as const
-export type Release = keyof typeof RELEASES
-/** The highest feature level that a release has. It and all below it are frozen. */
-export const RELEASED_LEVEL = Math.max(...Object.values(RELEASES).map((one) => one.featureLevel))
-
-const ALL = Object.keys(RELEASES) as Release[]
-export const LAST_RELEASE = ALL.at(-1) as Release
-export const EARLIER_RELEASES = ALL.slice(0, -1)
-/** The gate runs mixed clusters only with these. */
-export const FIRST_AND_LAST = ALL.filter((_, at) => at === 0 || at === ALL.length - 1)
-export const BETWEEN = ALL.slice(1, -1)
+export const LAST_RELEASE = '0.7.0'
+export type Release = typeof LAST_RELEASE
+/** The feature level of that release. It and all below it are frozen. */
+export const RELEASED_LEVEL: number = 7
+const COMMITS: Record<Release, string> = { [LAST_RELEASE]: 'b098d4d6' }
 
 function folderOf(release: Release): string {
-  return join(ROOT, 'node_modules/.cache', `raft-p2p-${RELEASES[release].commit}`)
+  return join(ROOT, 'node_modules/.cache', `raft-p2p-${COMMITS[release]}`)
 }
 
 export function releaseCli(release: Release): string {
@@ -55,7 +39,7 @@ export function releaseCli(release: Release): string {
  */
 export function haveRelease(release: Release): boolean {
   const folder = folderOf(release)
-  const { commit } = RELEASES[release]
+  const commit = COMMITS[release]
   if (existsSync(folder)) return true
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0) {
     console.log(`SKIP version ${release}: its commit is not in the history here`)
@@ -65,7 +49,6 @@ export function haveRelease(release: Release): boolean {
   const staged = `${folder}.${process.pid}`
   try {
     build(commit, work)
-    if (release === '0.1.0') allowNetwork(work)
     mkdirSync(dirname(folder), { recursive: true })
     for (const name of ['package.json', 'dist', 'node_modules']) {
       cpSync(join(work, name), join(staged, name), { recursive: true, verbatimSymlinks: true })
@@ -89,20 +72,6 @@ function build(commit: string, work: string): void {
   npm('prune', '--omit=dev', ...quietly)
 }
 
-/**
- * The functions of 0.1.0 have no network from Node 25 on, which requires a permission for it. This
- * adds the flag, so that the release behaves as on the versions of Node that it was made for.
- */
-function allowNetwork(work: string): void {
-  for (const file of ['cli.cjs', 'functions/function-process.js']) {
-    const path = join(work, 'dist/node', file)
-    const code = readFileSync(path, 'utf8')
-    const allowed = code.replace(/['"]--experimental-permission['"],/, '$& "--allow-net",')
-    if (allowed === code) throw new Error(`${path} must name the flags of a function, but does not`)
-    writeFileSync(path, allowed)
-  }
-}
-
 /** A module of the release, by its path below dist/. */
 export function importRelease<Module>(release: Release, path: string): Promise<Module> {
   return import(pathToFileURL(join(folderOf(release), 'dist', path)).href)
@@ -113,7 +82,7 @@ export function importRelease<Module>(release: Release, path: string): Promise<M
  * returns its path.
  */
 export function releaseExample(release: Release, name: string, place: string): string {
-  const { commit } = RELEASES[release]
+  const commit = COMMITS[release]
   const source = execFileSync('git', ['archive', commit, `examples/${name}`], { cwd: ROOT })
   execFileSync('tar', ['-x', '-C', place], { input: source })
   writeFileSync(join(place, 'package.json'), '{ "type": "module" }')

@@ -166,7 +166,7 @@ const flags = fc.dictionary(fc.constantFrom(...FLAGS), fc.oneof(flagText, flagTe
  */
 function fileOf(options: NodeOptions): string {
   const { topic: _, ...written } = printableConfig(options, '')
-  // The printed `listen` always names a host, as in 0.4.0, and a named host turns IPv6 off.
+  // The printed `listen` always names a host, and a named host turns IPv6 off.
   if (!options.hasListenHost) written.listen = `${options.listen.port}`
   const lists = (value: unknown): unknown =>
     Array.isArray(value) && value.length === 0 ? undefined : value

@@ -50,7 +50,7 @@ step('the command of status starts a killed node with its flags, and no others',
   )
 })
 
-step('a plain start after join serves files and apps, as it does on 0.6.0', async () => {
+step('a plain start after join serves files and apps', async () => {
   await nodes.get('cellar')?.stop()
   const config = JSON.parse(await site.run('raft-p2p start --data cellar --print-config'))
   assert.equal([Boolean(config.s3), Boolean(config.functions)], [true, true])

@@ -9,6 +9,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Scene } from '../../stage/scene.ts'
+import { canMount, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
 import {
   eventually,
   get,
@@ -16,9 +17,9 @@ import {
   Running,
   runtimeCommand,
 } from '../../support/process/harness.ts'
-import { mountDisk } from '../../support/process/mount-disk.ts'
 
 const advice = suite('advice')
+const onDisk = canMount() ? advice : advice.skip
 let scene = new Scene()
 advice.after.each(async () => {
   await scene.close()
@@ -98,13 +99,12 @@ advice('two lost disks of three: every node says so, and its steps keep the data
   }
 })
 
-advice(
+onDisk(
   'a follower with a full disk survives a rotation and a restart, and catches up on its files',
   async () => {
     const directory = scene.directory('n3')
-    const unmount = mountDisk(directory, 100_000_000)
-    if (unmount === null) return
-    scene.atEnd(unmount)
+    smallDisk(100_000_000, directory)
+    scene.atEnd(removeAll)
     // dd ends with an error when the disk is full.
     const fill = () =>
       spawnSync('dd', [

@@ -7,7 +7,6 @@ import { type Client, connect } from '../../../client/node.ts'
 import { deadlineOf } from '../../../protocol/kv/expiry.ts'
 import {
   cleanUp,
-  eventually,
   NodeProcess,
   QUICK_ELECTIONS,
   temporaryDirectory,
@@ -28,7 +27,6 @@ async function start({ data }: typeof source): Promise<Client> {
   const url = (await node.ready()).replace('http', 'ws')
   const { adminToken } = JSON.parse(fs.readFileSync(`${data}/endpoint.json`, 'utf8'))
   const client = await connect(url, { token: adminToken })
-  await eventually('level 2', async () => (await client.status()).featureLevel >= 2)
   return client
 }
 

@@ -8,6 +8,7 @@ import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { patience } from '../../support/patience.ts'
+import { canMount } from '../../support/process/disk-cluster.ts'
 import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { mountDisk } from '../../support/process/mount-disk.ts'
 import { hashOf, STORE_FOLDER, StoreMachine } from './file-store.ts'
@@ -16,6 +17,7 @@ const MB = 1_000_000
 const flags = ['--chunk', `${MB}`, '--keep', `${2 * patience()}`]
 
 const disks = suite('the disks of a file store')
+const onDisk = canMount() ? disks : disks.skip
 let store: StoreMachine
 let unmount: (() => void) | null = null
 disks.before(() => {
@@ -87,10 +89,9 @@ disks('recover keeps the chunks; rejoin archives them, and a restore finds them'
   assert.equal(readdirSync(join(data, 'archive-1/chunks')), chunks)
 })
 
-disks('a full disk gets its room back when files are removed', async () => {
+onDisk('a full disk gets its room back when files are removed', async () => {
   const place = temporaryDirectory()
   unmount = mountDisk(join(place, 'n1'), 64 * MB)
-  if (unmount === null) return
   const [full, other] = ['n1', 'n2', 'n3'].map(
     (name) => new StoreMachine({ place, name, expect: 3, flags }),
   ) as [StoreMachine, StoreMachine]

@@ -27,6 +27,7 @@ import {
 } from '../../../scripts/archives/node-runtime.ts'
 import { run, sha256Of } from '../../../scripts/archives/programs.ts'
 import { printed } from '../../stage/operator.ts'
+import { canMount } from '../../support/process/disk-cluster.ts'
 import { cleanUp, ROOT, temporaryDirectory } from '../../support/process/harness.ts'
 import { mountDisk } from '../../support/process/mount-disk.ts'
 import { writeFiles } from '../../support/project-files.ts'
@@ -35,6 +36,7 @@ import { standInArchive } from './stand-in-archive.ts'
 
 const SCRIPT = join(ROOT, 'scripts/archives/install.sh')
 const onLinux = areInstalled('flock') ? test : test.skip
+const onDisk = canMount() ? onLinux : test.skip
 test.after(cleanUp)
 
 function archiveOf(program: string, arch?: string): string {
@@ -171,16 +173,15 @@ onLinux('it leaves the command of another install alone', () => {
   assert.is(readFileSync(join(prefix, 'bin/raft-p2p'), 'utf8'), 'of npm')
 })
 
-onLinux('a full disk leaves the old version, and no remains', () => {
+onDisk('a full disk leaves the old version, and no remains', () => {
   const prefix = newPrefix()
   const unmount = mountDisk(prefix, 1_000_000)
-  if (unmount === null) return
   try {
     install(prefix, [archiveOf('echo 1')])
     assert.match(install(prefix, [archiveOf('echo 2')]).stderr, 'could not be unpacked')
     assert.equal([versionAt(prefix), foldersAt(prefix)], ['1', 1])
   } finally {
-    unmount()
+    unmount?.()
   }
 })
 

@@ -11,6 +11,7 @@ import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
   eventually,
+  NODE,
   NodeProcess,
   ROOT,
   Running,
@@ -39,7 +40,7 @@ export function mayMount(): boolean {
 }
 
 export class Machine {
-  readonly node: NodeProcess
+  node: NodeProcess
   readonly folder = join(temporaryDirectory(), 'data')
   readonly port: number
   /** All machines listen on one port, so each needs an address of its own. */
@@ -67,9 +68,10 @@ export class Machine {
     this.bundle(outfile)
     const own = ['--volume', this.folder, '--port', `${this.host}:${this.port}:${this.target}`]
     const program = [process.execPath, outfile, this.folder, `${this.target}`]
+    const { cli } = this.node.options
     const command = [
       ...prefix,
-      ...runtimeCommand('node'),
+      ...(cli === undefined ? runtimeCommand('node') : [...NODE, cli]),
       'run',
       'notes',
       ...own,
@@ -122,13 +124,15 @@ export async function machinesOf(
   nodes = count,
   args: string[] = [],
   runtime: RuntimeName = 'node',
+  cli?: string,
 ): Promise<Machine[]> {
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
   const all: NodeProcess[] = []
   while (all.length < nodes) {
     const listen = `127.0.0.1:${await freePort()}`
     const own = ['--no-lan', '--expect', `${nodes}`, '--restore-points', 'off', ...args]
-    all.push(new NodeProcess({ data: temporaryDirectory(), listen, env, args: own, runtime }))
+    const options = { data: temporaryDirectory(), listen, env, args: own, runtime }
+    all.push(new NodeProcess(cli === undefined ? options : { ...options, cli }))
   }
   // `agreed` speaks only plain HTTP.
   if (args.includes('--tls-cert'))

@@ -1,6 +1,6 @@
 /**
  * A cluster with one bucket, whose members n1, n2... may have small disks of their own. With
- * `TEST_RELEASE=0.3.0` they run that release.
+ * `TEST_RELEASE=0.7.0` they run that release.
  */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,7 +1,7 @@
 /**
- * The writes that go on during an upgrade: keys through both libraries, and from 0.3.0 on S3
- * objects and a Durable Object through every node. The writers rest between the steps of the
- * upgrade, so that a slow machine does not get more work.
+ * The writes that go on during an upgrade: keys through both libraries, and S3 objects and a
+ * Durable Object through every node. The writers rest between the steps of the upgrade, so that a
+ * slow machine does not get more work.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { S3 } from '@aws-sdk/client-s3'
@@ -63,8 +63,7 @@ async function keyTraffic(cluster: Installation): Promise<Traffic> {
   }
   const first = counters[0] as Counter
   const { revision } = await cluster.db.put('traffic', 'begins')
-  // Each library has two equal watches. Beside 0.1.0 they move between nodes that push changes and
-  // nodes that are polled.
+  // Each library has two equal watches.
   const watchers = [...clients, ...clients].map((db) => ({ db, count: 0 }))
   const watches = Promise.all(
     watchers.map(async (watcher) => {

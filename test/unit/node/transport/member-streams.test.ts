@@ -140,7 +140,7 @@ streams('a late `more` gets no answer', async () => {
   assert.is(link.frames.length, before)
 })
 
-streams('what has arrived behind both ends outlives a reset of 0.1.0, and the link', async () => {
+streams('what has arrived behind both ends outlives a reset, and the link', async () => {
   const link = pair()
   const [near, far] = await opened(link)
   near.end()
@@ -160,7 +160,6 @@ streams('a member may close as soon as it has written everything', async () => {
     await settle()
     const resets = link.frames.filter(({ event }) => event === 'reset')
     assert.is(resets.length, isOpener ? 1 : 0)
-    // As a handler of 0.1.0 does.
     if (!isOpener) link.n1.receive(N2, resetOf('the member has closed the stream', false))
     assert.is(hashOf(await buffer(reader)), hashOf(ANSWER))
     assert.is(reader.destroyed, true)

@@ -330,7 +330,11 @@ export class BackupRun {
     const client = this.#client
     const repository = this.#repository
     const copying: Copying = {
-      ...{ client, repository, name, signal, stage: this.#stage },
+      client,
+      repository,
+      name,
+      signal,
+      stage: this.#stage,
       readsAll: this.#readsAll,
       pace: (bytes) => this.#pace(bytes, signal),
       send: (path, bytes) => {

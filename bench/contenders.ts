@@ -205,10 +205,15 @@ async function startEtcd({
   const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join(',')
   const running = members.map(({ name, url, peer }) => {
     const flags = {
-      ...{ name, 'data-dir': temporaryDirectory(), 'log-level': 'error' },
-      ...{ 'listen-client-urls': url, 'advertise-client-urls': url },
-      ...{ 'listen-peer-urls': peer, 'initial-advertise-peer-urls': peer },
-      ...{ 'initial-cluster': cluster, 'quota-backend-bytes': ETCD_QUOTA_BYTES },
+      name,
+      'data-dir': temporaryDirectory(),
+      'log-level': 'error',
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': peer,
+      'initial-advertise-peer-urls': peer,
+      'initial-cluster': cluster,
+      'quota-backend-bytes': ETCD_QUOTA_BYTES,
     }
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
     return new Running({ command: [etcd, ...args] })

@@ -236,7 +236,11 @@ async function runContender(name: Name): Promise<Rows> {
   for (const load of [ALONE, ...loadNames]) {
     if (name === 'etcd' && loads[load]?.isOursOnly) continue
     const row: Row = {
-      ...{ outcome: '', failures: [], errors: [], seconds: NaN, p99Ms: NaN },
+      outcome: '',
+      failures: [],
+      errors: [],
+      seconds: NaN,
+      p99Ms: NaN,
       ...{
         elections: NaN,
         stallMs: NaN,

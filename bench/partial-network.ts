@@ -166,7 +166,9 @@ async function trial(hosts: readonly Host[], fault: Fault, token: string) {
 async function measure(places: readonly LabHost[]): Promise<void> {
   const hosts = places.map(({ address, prefix }): Host => {
     const node = new NodeProcess({
-      ...{ prefix, topic: TOPIC, listen: `0.0.0.0:${PORT}` },
+      prefix,
+      topic: TOPIC,
+      listen: `0.0.0.0:${PORT}`,
       cli: join(flags.nodes, 'dist/node/raft-p2p.cjs'),
       env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() },
     })

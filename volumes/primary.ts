@@ -126,7 +126,10 @@ export class Primary {
   async #runOnce(): Promise<number | null> {
     const { command, folder, env, stop } = this.#parts
     const program = new Program({
-      ...{ command, folder, env, files: this.#files },
+      command,
+      folder,
+      env,
+      files: this.#files,
       room: () => this.#log.room(),
       onFailure: (error) => this.#fail(error),
     })

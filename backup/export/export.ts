@@ -109,7 +109,12 @@ async function writeAll(
     )
     const { clusterId, index, backup } = instant
     await writer.finish({
-      ...{ format: 'raft-p2p-export', version: 1, clusterId, index, backup, hasSecrets },
+      format: 'raft-p2p-export',
+      version: 1,
+      clusterId,
+      index,
+      backup,
+      hasSecrets,
       at: new Date(instant.atMs).toISOString(),
       apps: [...apps.keys()],
       ...(volumes.size > 0 && { volumes: [...volumes.keys()] }),

@@ -88,7 +88,13 @@ export function newInstant(
       const { sha256 } = await folder.write(SPOOL_FILE, spooled(state))
       if ((await state.configuration())?.settings.machine !== undefined) throw customMachine()
       const instant = {
-        ...{ source: source.name, id, clusterId, index, atMs, backup, hasSecrets },
+        source: source.name,
+        id,
+        clusterId,
+        index,
+        atMs,
+        backup,
+        hasSecrets,
         logTimeMs: state.logTimeMs ?? 0,
         spoolHash: sha256,
         tokenHashes: trusted.map((token) => hash('sha256', token)),

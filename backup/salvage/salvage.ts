@@ -92,10 +92,18 @@ export async function salvage(repository: Repository, backup: StoredBackup): Pro
     hashesKept: 1,
   })
   const meta = {
-    ...{ index: head.meta.index, logTimeMs: head.logTimeMs, moves: 0, movedMs: 0 },
-    ...{ maxStateBytes: maxStateOf(record.settings), featureLevel: record.featureLevel },
+    index: head.meta.index,
+    logTimeMs: head.logTimeMs,
+    moves: 0,
+    movedMs: 0,
+    maxStateBytes: maxStateOf(record.settings),
+    featureLevel: record.featureLevel,
     // Hash version 0 does not exist, so the restored state is not checked against a hash.
-    ...{ hashVersion: 0, hash: '0'.repeat(16), hashes: [], sessions: 0, keys: 0 },
+    hashVersion: 0,
+    hash: '0'.repeat(16),
+    hashes: [],
+    sessions: 0,
+    keys: 0,
   }
   restorer.write(Buffer.concat([Uint8Array.of(0), encodeAsciiJson(meta)]))
   for (const piece of cutIntoPieces(MACHINE, records)) restorer.write(piece)
@@ -202,12 +210,16 @@ async function headFor(
   }
   const member = { nodeKey: '0'.repeat(64), storageId: '0'.repeat(32), name: 'lost', urls: [] }
   const payload = encodeConfigurationRecord({
-    ...{ clusterId, foundingSet: [member.nodeKey], featureLevel: FEATURE_LEVEL },
+    clusterId,
+    foundingSet: [member.nodeKey],
+    featureLevel: FEATURE_LEVEL,
     // The lost configuration may have had the setting `access=strict`, so choose the safe setting.
     settings: { access: 'strict' },
     reason: SALVAGED,
     configuration: {
-      ...{ voters: [UNUSED_MEMBER_ID], votersOutgoing: [], learners: [] },
+      voters: [UNUSED_MEMBER_ID],
+      votersOutgoing: [],
+      learners: [],
       members: [{ ...member, memberId: UNUSED_MEMBER_ID }],
       nextMemberId: UNUSED_MEMBER_ID + 1,
     },

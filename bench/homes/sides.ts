@@ -53,9 +53,13 @@ async function startEtcd(hosts: readonly NatHost[]): Promise<void> {
   const url = `http://127.0.0.1:${ETCD_PORT}`
   for (const host of hosts) {
     const flags = {
-      ...{ name: host.address, 'data-dir': temporaryDirectory(), 'log-level': 'error' },
-      ...{ 'listen-client-urls': url, 'advertise-client-urls': url },
-      ...{ 'listen-peer-urls': peerOf(host), 'initial-advertise-peer-urls': peerOf(host) },
+      name: host.address,
+      'data-dir': temporaryDirectory(),
+      'log-level': 'error',
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': peerOf(host),
+      'initial-advertise-peer-urls': peerOf(host),
       'initial-cluster': hosts.map((one) => `${one.address}=${peerOf(one)}`).join(),
     }
     host.run(['etcd', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)])

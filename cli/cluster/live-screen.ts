@@ -111,7 +111,9 @@ class StatusSource {
     try {
       this.#client ??= await openClient({
         ...(await findCluster(invocation)),
-        ...{ role: 'read', timeoutMs: timeoutOf(invocation), followLeader: false },
+        role: 'read',
+        timeoutMs: timeoutOf(invocation),
+        followLeader: false,
       })
       const timeoutMs = durationOf(invocation, 'timeout') ?? ANSWER_MS_USUAL
       return await this.#client.status({ timeoutMs })

@@ -71,7 +71,10 @@ export async function openNode(node: NodeDirectory, timeoutMs: number): Promise<
   if (endpoint === null) throw stillStarting(path)
   const { url, adminToken, nodeKey, fingerprint } = endpoint
   const client = await openClient({
-    ...{ urls: [url], token: adminToken ?? null, role: 'admin', timeoutMs },
+    urls: [url],
+    token: adminToken ?? null,
+    role: 'admin',
+    timeoutMs,
     tls: { fingerprints: fingerprint === undefined ? [] : [fingerprint] },
     local: adminAccess([node]),
     followLeader: false,

@@ -78,7 +78,11 @@ export const elect: Run = async (invocation) => {
     const leadership = await client.elect(name, value, { ...options, outlivesProcess: true })
     try {
       const code = await runHeldCommand(invocation, {
-        ...{ client, command, held: leadership, ttlMs, tokenVariable },
+        client,
+        command,
+        held: leadership,
+        ttlMs,
+        tokenVariable,
       })
       leadership.signal.throwIfAborted()
       return code

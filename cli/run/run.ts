@@ -105,7 +105,13 @@ async function runVolume(
   try {
     await ports?.listen()
     await new Volume({
-      ...{ store, folder, command, isLocal, say, stop: stop.signal, limits: LOG_LIMITS },
+      store,
+      folder,
+      command,
+      isLocal,
+      say,
+      stop: stop.signal,
+      limits: LOG_LIMITS,
       env: Object.fromEntries(
         Object.entries(givenEnv(io.env)).filter(([key]) => !NOT_INHERITED.includes(key)),
       ),

@@ -39,9 +39,14 @@ export async function installVolume(typed: Invocation, given: RunArguments): Pro
   const env = environmentOf(wanted)
   const flags = flagWordsOf(wanted, service.topicPath)
   const unit: Unit = {
-    ...{ isSystem, user: account.name, volume: name, data: resolve(given.folder) },
+    isSystem,
+    user: account.name,
+    volume: name,
+    data: resolve(given.folder),
     command: [...program(null), 'run', name, ...flags, '--', ...given.command],
-    ...{ env: {}, workingDirectory: process.cwd(), hasLowPort: false },
+    env: {},
+    workingDirectory: process.cwd(),
+    hasLowPort: false,
   }
   const topic = await (await topicNamed(wanted, topicOfFlags(wanted)))?.here()
   const texts = {

@@ -485,7 +485,10 @@ export class DeployedFunction {
     if (engineOf(record) === 'workerd') {
       const isKept = this.#isKept(record)
       const process: Running = new WorkerdProcess({
-        ...{ engine, record, source, ...events },
+        engine,
+        record,
+        source,
+        ...events,
         trust: { peerKey: randomUUID(), isProxy: this.#isProxy },
         routes: this.#routes,
         site: this.#assetsOf(version),

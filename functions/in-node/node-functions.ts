@@ -59,7 +59,10 @@ export class NodeFunctions implements Feature {
   report(): Pick<MemberReport, 'functions'> {
     const functions = this.host?.functions?.map(
       ({ name, restarts, urls = [], work: { counts, sumMs, errors } }) => ({
-        ...{ name, restarts, errors, urls },
+        name,
+        restarts,
+        errors,
+        urls,
         requests: counts.reduce((sum, count) => sum + count, 0),
         sumMs: Math.round(sumMs),
       }),

@@ -114,7 +114,10 @@ export class Connections {
     const endpoint = `${remoteAddress} ${remotePort}`
     const origin = originOf(remoteAddress)
     const connection: Connection = {
-      ...{ raw, socket: raw, origin, endpoint },
+      raw,
+      socket: raw,
+      origin,
+      endpoint,
       stage: 'silent',
       isPeer: false,
       unsorted: null,

@@ -215,7 +215,9 @@ export class SnapshotDriver {
   restore(done: (restored: Restored) => void): void {
     const { storage, clusterId, logStorage, restorer, fatal, note } = this.#parts
     const parts = {
-      ...{ storage, clusterId, recovered: logStorage.recovered },
+      storage,
+      clusterId,
+      recovered: logStorage.recovered,
       restorer: () => restorer('state'),
       damaged: ({ index }: SnapshotInfo, error: StorageError) =>
         note('warn', 'snapshot.unreadable', { index, reason: withAdvice(error, ADVICE.atStart) }),

@@ -203,7 +203,12 @@ export class MemberStreams {
   #refuse(peer: PeerIdentity, { streamId, isOpener }: StreamFrame, reason: string): void {
     const body = new TextEncoder().encode(reason)
     this.#parts.send(peer, {
-      ...{ type: 'stream', streamId, isOpener: !isOpener, event: 'reset', at: 0, body },
+      type: 'stream',
+      streamId,
+      isOpener: !isOpener,
+      event: 'reset',
+      at: 0,
+      body,
     })
   }
 }

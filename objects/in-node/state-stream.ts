@@ -85,8 +85,14 @@ function withoutSecrets(captured: Captured): Captured {
   const { index, record } = captured.configuration
   const { epoch = 0, rekeying } = record.access ?? {}
   const access: AccessRecord = {
-    ...{ epoch, ...(rekeying && { rekeying }), secret: '0'.repeat(64), earlier: [], invites: [] },
-    ...{ changedAtMs: 0, earlierUntilMs: 0, revoked: false },
+    epoch,
+    ...(rekeying && { rekeying }),
+    secret: '0'.repeat(64),
+    earlier: [],
+    invites: [],
+    changedAtMs: 0,
+    earlierUntilMs: 0,
+    revoked: false,
   }
   return {
     ...captured,

@@ -130,7 +130,9 @@ function alertOf(
   return {
     state: finding ? 'firing' : 'resolved',
     severity: finding?.severity ?? 'notice',
-    ...{ kind, members, clusterId },
+    kind,
+    members,
+    clusterId,
     title: `${(finding?.severity ?? 'resolved').toUpperCase()} ${about}`,
     message: [
       ...(finding ? [finding.problem, 'What to do: raft-p2p status'] : []),

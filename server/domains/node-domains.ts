@@ -177,7 +177,9 @@ export class NodeDomains implements Feature {
 function statusOf({ name, domain, tls }: KnownDomain, nowMs: number): DomainStatus {
   const { kind, to, acme, failure, certificate, challenge } = domain
   return {
-    ...{ name, kind, to },
+    name,
+    kind,
+    to,
     isAutomatic: acme !== undefined,
     ...(challenge && { challenge }),
     isPending:

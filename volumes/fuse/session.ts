@@ -203,8 +203,20 @@ export class Session {
     const [mtime, mtimensec] = splitTime(mtimeUs)
     const [ctime, ctimensec] = splitTime(ctimeUs)
     return pack('attr', {
-      ...{ ino: id, size, blocks: Math.ceil(size / 512), blksize: PAGE_BYTES, mode, nlink: links },
-      ...{ atime, atimensec, mtime, mtimensec, ctime, ctimensec, uid: this.#uid, gid: this.#gid },
+      ino: id,
+      size,
+      blocks: Math.ceil(size / 512),
+      blksize: PAGE_BYTES,
+      mode,
+      nlink: links,
+      atime,
+      atimensec,
+      mtime,
+      mtimensec,
+      ctime,
+      ctimensec,
+      uid: this.#uid,
+      gid: this.#gid,
     })
   }
 

@@ -98,8 +98,11 @@ export class EtcdConnection {
     const headers: IncomingHttpHeaders = {}
     try {
       const stream = this.#session.request({
-        ...{ ':method': 'POST', ':path': `/etcdserverpb.${method}` },
-        ...{ 'content-type': 'application/grpc', te: 'trailers', ...this.#metadata },
+        ':method': 'POST',
+        ':path': `/etcdserverpb.${method}`,
+        'content-type': 'application/grpc',
+        te: 'trailers',
+        ...this.#metadata,
       })
       for (const event of ['response', 'trailers'])
         stream.on(event, (more) => Object.assign(headers, more))

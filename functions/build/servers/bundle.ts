@@ -107,8 +107,10 @@ function sourceOf(
   const files = projectFiles({ root, server, sources, roomBytes, touch: job.touch }, warnings)
   const scripts = [...sources.own.values()].filter((text) => text.includes('require('))
   const facts: ProgramFacts = {
-    ...{ runtime: server.runtime, mode: job.mode },
-    ...{ main: insidePath(root, main), cwd: insidePath(root, server.cwd) },
+    runtime: server.runtime,
+    mode: job.mode,
+    main: insidePath(root, main),
+    cwd: insidePath(root, server.cwd),
     modifiedMs: Math.floor(Math.max(0, ...files.map((path) => statSync(path).ctimeMs))),
     types: Object.fromEntries(files.map((path) => [extname(path), typeOf(path)])),
     missing: findUnsupported(root, sources.own, warnings),

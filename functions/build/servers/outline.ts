@@ -24,7 +24,9 @@ export async function outlineOf(main: string, root: string, touch: Touch): Promi
     const { outputFiles, metafile } = await build({
       absWorkingDir: dirname(main),
       entryPoints: [main],
-      ...{ bundle: true, write: false, metafile: true },
+      bundle: true,
+      write: false,
+      metafile: true,
       format: 'esm',
       platform: 'node',
       packages: 'external',

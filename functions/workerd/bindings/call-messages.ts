@@ -6,10 +6,32 @@
 
 /** The methods of the client that a function has, each with the position of its options. */
 export const OPTIONS_AT = {
-  ...{ get: 1, getBytes: 1, getItem: 1, ttl: 1, list: 1, listBytes: 1, watch: 1, status: 0 },
-  ...{ put: 2, putMany: 1, append: 2, increment: 2, delete: 1, deleteRange: 1, cas: 3, txn: 1 },
-  ...{ grantLease: 1, keepLease: 1, revokeLease: 1, leases: 0 },
-  ...{ lock: 2, semaphore: 3, once: 2, elect: 2, elected: 1, queues: 0 },
+  get: 1,
+  getBytes: 1,
+  getItem: 1,
+  ttl: 1,
+  list: 1,
+  listBytes: 1,
+  watch: 1,
+  status: 0,
+  put: 2,
+  putMany: 1,
+  append: 2,
+  increment: 2,
+  delete: 1,
+  deleteRange: 1,
+  cas: 3,
+  txn: 1,
+  grantLease: 1,
+  keepLease: 1,
+  revokeLease: 1,
+  leases: 0,
+  lock: 2,
+  semaphore: 3,
+  once: 2,
+  elect: 2,
+  elected: 1,
+  queues: 0,
 } as const
 
 export type Method = keyof typeof OPTIONS_AT

@@ -86,12 +86,19 @@ function standIn(
     socket.dispatchEvent(new Event('open'))
   }
   show({
-    ...{ url: new URL(url).href.replace('http', 'ws'), readyState: CONNECTING, bufferedAmount: 0 },
+    url: new URL(url).href.replace('http', 'ws'),
+    readyState: CONNECTING,
+    bufferedAmount: 0,
     // The default of `binaryType` depends on the compatibility date, so it is read from a real
     // socket.
-    ...{ protocol: '', extensions: '', binaryType: new WebSocketPair()[0].binaryType },
+    protocol: '',
+    extensions: '',
+    binaryType: new WebSocketPair()[0].binaryType,
     // workerd's `dispatchEvent` calls these by their names.
-    ...{ onopen: null, onmessage: null, onerror: null, onclose: null },
+    onopen: null,
+    onmessage: null,
+    onerror: null,
+    onclose: null,
   })
   standIns.set(socket, {
     send(message): void {

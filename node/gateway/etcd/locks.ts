@@ -248,8 +248,19 @@ function oldestOf(name: Uint8Array): RangeRequest {
 
 function rangeOf({ key, rangeEnd }: Span): RangeRequest {
   return {
-    ...{ type: 'range', key, rangeEnd, limit: 0, revision: 0, sortOrder: 0, sortTarget: 0 },
-    ...{ serializable: false, keysOnly: false, countOnly: false },
-    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+    type: 'range',
+    key,
+    rangeEnd,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
   }
 }

@@ -17,8 +17,13 @@ const ZERO: Uint8Array = Uint8Array.of(0)
 const HASH_PAGE_KEYS = 2 ** 18
 const LOCAL_RANGE = {
   ...({ type: 'range', rangeEnd: ZERO, sortOrder: 0, sortTarget: 0 } as const),
-  ...{ serializable: true, keysOnly: false, countOnly: false },
-  ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+  serializable: true,
+  keysOnly: false,
+  countOnly: false,
+  minModRevision: 0,
+  maxModRevision: 0,
+  minCreateRevision: 0,
+  maxCreateRevision: 0,
 }
 
 /**

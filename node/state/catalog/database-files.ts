@@ -37,7 +37,9 @@ export function databaseFileOf(key: string): DatabaseFile | null {
   if (folder === undefined) return null
   const isSnapshot = kind === 'snapshot'
   return {
-    ...{ key, folder, isSnapshot },
+    key,
+    folder,
+    isSnapshot,
     session: Number.parseInt(inverted(session), 16),
     end: Number.parseInt(isSnapshot ? inverted(end) : end, 16),
   }

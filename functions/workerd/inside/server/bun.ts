@@ -52,7 +52,11 @@ export function bunOf(facts: ProgramFacts, listeners: Listeners) {
       fileOf(path, type ?? 'application/octet-stream', facts.modifiedMs),
     sleep: (until: number | Date): Promise<void> =>
       new Promise((done) => setTimeout(done, until instanceof Date ? +until - Date.now() : until)),
-    ...{ env: process.env, argv: process.argv, main: facts.main, version: '1.2.3', inspect },
+    env: process.env,
+    argv: process.argv,
+    main: facts.main,
+    version: '1.2.3',
+    inspect,
     gc(): void {},
   } satisfies Provided<'Bun'>
 }

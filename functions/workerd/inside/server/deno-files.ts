@@ -86,8 +86,16 @@ async function open(path: Path, { write = false, append = false } = {}): Promise
 }
 
 export const DENO_FILES = {
-  ...{ errors, open, stat, statSync, readFileSync, readTextFileSync, readDirSync },
-  ...{ lstat: stat, lstatSync: statSync, SeekMode: { Start: 0, Current: 1, End: 2 } },
+  errors,
+  open,
+  stat,
+  statSync,
+  readFileSync,
+  readTextFileSync,
+  readDirSync,
+  lstat: stat,
+  lstatSync: statSync,
+  SeekMode: { Start: 0, Current: 1, End: 2 },
   cwd: (): string => process.cwd(),
   readFile: async (path: Path): Promise<Uint8Array> => readFileSync(path),
   readTextFile: async (path: Path): Promise<string> => readTextFileSync(path),

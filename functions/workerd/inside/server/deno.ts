@@ -34,7 +34,11 @@ export function denoOf({ main }: ProgramFacts, listeners: Listeners) {
       delete: (name: string): void => void Reflect.deleteProperty(env, name),
       toObject: (): object => ({ ...env }),
     },
-    ...{ args: [], pid: 1, noColor: true, inspect, exit: process.exit },
+    args: [],
+    pid: 1,
+    noColor: true,
+    inspect,
+    exit: process.exit,
     build: { os: 'linux', arch: 'x86_64', vendor: 'unknown', target: 'x86_64-unknown-linux-gnu' },
     version: { deno: '2.0.0', v8: process.versions.v8, typescript: '5.6.2' },
     mainModule: pathToFileURL(main).href,
@@ -44,7 +48,9 @@ export function denoOf({ main }: ProgramFacts, listeners: Listeners) {
       querySync: granted,
       requestSync: granted,
     },
-    ...{ addSignalListener: ignore, removeSignalListener: ignore, unrefTimer: ignore },
+    addSignalListener: ignore,
+    removeSignalListener: ignore,
+    unrefTimer: ignore,
   } satisfies Provided<'Deno'>
 }
 

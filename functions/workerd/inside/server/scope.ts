@@ -53,8 +53,16 @@ export class Scope {
       path: dirname(this.#main),
     })
     return {
-      ...{ url, main, path, dir, file: basename(path), filename: path, dirname: dir },
-      ...{ env: process.env, mainModule, parent: main ? null : mainModule },
+      url,
+      main,
+      path,
+      dir,
+      file: basename(path),
+      filename: path,
+      dirname: dir,
+      env: process.env,
+      mainModule,
+      parent: main ? null : mainModule,
       resolve: (specifier: string): string => new URL(specifier, url).href,
     }
   }

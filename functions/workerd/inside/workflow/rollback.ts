@@ -72,7 +72,11 @@ export class Rollback {
     // A rollback handler has no timeout unless the code has set one.
     const timeout = rollbackConfig?.timeout ?? '100 years'
     return new Attempts({
-      ...{ history, key, record, changed, prefix: 'rollback_' },
+      history,
+      key,
+      record,
+      changed,
+      prefix: 'rollback_',
       config: withDefaults({ ...rollbackConfig, timeout }),
       call: () => rollback({ ctx, error, output: output(), stepName }),
       end: (fields) => history.putStep(key, Object.assign(record, fields)),

@@ -290,7 +290,12 @@ export class Run implements Link {
     // The first attempt stores this, so a step that never began is not rolled back.
     if (handler !== null) record.hasRollback = true
     call.attempts = new Attempts({
-      ...{ history, key, record, config, changed, prefix: '' },
+      history,
+      key,
+      record,
+      config,
+      changed,
+      prefix: '',
       call: (context) => callback(context),
       end: (fields, error) => this.#store(Object.assign(call, { error }), fields),
     })

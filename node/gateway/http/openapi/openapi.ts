@@ -362,14 +362,19 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
   ),
   Objects: object(
     {
-      ...{ buckets: WHOLE, objects: WHOLE, bytes: WHOLE, inlineBytes: WHOLE, chunks: WHOLE },
+      buckets: WHOLE,
+      objects: WHOLE,
+      bytes: WHOLE,
+      inlineBytes: WHOLE,
+      chunks: WHOLE,
       ...{
         copiesWanted: WHOLE,
         fewestCopies: WHOLE,
         missingCopies: WHOLE,
         unreadableChunks: WHOLE,
       },
-      ...{ oneCopyBytes: WHOLE, soleHolders: list(COUNT) },
+      oneCopyBytes: WHOLE,
+      soleHolders: list(COUNT),
       repair: object({ bytesLeft: WHOLE, bytesPerSecond: WHOLE }),
       isCollectionHeld: FLAG,
       disks: list(

@@ -22,7 +22,11 @@ export function socketFieldsOf(request: Request): object {
   return {
     remoteAddress: addressOf(request),
     encrypted: request.url.startsWith('https:'),
-    ...{ setTimeout: ignore, setNoDelay: ignore, setKeepAlive: ignore, ref: ignore, unref: ignore },
+    setTimeout: ignore,
+    setNoDelay: ignore,
+    setKeepAlive: ignore,
+    ref: ignore,
+    unref: ignore,
   }
 }
 
@@ -37,7 +41,9 @@ export function upgrade(server: Server, request: Request): Promise<Response> {
     const key = randomBytes(16).toString('base64')
     const headers = { 'sec-websocket-key': key, 'sec-websocket-version': '13', ...given }
     const incoming = Object.assign(new IncomingMessage(socket as unknown as Socket), {
-      ...{ method: 'GET', url: pathname + search, headers },
+      method: 'GET',
+      url: pathname + search,
+      headers,
       rawHeaders: Object.entries(headers).flat(),
     })
     Object.defineProperties(incoming, { socket: { value: socket }, connection: { value: socket } })

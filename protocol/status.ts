@@ -519,7 +519,7 @@ export interface UnreachedStatus {
   readonly forMs: number
   /**
    * True when it has answered by mDNS or through the DHT for some seconds. Otherwise it may have
-   * stopped, or be unable to answer through the DHT, as versions before 0.7.0 are on Bun and Deno.
+   * stopped, or be unable to answer through the DHT.
    */
   readonly isRunning: boolean
   /** Whether the alarm `unreachable` names it. */

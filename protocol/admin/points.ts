@@ -175,7 +175,7 @@ export const POINT_OPERATIONS = {
   },
 } as const satisfies Rows
 
-/** A node before 0.7.0 lacks this operation. objects/points/before-delete.ts runs it. */
+/** objects/points/before-delete.ts runs it. */
 export const DELETE_OPERATIONS = {
   'points.before-delete': {
     role: 'write',

@@ -100,6 +100,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'client/admin/cluster-calls.ts#isBackingUp': 'asks the cluster for its holds',
   'backup/salvage/intact-records.ts#isKnown': 'looks at a mask: sim/backup/damage.test.ts',
   'backup/schedule.ts#isPlaces': 'a shape of base/pure/shapes.ts',
+  'protocol/points.ts#refusalOfReader': 'tests one number with a shape of base/pure/shapes.ts',
   'protocol/purge.ts#isPurge': 'a shape of base/pure/shapes.ts',
   'protocol/secure/topic.ts#isGenerated': 'the check of parseTopic: sim/backup/small-files.test.ts',
   'functions/built-in/network-guards.ts': 'compares URLs: process/backup/drill-network.test.ts',

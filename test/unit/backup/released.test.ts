@@ -133,13 +133,13 @@ for (const written of WRITTEN) {
   })
 }
 
-test('a restore writes packs only if the release of the backup can read them', async () => {
+test('a restore writes packs, whatever the level of the backup', async () => {
   for (const written of WRITTEN) {
     const { location } = (await opened(written, 'plain')).repository
     const data = temporaryDirectory()
     await outputOf(`backup restore ${location} --no-encryption --topic ${LAB_TOPIC} --data ${data}`)
     const hasPacks = filesIn(data).some((path) => path.includes('/packs/'))
-    assert.is(hasPacks, written.level >= 5, written.release)
+    assert.ok(hasPacks, written.release)
   }
 })
 

@@ -30,7 +30,7 @@ import {
   temporaryDirectory,
 } from '../test/support/process/harness.ts'
 import { createNatLab, type NatHost } from '../test/support/process/nat-lab.ts'
-import { haveRelease, LAST_RELEASE, releaseCli } from '../test/support/release.ts'
+import { haveRelease, LAST_RELEASE, type Release, releaseCli } from '../test/support/release.ts'
 import { median, withRange } from './figures.ts'
 import { cpuMs } from './machine.ts'
 import { inTurns } from './objects/turns.ts'
@@ -159,7 +159,7 @@ async function writes(apps: readonly AppNode[]): Promise<void> {
 
 /** The object lives on the leader's machine. Each CPU time is the sum over the three machines. */
 async function cpuOfWrites(): Promise<void> {
-  const names = [LAST_RELEASE]
+  const names: Release[] = [LAST_RELEASE]
   const sides: { apps: AppNode[]; url: string }[] = []
   const write = async (url: string, callers: number, count: number): Promise<number> => {
     const { ok, failed } = await load(Array(callers).fill(url), count * scale)

@@ -9,14 +9,16 @@ import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf, userOf } from './account.ts'
-import { findWorkerd } from './binary.ts'
+import { findWorkerd, usesAlarmFiles } from './binary.ts'
 import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
+import { AlarmImport } from './cluster/alarm-import.ts'
 import { serveBucket } from './cluster/bucket-proxy.ts'
 import { Membership } from './cluster/membership.ts'
 import { Registry } from './cluster/registry.ts'
 import { SharedPeers } from './cluster/shared-peers.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
+import { StoredAlarms } from './cluster/stored-alarms.ts'
 import { Sweeper } from './cluster/sweeper.ts'
 import { assetBytesOf, writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
@@ -39,6 +41,7 @@ export class WorkerdEngine {
   readonly #folders: Folders
   readonly #mend: (name: string, id: string) => void
   readonly #peers: SharedPeers
+  readonly #alarms = new Map<string, StoredAlarms>()
 
   /** `admin` returns the host's current connection. */
   constructor(
@@ -84,7 +87,7 @@ export class WorkerdEngine {
     const { isDrill = false } = await link.admin().status()
     const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill })
     const membership = isStateful(bindings.workerd)
-      ? await this.#membershipOf(record, child, output)
+      ? await this.#membershipOf(record, isDrill, child, output)
       : null
     const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {
       name,
@@ -116,18 +119,13 @@ export class WorkerdEngine {
   }
 
   mustStayAwake(name: string, child: WorkerdChild, withinMs: number): Promise<boolean> {
-    return mustStayAwake(
-      this.#link.admin(),
-      name,
-      join(child.folder.path, FOLDERS.objects),
-      withinMs,
-    )
+    return mustStayAwake(this.#alarmsOf(name), join(child.folder.path, FOLDERS.objects), withinMs)
   }
 
   /** Waits while a function may sleep. */
   async untilNeeded(name: string, end: AbortSignal): Promise<void> {
-    const { admin } = this.#link
-    await untilNeeded(admin(), new Registry(admin, (await this.#link.ports()).sharedKey), name, end)
+    const registry = new Registry(this.#link.admin, (await this.#link.ports()).sharedKey)
+    await untilNeeded(this.#alarmsOf(name), registry, name, end)
   }
 
   async reportProgress({ key, lease, done }: Progress): Promise<void> {
@@ -139,8 +137,20 @@ export class WorkerdEngine {
     return this.#peers.close()
   }
 
+  #alarmsOf(name: string): StoredAlarms {
+    const link = this.#link
+    const parts = {
+      bucket: bucketOf(name),
+      admin: link.admin,
+      openClient: () => link.clientOf(name),
+      makeFolder: async () => this.#folders.scratch((await link.ports()).folder),
+    }
+    return this.#alarms.getOrInsertComputed(name, () => new StoredAlarms(parts))
+  }
+
   async #membershipOf(
     record: FunctionRecord,
+    isDrill: boolean,
     child: WorkerdChild,
     output: Output,
   ): Promise<Membership> {
@@ -148,11 +158,16 @@ export class WorkerdEngine {
     const cancel = onAbort(membership.lease.ended, () => child.kill(LEASE_ENDED))
     const ended = new AbortController()
     const log = (line: string): void => output.printed(line)
-    const swept = new Sweeper({ end: ended.signal, admin: this.#link.admin, membership, log }).run()
+    const alarms = this.#alarmsOf(record.name)
+    const parts = { end: ended.signal, admin: this.#link.admin, membership, alarms, child, log }
+    const upkeep = Promise.all([
+      new Sweeper(parts).run(),
+      isDrill || usesAlarmFiles() ? null : new AlarmImport(parts).run(),
+    ])
     void child.ended.then(async () => {
       cancel()
       ended.abort()
-      await swept
+      await upkeep
       await membership.leave()
     })
     return membership

@@ -9,6 +9,7 @@
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import { ALARM_FILES_PREFIX } from '../../../protocol/alarm-index.ts'
 import type { Gate } from '../../serving/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
@@ -27,14 +28,14 @@ export interface BucketProxyParts {
   readonly isCurrent: (key: string, etag: string) => Promise<boolean>
   /** Called for each write of an object's owner record. */
   readonly claimed?: () => void
-  /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
+  /** Whether the files of alarms are hidden, so that no alarm, queue or Workflow is taken over. */
   readonly hidesAlarms?: boolean
 }
 
 const LOOPBACK = '127.0.0.1'
 /** workerd would run the code under this prefix, which no administrator has signed. */
 const DEPLOYS_PREFIX = 'v1/deploy/'
-const ALARMS_LISTING = `prefix=${encodeURIComponent('v1/alarms/')}`
+const ALARMS_LISTING = `prefix=${encodeURIComponent(ALARM_FILES_PREFIX)}`
 const NO_SUCH_KEY = { status: 404, text: '<Error><Code>NoSuchKey</Code></Error>' }
 const OBJECT_FILE = /^v1\/do\/[^/]+\/([^/]+)\/(leader\.json$)?/
 const RECORDS_LISTING = `prefix=${encodeURIComponent(RECORDS_PREFIX)}`

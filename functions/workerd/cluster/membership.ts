@@ -101,6 +101,15 @@ export class Membership {
     return this.#instance
   }
 
+  /** The addresses of the function's instances, or null while objects move. */
+  get steadyInstances(): string | null {
+    const { name, version } = this.#instance
+    const all = this.#peers.instancesOf(name)
+    const isSteady = all.every((one) => one.version === version && one.stage === STAGES.ready)
+    if (!this.gate.isOpen || !isSteady) return null
+    return `${all.map(({ address }) => address).sort()}`
+  }
+
   get lease(): HostLease {
     return this.#peers.lease
   }

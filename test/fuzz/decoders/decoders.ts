@@ -331,7 +331,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/state/kv/costs.ts#isShortTransaction':
     'decodes nothing; kv-machine-model.test.ts gives it damaged transactions',
   'protocol/kv/kv-operations.ts#isPutWithTtl': 'looks at two bytes',
-  'client/coordination/retry.ts#isUnsupported': 'compares the code of an error',
   'protocol/kv/claims.ts#isClaim': 'compares a key with a pattern; the model of claims judges it',
   'protocol/kv/items.ts#isMediaType': 'compares one text with a pattern',
   'protocol/kv/items.ts#readAscii': 'a part of decodeKvOperation and decodeKvGot, which have rows',

@@ -1,6 +1,8 @@
 // timeout: 300 s
 // long
-/** A volume of the last release keeps every answered write while its machines are upgraded in turn. */
+/**
+ * A volume of the last release keeps every answered write while its machines are upgraded in turn.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -49,7 +49,7 @@ export function knownStartSteps(status: NodeStatus, down: readonly MemberStatus[
  */
 export function startSteps(status: NodeStatus, down: readonly MemberStatus[]): Step[] {
   const names = listed(down.filter((one) => !lastLaunchOf(status, one)).map(({ name }) => name))
-  const text = `On ${names}, start the node as before. Unless it runs in a container, this says how`
+  const text = `On ${names}, start the node as before. Outside a container, this says how`
   return [
     ...knownStartSteps(status, down),
     ...(names === '' ? [] : [step(text, onMachine(names, 'doctor'))]),

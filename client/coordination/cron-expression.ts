@@ -2,7 +2,6 @@
  * Reads a cron expression with the package croner. All of our code parses through here, because
  * schedules accept more than croner does, and stored schedules rely on that.
  */
-import type { Cron } from 'croner'
 import type { Ticks } from './ticks.ts'
 
 const WEEKDAYS = 'sun mon tue wed thu fri sat'.split(' ')
@@ -17,7 +16,7 @@ const DAY = /^\d{4}-\d\d-\d\d(?=[Tt ]\d\d:)/
  * Returns the ticks in UTC, so that they are the same on all machines. Throws for a malformed
  * expression. The caller passes croner's class, so that a client loads it only when it needs it.
  */
-export function utcTicks(Parser: typeof Cron, expression: string): Ticks {
+export function utcTicks(Parser: typeof import('croner').Cron, expression: string): Ticks {
   const clamped = expression
     .replace(STEPPED_RANGE, clampRange)
     .replace(WHOLE_YEAR_STEP, '/9999')

@@ -2,6 +2,7 @@
  * Rules 1, 2 and 12 where they meet the disk: the log on disk, and the driver that performs what
  * the core asks for.
  */
+
 import fs from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,6 +10,7 @@ import type { Disk } from '../../directory/disk.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { blankRecord } from '../../node/founding/record.ts'
+import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
 import { encodeConfigurationRecord } from '../../node/raft/configuration.ts'
 import type { Entry } from '../../node/raft/types.ts'
 import { Runtime } from '../../node/runtime/runtime.ts'
@@ -144,12 +146,13 @@ class Member {
 
   constructor(size: number) {
     const configuration = configurationOf(size)
+    const featureLevel = FEATURE_LEVEL
     const settings = { clusterId: '0'.repeat(32), foundingSet: [], settings: {} }
     const first: Entry = {
       term: 1,
       index: 1,
       kind: 'configuration',
-      payload: encodeConfigurationRecord({ ...settings, configuration }),
+      payload: encodeConfigurationRecord({ ...settings, configuration, featureLevel }),
     }
     const storage: LogStorage = {
       recovered: {

@@ -3,6 +3,7 @@
  * The data directory that 0.6.0 wrote (test/fixtures/v6) opens whole. This needs no git history,
  * and holds at any date. It is part of `npm test`, because only workerd reads a Workflow's keys.
  */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { accessOf } from '../../../functions/serving/access.ts'
@@ -23,7 +24,7 @@ test('a data directory serves its site, server and Workflows, with strict access
   const { node } = app
   await checkServed(app)
   const { clusterId, backup, featureLevel } = await adminStatusOf(node)
-  assert.equal([clusterId, backup?.cron, featureLevel], [expected.clusterId, FAR_CRON, 6])
+  assert.equal([clusterId, backup?.cron, featureLevel], [expected.clusterId, FAR_CRON, FEATURE_LEVEL])
   // The schedule may have added a point since the start.
   assert.equal((await pointsOf(node)).slice(0, 1), expected.points)
   const single = await app.raft('files', 'check', '--one-copy')

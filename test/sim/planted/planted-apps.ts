@@ -191,7 +191,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   {
     name: 'two callers that come at the same moment both run the function',
     file: 'client/coordination/once.ts',
-    find: "              [run, 'revision', '=', before?.revision ?? 0],\n              [runner, 'absent'],\n",
+    find: "            [run, 'revision', '=', before?.revision ?? 0],\n            [runner, 'absent'],\n",
     replace: '',
     preset: 'apps',
     breaks: 'docs/guide/locks.md, once',

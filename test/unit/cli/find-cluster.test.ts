@@ -31,6 +31,7 @@ finding('members are asked before one that waits for admission, whatever its slo
       url: `ws://127.0.0.1:${7000 + (slot ?? 0)}`,
       nodeKey,
       pid: process.pid,
+      lock: directory.lock.name,
     })
   }
   const { urls } = await findCluster({ flags: { topic }, io: { env } })

@@ -45,7 +45,7 @@ function statusOf({ n1 = {}, n2 = {}, n3 = {}, n4, ...rest }: Situation): NodeSt
       ...{ isLeader: at === 0, matchIndex: 9, lag: 0, rttMs: 1, appliedIndex: 9, stalledMs: 0 },
       ...{ clockOffsetMs: 0, leaderId: 1, missingLinks: [], alarms: [], fsync: null, commit: null },
       ...{ directory: '/data', freeBytes: 1e10, clients: 1, writesPerSecond: 5, readsPerSecond: 7 },
-      version: given.link === 'down' ? null : '0.6.0',
+      version: given.link === 'down' ? null : '0.7.0',
       ...given,
     }),
   )

@@ -187,7 +187,7 @@ holders('a client cannot name the process of another one, or one elsewhere', asy
   ]) {
     assert.is(await tell(client, args), 'bad-request', JSON.stringify(args))
   }
-  assert.is(await tell(client, { pid: process.pid, leases: [] }), true)
+  assert.is(await tell(client, { pid: process.pid, leases: [] }), 'changes')
   client.socket.terminate()
   await client.closed()
   assert.equal(await leasesOf(other), [lease])

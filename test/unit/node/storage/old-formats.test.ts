@@ -3,12 +3,14 @@
  * docs/reference/compatibility.md), and writes whatever they could read with identical bytes.
  * Breaking either would lock old nodes out of the cluster, or users out of their data.
  */
+
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { nodeDisk } from '../../../../directory/node-disk.ts'
+import { raiseFeatureLevel } from '../../../../node/members/feature-level.ts'
 import { openIdentity } from '../../../../node/storage/identity.ts'
 import { openWal } from '../../../../node/storage/wal/wal.ts'
 import { decodeBatch, encodeBatch, type WireFrame } from '../../../../node/transport/links/codec.ts'
@@ -86,6 +88,7 @@ old('a data directory: identity, log, and the state that follows from it', async
   }
   for (let i = 0; i < 100; i++) {
     replica.tick()
+    raiseFeatureLevel(replica, { linkTo: () => null })
     const { save, answers } = replica.drain()
     if (save !== null) {
       await new Promise<void>((resolve) => log.save(save, () => resolve()))

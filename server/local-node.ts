@@ -354,6 +354,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
       ...this.#tokens(),
+      appliedEpoch: () => this.#runtime.clientAccess.present.epoch,
       requireToken: options.requireToken,
       networkUsers: options.networkUsers.flatMap((rule) => parseNetworkUser(rule) ?? []),
       limits: gatewayLimits(options, this.#memory().bytes),

@@ -83,6 +83,8 @@ export { SessionWriter, type WriteAnswer } from './requests/session-writer.ts'
 
 export interface GatewayOptions extends TokenEpochs {
   readonly service: Service
+  /** Returns the epoch of the cluster's secret in this node's state. */
+  readonly appliedEpoch?: () => number
   /**
    * Returns the delegate: a client inside the node that waits for locks, elections and `once` on
    * behalf of HTTP callers.
@@ -202,7 +204,7 @@ export class Gateway {
     })
     const { service, keyValue = true } = options
     this.#store = new Store(service, limits)
-    this.#epochs = new Epochs(service, () => this.#accessOptions)
+    this.#epochs = new Epochs(service, () => this.#accessOptions, options.appliedEpoch)
     this.#userAccess = new UserAccess({
       service,
       store: this.#store,

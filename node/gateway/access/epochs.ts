@@ -23,30 +23,34 @@ export interface TopicCaller extends Caller {
 
 /**
  * Resolves if the caller's admin role still holds at the leader, and otherwise rejects with a
- * Refusal. It does nothing for a caller without that role.
+ * Refusal. With `here` it asks only this node, and so needs no majority. It does nothing for a
+ * caller without that role.
  */
-export type ConfirmAdmin = (caller: {
-  readonly role: Caller['role']
-  readonly epoch?: number | undefined
-}) => Promise<void>
+export type ConfirmAdmin = (
+  caller: { readonly role: Caller['role']; readonly epoch?: number | undefined },
+  where?: 'here',
+) => Promise<void>
 
 export class Epochs {
   readonly #service: Service
   readonly #tokens: () => TokenEpochs
+  readonly #applied: () => number
   /** The links that are known to have been open before the next rotation. */
   readonly #heirs = new Map<WebSocketOverChannel, TopicCaller>()
 
-  constructor(service: Service, tokens: () => TokenEpochs) {
+  /** `applied` returns the epoch of the state. After a snapshot, `tokens` follow a turn later. */
+  constructor(service: Service, tokens: () => TokenEpochs, applied = () => tokens().epoch ?? 0) {
+    this.#applied = applied
     this.#service = service
     this.#tokens = tokens
   }
 
-  readonly confirmAdmin: ConfirmAdmin = async ({ role, epoch }) => {
+  readonly confirmAdmin: ConfirmAdmin = async ({ role, epoch }, where) => {
     if (role !== 'admin' || epoch === undefined) return
-    const error = await this.#catchUp()
+    const error = where === 'here' ? null : await this.#catchUp()
     // A blank node can neither catch up nor change a cluster.
     if (error !== null && this.#service.status().clusterId !== null) throw new Refusal(error)
-    if (epoch !== this.#present) throw new Refusal(errorBody('unauthorised', TOKEN_EXPIRED))
+    if (epoch !== this.#applied()) throw new Refusal(errorBody('unauthorised', TOKEN_EXPIRED))
   }
 
   /** Lets the link inherit the keys of later epochs, once its own is known to be the newest. */

@@ -29,8 +29,8 @@ export interface AdminCaller {
   readonly service: Service
   readonly manageUsers: ((name: UserOperation, args: object) => Promise<object>) | undefined
   readonly openFiles: () => FileSession | undefined
-  /** Rejects if a rotation that this node had not applied yet has ended the admin role. */
-  readonly confirm: () => Promise<void>
+  /** Rejects if a rotation has ended the admin role since the caller was admitted (rule 75). */
+  readonly confirm: (where?: 'here') => Promise<void>
 }
 
 export interface RunningOperation {
@@ -50,7 +50,15 @@ export function startOperation(
   let isOver = false
   const send = async (one: OperationName, args: object): Promise<unknown> => {
     const row = ADMIN_TABLE[one]
-    if (row.role === 'admin' && reachesLeader(row)) await confirm()
+    if (row.role !== 'admin') return run(one, args)
+    await confirm(reachesLeader(row) ? undefined : 'here')
+    const result = await run(one, args)
+    // A rotation may have come meanwhile, and the result may then hold a new secret.
+    if (row.effect === 'read') await confirm('here')
+    return result
+  }
+  const run = async (one: OperationName, args: object): Promise<unknown> => {
+    const row = ADMIN_TABLE[one]
     if (isOver) throw refuse('timeout', 'the caller has stopped waiting')
     if (manageUsers && isUserOperation(one)) return manageUsers(one, args)
     if (row.filesType === undefined) return service.admin(one, args)

@@ -533,7 +533,7 @@ export class ClientConnection {
         service,
         manageUsers,
         openFiles: () => openFiles?.(() => this.#role, user),
-        confirm: async () => confirmAdmin?.({ role: this.#role, epoch: epoch?.() }),
+        confirm: async (where) => confirmAdmin?.({ role: this.#role, epoch: epoch?.() }, where),
       }
       return startOperation(caller, name, name === wireName ? args : { ...args, dryRun: true })
     } catch (error) {

@@ -1,6 +1,8 @@
 // timeout: 300 s
 // long
 /** Whoever connects with the earlier secret after a rotation gets neither the new one nor admin. */
+import { once } from 'node:events'
+import { request } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
@@ -72,6 +74,21 @@ rotated(
     await owner.admin('users.add', { name: 'anna' })
   },
 )
+
+rotated('a request that began before it, and ends after it, gets no new token', async () => {
+  const [node] = (await start(1)) as [NodeProcess]
+  const owner = await adminAt(node)
+  const headers = {
+    authorization: `Bearer ${await tokenOf(owner)}`,
+    'content-type': 'application/json',
+    expect: '100-continue',
+  }
+  const slow = request(`${await node.url()}/v1/token`, { method: 'POST', headers })
+  await once(slow, 'continue')
+  await owner.admin('token.rotate', {})
+  const [answer] = await once(slow.end('{"role":"admin"}'), 'response')
+  assert.is(answer.resume().statusCode, 401)
+})
 
 for (const revoke of [false, true]) {
   rotated(`a member that has missed it admits no administrator, revoke: ${revoke}`, async () => {

@@ -90,7 +90,7 @@ export async function askAdmin(
         ? runUserOperation(store.users, call, ...request)
         : store.detached(call, (own) => runUserOperation(store.users, own, ...request)),
     openFiles: () => openFiles?.(() => known?.role ?? 'read', call.user),
-    confirm: async () => (known ? confirmAdmin?.(known) : undefined),
+    confirm: async (where) => (known ? confirmAdmin?.(known, where) : undefined),
   }
   // A Call can wait for only one thing at a time. An operation on users waits with this Call
   // itself, so it must not be wrapped in `call.ask`.

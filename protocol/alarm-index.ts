@@ -8,14 +8,21 @@
 const ASKED_PREFIX = 'v1/system/'
 export const SYSTEM_PREFIX = 'v1/do/system/'
 /** A drill must not run the alarms of the restored cluster, so it begins an index of its own. */
-export const DRILL_SYSTEM_PREFIX = 'v1/do/drill/'
+const DRILL_SYSTEM_PREFIX = 'v1/do/drill/'
 
 export const ALARM_INDEX_ID = 'alarms'
-export const ALARM_INDEX_FOLDER = `${SYSTEM_PREFIX}${ALARM_INDEX_ID}/`
 /**
  * The workerd of 0.7.0 keeps a file `NODE/TIME/NAMESPACE/ID/NUMBER` here for each alarm instead.
  */
 export const ALARM_FILES_PREFIX = 'v1/alarms/'
+
+export function systemPrefixOf(isDrill: boolean): string {
+  return isDrill ? DRILL_SYSTEM_PREFIX : SYSTEM_PREFIX
+}
+
+export function alarmIndexIn(systemPrefix = SYSTEM_PREFIX): string {
+  return `${systemPrefix}${ALARM_INDEX_ID}/`
+}
 
 export function storedKeyOf(asked: string, systemPrefix: string): string {
   return withPrefix(asked, ASKED_PREFIX, systemPrefix)

@@ -3,6 +3,7 @@
  * experimental, so only tested versions are used. docs/internals/workerd.md says how to change
  * them.
  */
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { ARCHIVE_ROOT } from '../../base/archive-root.ts'
 
@@ -28,14 +29,16 @@ export function findWorkerd(): string | Error {
   )
 }
 
-/** Whether the installed workerd reads and writes files of alarms (protocol/alarm-index.ts). */
-export function usesAlarmFiles(): boolean {
+export function isLastReleaseWorkerd(): boolean {
   return installedWorkerd().version === LAST_RELEASE_WORKERD
 }
 
 function installedWorkerd(): { readonly default: string; readonly version: string } {
   try {
-    return createRequire(import.meta.url)('workerd')
+    const load = createRequire(import.meta.url)
+    // The file is read each time, because npm may have replaced the executable since the start.
+    const { version } = JSON.parse(readFileSync(load.resolve('workerd/package.json'), 'utf8'))
+    return { default: load('workerd').default, version }
   } catch {
     // The package is missing, or has no executable for this platform.
     return { default: '', version: 'none' }

@@ -1,15 +1,17 @@
 /** What the workerd processes of one host share, and the steps that start one. */
+
 import { createHmac } from 'node:crypto'
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { onAbort } from '../../client/signals.ts'
+import { alarmIndexIn, systemPrefixOf } from '../../protocol/alarm-index.ts'
 import { loopbackKeysOf } from '../../protocol/host-ports.ts'
 import { type BlobId, loadBlob } from '../store/blobs.ts'
 import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf, userOf } from './account.ts'
-import { findWorkerd, usesAlarmFiles } from './binary.ts'
+import { findWorkerd, isLastReleaseWorkerd } from './binary.ts'
 import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
 import { AlarmImport } from './cluster/alarm-import.ts'
@@ -42,6 +44,7 @@ export class WorkerdEngine {
   readonly #mend: (name: string, id: string) => void
   readonly #peers: SharedPeers
   readonly #alarms = new Map<string, StoredAlarms>()
+  #isDrill = false
 
   /** `admin` returns the host's current connection. */
   constructor(
@@ -85,9 +88,10 @@ export class WorkerdEngine {
     // that a request wakes may run its alarm. So nothing that a function does in a drill may leave
     // the cluster.
     const { isDrill = false } = await link.admin().status()
+    this.#isDrill = isDrill
     const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill })
     const membership = isStateful(bindings.workerd)
-      ? await this.#membershipOf(record, isDrill, child, output)
+      ? await this.#membershipOf(record, child, output)
       : null
     const close = await serveBindings(join(child.folder.shortPath, HOST_SOCKET), {
       name,
@@ -99,9 +103,7 @@ export class WorkerdEngine {
     })
     void child.ended.then(close)
     const cluster =
-      membership === null
-        ? undefined
-        : await this.#clusterOf({ name, isDrill }, child, membership, output)
+      membership === null ? undefined : await this.#clusterOf(name, child, membership, output)
     const needed = cluster === undefined ? plan : withoutUnusedCache(plan, source)
     await child.start({ binary, plan: needed, cluster, output })
     this.#folders.tend(record, child, output)
@@ -141,6 +143,7 @@ export class WorkerdEngine {
     const link = this.#link
     const parts = {
       bucket: bucketOf(name),
+      indexFolder: () => alarmIndexIn(systemPrefixOf(this.#isDrill)),
       admin: link.admin,
       openClient: () => link.clientOf(name),
       makeFolder: async () => this.#folders.scratch((await link.ports()).folder),
@@ -150,7 +153,6 @@ export class WorkerdEngine {
 
   async #membershipOf(
     record: FunctionRecord,
-    isDrill: boolean,
     child: WorkerdChild,
     output: Output,
   ): Promise<Membership> {
@@ -162,7 +164,7 @@ export class WorkerdEngine {
     const parts = { end: ended.signal, admin: this.#link.admin, membership, alarms, child, log }
     const upkeep = Promise.all([
       new Sweeper(parts).run(),
-      isDrill || usesAlarmFiles() ? null : new AlarmImport(parts).run(),
+      this.#isDrill || isLastReleaseWorkerd() ? null : new AlarmImport(parts).run(),
     ])
     void child.ended.then(async () => {
       cancel()
@@ -174,12 +176,16 @@ export class WorkerdEngine {
   }
 
   async #clusterOf(
-    { name, isDrill }: { readonly name: string; readonly isDrill: boolean },
+    name: string,
     child: WorkerdChild,
     membership: Membership,
     output: Output,
   ): Promise<Struct> {
-    const { s3, sharedKey, bucketSecret } = await this.#link.ports()
+    const { s3, sharedKey, bucketSecret, storesAlarmIndex } = await this.#link.ports()
+    if (!storesAlarmIndex && !isLastReleaseWorkerd())
+      throw new Error(
+        'this workerd needs a node of 0.8.0 or later. Upgrade the node, and restart it',
+      )
     const key = createHmac('sha256', sharedKey).update(name).digest('hex')
     const advertise = await membership.join(output.peerPort, key)
     // `undo` first marks the function as stopped, and then looks for instances in the registry.
@@ -192,7 +198,7 @@ export class WorkerdEngine {
       port: s3,
       child,
       gate: membership.gate,
-      hidesAlarms: isDrill,
+      hidesAlarms: this.#isDrill,
       expiryMs: () => membership.expiryMs,
       unlisted: () => membership.unlisted,
       isCurrent: (record, etag) => membership.isCurrent(record, etag),

@@ -20,7 +20,7 @@ import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { KEYS } from '../../node/state/catalog/records.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
-import { DRILL_SYSTEM_PREFIX, SYSTEM_PREFIX } from '../../protocol/alarm-index.ts'
+import { systemPrefixOf } from '../../protocol/alarm-index.ts'
 import { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
 import { DRILL_NOTE } from '../../protocol/notes.ts'
 import { errorBody } from '../../protocol/protocol.ts'
@@ -140,8 +140,7 @@ export class NodeObjects implements Feature {
       answered() {},
       workerdLogs: new LogMerger(this.#store),
       workerdDeletes: new GroupedDeletes(this.#store),
-      workerdSystem: () =>
-        DRILL_NOTE in this.#parts.runtime.notes ? DRILL_SYSTEM_PREFIX : SYSTEM_PREFIX,
+      workerdSystem: () => systemPrefixOf(DRILL_NOTE in this.#parts.runtime.notes),
     })
     return listenOnLoopback(this.#loopbackPort.server)
   }

@@ -7,13 +7,14 @@
 import type { DatabaseSync } from 'node:sqlite'
 import type { Client } from '../../../client/client.ts'
 import { askFiles } from '../../../client/file-requests.ts'
-import { ALARM_FILES_PREFIX, ALARM_INDEX_FOLDER } from '../../../protocol/alarm-index.ts'
+import { ALARM_FILES_PREFIX } from '../../../protocol/alarm-index.ts'
 import { OBJECTS_PREFIX } from '../data-paths.ts'
 import { listFiles } from '../files.ts'
 import type { WorkFolder } from '../folder/work-folder.ts'
 
 export interface StoredAlarmsParts {
   readonly bucket: string
+  readonly indexFolder: () => string
   readonly admin: () => Client
   /** Opens a connection for one download, which then delays no other transfer of the host. */
   readonly openClient: () => Client
@@ -53,9 +54,15 @@ export class StoredAlarms {
     const page = { bucket, prefix: ALARM_FILES_PREFIX, delimiter: '', after: '' }
     const alarms = (await askFiles(admin(), 'list', page)).head.files
     if (alarms.length > ALARM_FILES_MAX) return 0
-    const files = JSON.stringify(await listFiles(admin(), { bucket, key: ALARM_INDEX_FOLDER }))
+    const files = JSON.stringify(
+      await listFiles(admin(), { bucket, key: this.#parts.indexFolder() }),
+    )
     if (files !== this.#first.files) {
-      const [first] = await this.#select(ALARM_INDEX_FOLDER, 'cluster_alarms', 'min(due_ms) AS ms')
+      const [first] = await this.#select(
+        this.#parts.indexFolder(),
+        'cluster_alarms',
+        'min(due_ms) AS ms',
+      )
       this.#first = { files, dueMs: Number(first?.ms ?? Number.POSITIVE_INFINITY) }
     }
     return Math.min(this.#first.dueMs, ...alarms.map(({ key }) => alarmFileOf(key)?.dueMs ?? 0))
@@ -64,7 +71,7 @@ export class StoredAlarms {
   /** Returns the times in the index, by the folders of their objects. */
   async indexed(): Promise<Map<string, number>> {
     const columns = 'namespace, actor, due_ms AS ms'
-    const rows = await this.#select(ALARM_INDEX_FOLDER, 'cluster_alarms', columns)
+    const rows = await this.#select(this.#parts.indexFolder(), 'cluster_alarms', columns)
     return new Map(
       rows.map(({ namespace, actor, ms }) => [
         `${OBJECTS_PREFIX}${namespace}/${actor}/`,

@@ -24,7 +24,10 @@ test('a data directory serves its site, server and Workflows, with strict access
   const { node } = app
   await checkServed(app)
   const { clusterId, backup, featureLevel } = await adminStatusOf(node)
-  assert.equal([clusterId, backup?.cron, featureLevel], [expected.clusterId, FAR_CRON, FEATURE_LEVEL])
+  assert.equal(
+    [clusterId, backup?.cron, featureLevel],
+    [expected.clusterId, FAR_CRON, FEATURE_LEVEL],
+  )
   // The schedule may have added a point since the start.
   assert.equal((await pointsOf(node)).slice(0, 1), expected.points)
   const single = await app.raft('files', 'check', '--one-copy')

@@ -1,10 +1,12 @@
 /** What the tests of alarms share. */
+
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { bucketOf } from '../../../../functions/workerd/account.ts'
 import { StoredAlarms } from '../../../../functions/workerd/cluster/stored-alarms.ts'
 import { WorkFolder } from '../../../../functions/workerd/folder/work-folder.ts'
 import { NodeLink } from '../../../../functions/workerd/node-link.ts'
+import { alarmIndexIn } from '../../../../protocol/alarm-index.ts'
 import { temporaryDirectory } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { type AppNode, STATEFUL_APP } from './app-cluster.ts'
@@ -26,6 +28,7 @@ export function indexedAlarmsOf({ node }: AppNode, name = 'stateful'): Promise<n
     await link.ports()
     const alarms = new StoredAlarms({
       bucket: bucketOf(name),
+      indexFolder: alarmIndexIn,
       admin: link.admin,
       openClient: () => link.clientOf(name),
       makeFolder: async () => new WorkFolder(temporaryDirectory()),

@@ -155,6 +155,8 @@ function ownMessage(message: string, level: unknown): string | null {
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
   if (exception !== null && message.includes(PASSED_ON_FRAME)) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
+  // The host imports those alarms (cluster/alarm-import.ts).
+  if (message.includes('found legacy per-node alarm files')) return null
   // The host has logged why it resets the Durable Objects.
   if (message.includes('Application called abortAllDurableObjects')) return null
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null

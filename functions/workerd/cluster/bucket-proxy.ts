@@ -13,15 +13,17 @@ import { ALARM_FILES_PREFIX } from '../../../protocol/alarm-index.ts'
 import type { Gate } from '../../serving/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
-import { OwnRecord, RECORDS_PREFIX, withExpiry } from './node-records.ts'
+import { OwnRecord, RECORDS_PREFIX, shownRecord } from './node-records.ts'
 
 export interface BucketProxyParts {
   readonly gate: Gate
   /** The node's S3 port on loopback. */
   readonly port: number
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
+  /** The address that the instance's peers dial. */
+  readonly address: string
   /** Returns the expiry to show in a live record. */
-  readonly expiryMs: () => number
+  readonly expiryMs: (key: string) => number
   /** Returns the keys of the instances' records that listings omit. */
   readonly unlisted: () => readonly string[]
   /** Whether a renewal of this version of a record need not be stored. */
@@ -45,6 +47,7 @@ export async function serveBucket({
   port,
   child,
   gate,
+  address,
   expiryMs,
   unlisted,
   isCurrent,
@@ -58,7 +61,7 @@ export async function serveBucket({
     // workerd compares a record's expiry with its own wall clock. Here a record lives until its
     // instance or a host marks it as expired, so only the host's lease decides on a takeover.
     if (method === 'GET' && key.startsWith(RECORDS_PREFIX))
-      return (text) => withExpiry(text, expiryMs())
+      return (text) => shownRecord(text, address, expiryMs(key))
     if (method === 'PUT' && key.startsWith(RECORDS_PREFIX) && whole !== null) {
       const etag = await record.spare(`${whole}`, (stored) => isCurrent(key, stored))
       if (etag !== null) return { etag }

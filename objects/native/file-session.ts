@@ -244,10 +244,7 @@ export class FileSession {
         return offer === 'complete' && !request.saysComplete ? null : offer
       }
       case 'sweep':
-        return new EmptyDatabases(store, caller, request.bucket).sweep(
-          request.after,
-          request.spared,
-        )
+        return new EmptyDatabases(store, caller, request.bucket).sweep(request.after)
       case 'pointBeforeDelete':
         await host.catchUp()
         if (!this.#parts.mayWrite()) throw errorOfOutcome('AccessDenied')

@@ -117,9 +117,10 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
   const how = advice`get it beside a node with ${onMachine('a member', `token --role ${wanted}`)}, or connect with the topic (in a program with role: '${wanted}')`
+  const rotated = wanted === 'admin' ? '. After a rotation, only a new token administers' : ''
   return errorBody(
     'unauthorised',
-    advice`this needs the ${wanted} token, not the ${role} one: ${how}`,
+    advice`this needs the ${wanted} token, not the ${role} one: ${how}${rotated}`,
   )
 }
 

@@ -246,7 +246,7 @@ export class LinkTable implements LinkEvents {
     if (featureLevel >= this.#levelInUse) return true
     link.refuse(
       'version',
-      `${name} is too old: it supports feature level ${featureLevel}, but ${this.#levelInUse} is needed. Upgrade raft-p2p on that node`,
+      `${name} is too old: it supports feature level ${featureLevel}, but ${this.#levelInUse} is needed. Upgrade raft-p2p on that node${featureLevel < FEATURE_LEVEL_MIN ? '. It runs a version before 0.7.0, so stop and upgrade all such nodes at once' : ''}`,
     )
     return false
   }

@@ -229,8 +229,8 @@ slots('the lowest free slot of the topic is taken, and a restart finds its own',
   assert.is(fs.statSync(one.path).mode & 0o777, 0o700)
   await two.lock.release()
   const endpoint = { url: 'ws://127.0.0.1:7700', nodeKey: 'c'.repeat(64), pid: process.pid }
-  writeEndpoint(nodeDisk, one.path, endpoint)
-  writeEndpoint(nodeDisk, two.path, endpoint)
+  for (const { path, lock } of [one, two])
+    writeEndpoint(nodeDisk, path, { ...endpoint, lock: lock.name })
   const shown = (await listSlots(nodeDisk, root)).map((slot) => [
     slot.discovery[0],
     slot.slot,

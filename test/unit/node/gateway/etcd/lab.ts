@@ -1,6 +1,8 @@
 /** A gateway with a gRPC client, for the tests of this folder. */
+
 import type { SecureClientSessionOptions } from 'node:http2'
 import type { GatewayOptions } from '../../../../../node/gateway/gateway.ts'
+import { FEATURE_LEVEL } from '../../../../../node/members/feature-level.ts'
 import {
   closeLabs,
   type HttpAnswer,
@@ -27,7 +29,7 @@ export async function openEtcd(
 ): Promise<EtcdLab> {
   const lab = await openLab(options)
   if (isProxied) Object.assign(lab, { port: await lab.gateway.listenForProxies() })
-  lab.service.machine.useLevel(2)
+  lab.service.machine.useLevel(FEATURE_LEVEL)
   const connect = (more: SecureClientSessionOptions = {}): GrpcClient => {
     const url = `${options.tls ? 'https' : 'http'}://127.0.0.1:${lab.port}`
     clients.push(new GrpcClient(url, { ...tls, ...more }))

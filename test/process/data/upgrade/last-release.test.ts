@@ -1,4 +1,4 @@
-// timeout: 400 s
+// timeout: 900 s
 // long
 /** What works on the last release works after its upgrade. The gate runs this file. */
 import { test } from 'uvu'

@@ -246,6 +246,7 @@ export class Gateway {
       tokens: () => this.#accessOptions,
       access: this.#userAccess.access,
       confirmAdmin: this.#epochs.confirmAdmin,
+      checkAdmin: this.#epochs.checkAdmin,
       admit: ({ socket }, priority) => this.#connections.admit(socket, priority),
       failed,
     })
@@ -416,6 +417,7 @@ export class Gateway {
     this.#clients.accept(socket, {
       ...admitted,
       confirmAdmin: this.#epochs.confirmAdmin,
+      checkAdmin: this.#epochs.checkAdmin,
       openFiles: this.#options.openFiles,
       guardsApps: () => store.isStrict,
       strictRefusal: (operation) =>

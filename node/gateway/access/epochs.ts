@@ -21,15 +21,15 @@ export interface TopicCaller extends Caller {
   epoch?: number
 }
 
+type Claimant = { readonly role: Caller['role']; readonly epoch?: number | undefined }
+
 /**
  * Resolves if the caller's admin role still holds at the leader, and otherwise rejects with a
- * Refusal. With `here` it asks only this node, and so needs no majority. It does nothing for a
- * caller without that role.
+ * Refusal. It does nothing for a caller without that role.
  */
-export type ConfirmAdmin = (
-  caller: { readonly role: Caller['role']; readonly epoch?: number | undefined },
-  where?: 'here',
-) => Promise<void>
+export type ConfirmAdmin = (caller: Claimant) => Promise<void>
+/** Like ConfirmAdmin, but it looks only at this node's state, and so throws at once. */
+export type CheckAdmin = (caller: Claimant) => void
 
 export class Epochs {
   readonly #service: Service
@@ -45,12 +45,17 @@ export class Epochs {
     this.#tokens = tokens
   }
 
-  readonly confirmAdmin: ConfirmAdmin = async ({ role, epoch }, where) => {
-    if (role !== 'admin' || epoch === undefined) return
-    const error = where === 'here' ? null : await this.#catchUp()
+  readonly confirmAdmin: ConfirmAdmin = async (caller) => {
+    if (caller.role !== 'admin' || caller.epoch === undefined) return
+    const error = await this.#catchUp()
     // A blank node can neither catch up nor change a cluster.
     if (error !== null && this.#service.status().clusterId !== null) throw new Refusal(error)
-    if (epoch !== this.#applied()) throw new Refusal(errorBody('unauthorised', TOKEN_EXPIRED))
+    this.checkAdmin(caller)
+  }
+
+  readonly checkAdmin: CheckAdmin = ({ role, epoch }) => {
+    if (role === 'admin' && epoch !== undefined && epoch !== this.#applied())
+      throw new Refusal(errorBody('unauthorised', TOKEN_EXPIRED))
   }
 
   /** Lets the link inherit the keys of later epochs, once its own is known to be the newest. */

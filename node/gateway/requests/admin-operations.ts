@@ -30,7 +30,9 @@ export interface AdminCaller {
   readonly manageUsers: ((name: UserOperation, args: object) => Promise<object>) | undefined
   readonly openFiles: () => FileSession | undefined
   /** Rejects if a rotation has ended the admin role since the caller was admitted (rule 75). */
-  readonly confirm: (where?: 'here') => Promise<void>
+  readonly confirm: () => Promise<void>
+  /** Throws if this node has applied such a rotation. It needs no majority. */
+  readonly check: () => void
 }
 
 export interface RunningOperation {
@@ -42,7 +44,7 @@ export interface RunningOperation {
 }
 
 export function startOperation(
-  { service, manageUsers, openFiles, confirm }: AdminCaller,
+  { service, manageUsers, openFiles, confirm, check }: AdminCaller,
   name: OperationName,
   given: Record<string, unknown>,
 ): RunningOperation {
@@ -51,10 +53,11 @@ export function startOperation(
   const send = async (one: OperationName, args: object): Promise<unknown> => {
     const row = ADMIN_TABLE[one]
     if (row.role !== 'admin') return run(one, args)
-    await confirm(reachesLeader(row) ? undefined : 'here')
+    if (reachesLeader(row)) await confirm()
+    else check()
     const result = await run(one, args)
     // A rotation may have come meanwhile, and the result may then hold a new secret.
-    if (row.effect === 'read') await confirm('here')
+    if (row.effect === 'read') check()
     return result
   }
   const run = async (one: OperationName, args: object): Promise<unknown> => {

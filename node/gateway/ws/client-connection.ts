@@ -35,7 +35,7 @@ import {
   withoutAdmin,
 } from '../access/access.ts'
 import type { TokenEpochs } from '../access/client-tokens.ts'
-import type { ConfirmAdmin } from '../access/epochs.ts'
+import type { CheckAdmin, ConfirmAdmin } from '../access/epochs.ts'
 import { type LeaseHolder, readHeldLeases } from '../access/lease-holders.ts'
 import type { GatewayLimits } from '../limits.ts'
 import {
@@ -104,6 +104,7 @@ export interface AdmittedClient {
   /** Returns the epoch of the client's token or key. A client with the topic may inherit keys. */
   readonly epoch?: () => number | undefined
   readonly confirmAdmin?: ConfirmAdmin
+  readonly checkAdmin?: CheckAdmin
   /**
    * The client's address (`originOf`), or a placeholder. Session eviction counts the openings of
    * one origin together (session-openings.ts).
@@ -524,7 +525,7 @@ export class ClientConnection {
 
   #startOperation(wireName: string, given: unknown): RunningOperation {
     const { service } = this.#parts
-    const { manageUsers, openFiles, user, epoch, confirmAdmin } = this.#admitted
+    const { manageUsers, openFiles, user, epoch, confirmAdmin, checkAdmin } = this.#admitted
     const name = rowNameOf(wireName)
     try {
       if (name === null) return { result: service.admin(wireName, given), cancel() {} }
@@ -533,7 +534,8 @@ export class ClientConnection {
         service,
         manageUsers,
         openFiles: () => openFiles?.(() => this.#role, user),
-        confirm: async (where) => confirmAdmin?.({ role: this.#role, epoch: epoch?.() }, where),
+        confirm: async () => confirmAdmin?.({ role: this.#role, epoch: epoch?.() }),
+        check: () => checkAdmin?.({ role: this.#role, epoch: epoch?.() }),
       }
       return startOperation(caller, name, name === wireName ? args : { ...args, dryRun: true })
     } catch (error) {

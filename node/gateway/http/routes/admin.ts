@@ -11,7 +11,7 @@ import {
   routeOf,
 } from '../../../../protocol/admin/table.ts'
 import type { Service } from '../../../service.ts'
-import type { ConfirmAdmin } from '../../access/epochs.ts'
+import type { CheckAdmin, ConfirmAdmin } from '../../access/epochs.ts'
 import type { GatewayLimits } from '../../limits.ts'
 import { type AdminCaller, startOperation } from '../../requests/admin-operations.ts'
 import { requireBoundedJson } from '../../requests/json-bounds.ts'
@@ -27,6 +27,7 @@ const BODY_BYTES_MAX = 16 * 1024
 
 export interface AdminParts {
   readonly confirmAdmin?: ConfirmAdmin
+  readonly checkAdmin?: CheckAdmin
   readonly service: Service
   readonly store: Store
   readonly limits: GatewayLimits
@@ -77,7 +78,7 @@ type Outcome = { readonly result: unknown } | { readonly error: Refusal }
  * operation's row requires.
  */
 export async function askAdmin(
-  { service, store, limits, openFiles, confirmAdmin }: AdminParts,
+  { service, store, limits, openFiles, confirmAdmin, checkAdmin }: AdminParts,
   { call, caller: known }: Pick<Exchange, 'call'> & Partial<Pick<Exchange, 'caller'>>,
   name: PublicName,
   args: Record<string, unknown>,
@@ -90,7 +91,8 @@ export async function askAdmin(
         ? runUserOperation(store.users, call, ...request)
         : store.detached(call, (own) => runUserOperation(store.users, own, ...request)),
     openFiles: () => openFiles?.(() => known?.role ?? 'read', call.user),
-    confirm: async (where) => (known ? confirmAdmin?.(known, where) : undefined),
+    confirm: async () => (known ? confirmAdmin?.(known) : undefined),
+    check: () => (known ? checkAdmin?.(known) : undefined),
   }
   // A Call can wait for only one thing at a time. An operation on users waits with this Call
   // itself, so it must not be wrapped in `call.ask`.

@@ -335,7 +335,7 @@ ws('what a role may not do is refused, request by request', async () => {
   ) as [number, number, number]
   const answer = await boss.answerTo(done)
   assert.is(answer.type, 'json')
-  assert.equal(lab.service.admins.find(({ name }) => name === 'stop')?.args, { now: true })
+  assert.equal(lab.service.admins[0], { name: 'stop', args: { now: true } })
   assert.is((await boss.errorOf(unknown)).message, 'unknown admin operation: nonsense')
   assert.is((await boss.errorOf(malformed)).code, 'bad-request')
 })

@@ -105,18 +105,24 @@ for (const revoke of [false, true]) {
     const late = await adminAt(absent)
     const post = (path: string, body: object) =>
       http(url, path, { method: 'POST', headers, body: JSON.stringify(body) })
-    const native = outcomeOf(late.admin('users.add', { name: 'thief' }))
-    const others = Promise.all([
-      post('/v1/users/add', { name: 'thief-2' }),
-      post('/v3/auth/user/add', { name: 'thief-3', password: 'secret' }),
-      http(url, '/v1/snapshot', { headers }),
-    ])
+    // On a slow machine a request may give up before the node has a leader, and is then repeated.
+    const decided = async <T>(send: () => Promise<T>, undecided: T): Promise<T> => {
+      const outcome = await send()
+      return outcome === undecided ? decided(send, undecided) : outcome
+    }
+    const native = decided(() => outcomeOf(late.admin('users.add', { name: 'thief' })), 'no-leader')
+    const others = Promise.all(
+      [
+        () => post('/v1/users/add', { name: 'thief-2' }),
+        () => post('/v3/auth/user/add', { name: 'thief-3', password: 'secret' }),
+        () => http(url, '/v1/snapshot', { headers }),
+      ].map((send) => decided(async () => (await send()).status, 503)),
+    )
     await late.status()
     for (const { pid } of [first, second]) process.kill(pid, 'SIGCONT')
     await absent.ready()
-    // On a slow machine the requests may give up before the node has a leader.
-    assert.match(await native, /^(unauthorised|no-leader)$/)
-    for (const { status, text } of await others) assert.ok([401, 503].includes(status), text)
+    assert.is(await native, 'unauthorised')
+    assert.equal(await others, [401, 401, 401])
     assert.is(await outcomeOf(tokenOf(late)), 'unauthorised')
   })
 }

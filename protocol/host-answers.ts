@@ -3,6 +3,8 @@
 /** The node's ports and secrets for the host. All ports are on 127.0.0.1. */
 export interface HostPorts {
   readonly s3: number
+  /** Whether that port stores workerd's index of alarms (alarm-index.ts). 0.7.0 does not. */
+  readonly storesAlarmIndex?: true
   /** Serves the client protocol as a named user, to a WebSocket with the path `/SECRET/USER`. */
   readonly clients: number
   /** Connects to a loopback address of another member's machine, over the members' link. */

@@ -26,7 +26,7 @@ import type { StoredFiles } from './stored-files.ts'
  * Internal files that are not exported: the records of running instances, and the index of Durable
  * Object alarms, which can be derived from the databases.
  */
-const BOOKKEEPING = /^v1\/(nodes|alarms)\//
+const BOOKKEEPING = /^v1\/(nodes|alarms|do\/system|do\/drill)\//
 const hasClasses = objectOf({
   classes: listOf(objectOf({ className: text(1024), storageKey: text(1024) }), Infinity),
 })
@@ -83,13 +83,14 @@ export async function appBucketParts(
     for (const folder of declared.keys()) yield databasePart(folder)
     let last = ''
     for (const [key, object] of files.list(bucket)) {
+      if (BOOKKEEPING.test(key)) continue
       const folder = databaseFolderOf(bucket, key)
       if (folder !== null && (key === folder + OWNER_FILE || databaseFileOf(key))) {
         if (folder !== last && !declared.has(folder)) yield databasePart(folder)
         last = folder
       } else if (key.startsWith(R2_PREFIX))
         yield files.partOf(`apps/${app}/r2/${key.slice(R2_PREFIX.length)}`, object)
-      else if (!BOOKKEEPING.test(key)) yield files.partOf(`buckets/${bucket}/${key}`, object)
+      else yield files.partOf(`buckets/${bucket}/${key}`, object)
     }
   }
 }

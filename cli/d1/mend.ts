@@ -14,6 +14,7 @@ import { StoredObject } from '../../functions/databases/stored-object.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
+import { ALARM_INDEX_ID } from '../../protocol/alarm-index.ts'
 import { CommandError, EXIT, type Invocation, markDone, type Run, report } from '../command.ts'
 import { withAccess } from '../functions/functions.ts'
 import type { ObjectPath } from '../objects/paths.ts'
@@ -24,6 +25,8 @@ import { whilePaused } from './pause.ts'
 import { withWorkFolder } from './work-folder.ts'
 
 const WHOLE = 'Its log is whole.'
+const LOST_ALARMS =
+  'This is the index of alarms. An alarm that it lacks runs only after its object has been called.'
 
 export const mend: Run = (invocation) => {
   const [name = '', id = ''] = invocation.args
@@ -46,6 +49,7 @@ export const mend: Run = (invocation) => {
       keepsLaterWrites
         ? "It keeps all later writes, and passes SQLite's integrity check. Those of the gap may be missing, also in part."
         : 'The later writes do not make a sound database without them, so it goes back to that time.',
+      ...(id === ALARM_INDEX_ID ? [LOST_ALARMS] : []),
     ]
     const value = { name, id, hasGap: true, sinceMs, keepsLaterWrites }
     if (!(await mayProceed(invocation, { what, value }))) return EXIT.ok

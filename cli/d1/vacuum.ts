@@ -17,6 +17,7 @@ import { bucketOf } from '../../functions/workerd/account.ts'
 import { OBJECTS_PREFIX } from '../../functions/workerd/data-paths.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import { pastable } from '../../options/data-flag.ts'
+import { alarmIndexIn } from '../../protocol/alarm-index.ts'
 import {
   CommandError,
   EXIT,
@@ -73,9 +74,11 @@ async function vacuum(
   const { client } = access
   const bucket = bucketOf(name)
   const { folders, storedBytes } = await changedIn(access, { bucket, key: prefix })
-  const value = { name, databases: folders.size, bytesBefore: 0, bytesAfter: 0 }
-  if (folders.size === 0) return report(invocation, value, ['There is nothing to vacuum.'])
-  const databases = counted(folders.size, 'database')
+  // The index of alarms has the names of objects, so it is vacuumed with them, but does not count.
+  const count = folders.size - Number(folders.has(alarmIndexIn()))
+  const value = { name, databases: count, bytesBefore: 0, bytesAfter: 0 }
+  if (count === 0) return report(invocation, value, ['There is nothing to vacuum.'])
+  const databases = counted(count, 'database')
   const what = [
     `This downloads ${databases} (${sizeText(storedBytes)}), and stores what is not deleted.`,
     `${name} stops meanwhile, and its requests wait for up to 30 s.`,

@@ -58,6 +58,7 @@ export class LoopbackPorts {
     const sharedKey = createHmac('sha256', topic.s3Key).update('raft-p2p workerd').digest('hex')
     return {
       ...(await this.#numbers),
+      storesAlarmIndex: true,
       secret: this.#secret,
       sharedKey,
       electionMs,

@@ -13,6 +13,7 @@ import { systemPath } from '../../base/system-path.ts'
 import { childEnvironment } from '../child-command.ts'
 import { killFirstWhenShort } from '../memory-shortage.ts'
 import { readLines } from '../serving/printed-lines.ts'
+import { isLastReleaseWorkerd } from './binary.ts'
 import { withSystemStore } from './config/authorities.ts'
 import { type Struct, writeConfig } from './config/capnp.ts'
 import { CONTROL_SOCKET, type Plan } from './config/config.ts'
@@ -87,6 +88,8 @@ export class WorkerdChild {
     mkdirSync(configs)
     const path = writeConfig(configs, { ...plan.config, cluster })
     const command = [binary, 'serve', path, '--experimental', '--verbose', '--control-fd=4']
+    // The code in inside/ counts a function's work, and resets its objects, in a single isolate.
+    if (!isLastReleaseWorkerd()) command.push('--multithreaded=off')
     const child = spawn('/bin/sh', ['-c', WITH_LIFELINE, folder, ...command], {
       cwd: folder,
       env: {

@@ -1,22 +1,26 @@
 /** What the workerd processes of one host share, and the steps that start one. */
+
 import { createHmac } from 'node:crypto'
 import { join } from 'node:path'
 import type { Client } from '../../client/client.ts'
 import { onAbort } from '../../client/signals.ts'
+import { alarmIndexIn, systemPrefixOf } from '../../protocol/alarm-index.ts'
 import { loopbackKeysOf } from '../../protocol/host-ports.ts'
 import { type BlobId, loadBlob } from '../store/blobs.ts'
 import { type FunctionRecord, isStoppedIn, keyOf } from '../store/record.ts'
 import type { WorkerdSource } from '../store/source.ts'
 import { isStateful } from '../store/workerd-bindings.ts'
 import { bucketOf, userOf } from './account.ts'
-import { findWorkerd } from './binary.ts'
+import { findWorkerd, isLastReleaseWorkerd } from './binary.ts'
 import { type Functions, serveBindings } from './bindings/server.ts'
 import type { WorkerdChild } from './child.ts'
+import { AlarmImport } from './cluster/alarm-import.ts'
 import { serveBucket } from './cluster/bucket-proxy.ts'
 import { Membership } from './cluster/membership.ts'
 import { Registry } from './cluster/registry.ts'
 import { SharedPeers } from './cluster/shared-peers.ts'
 import { mustStayAwake, untilNeeded } from './cluster/sleep.ts'
+import { StoredAlarms } from './cluster/stored-alarms.ts'
 import { Sweeper } from './cluster/sweeper.ts'
 import { assetBytesOf, writeAssets } from './config/assets.ts'
 import type { Struct } from './config/capnp.ts'
@@ -39,6 +43,8 @@ export class WorkerdEngine {
   readonly #folders: Folders
   readonly #mend: (name: string, id: string) => void
   readonly #peers: SharedPeers
+  readonly #alarms = new Map<string, StoredAlarms>()
+  #isDrill = false
 
   /** `admin` returns the host's current connection. */
   constructor(
@@ -82,6 +88,7 @@ export class WorkerdEngine {
     // that a request wakes may run its alarm. So nothing that a function does in a drill may leave
     // the cluster.
     const { isDrill = false } = await link.admin().status()
+    this.#isDrill = isDrill
     const plan = planOf(record, source, assetSettings ?? '', { isOffline: isDrill })
     const membership = isStateful(bindings.workerd)
       ? await this.#membershipOf(record, child, output)
@@ -96,9 +103,7 @@ export class WorkerdEngine {
     })
     void child.ended.then(close)
     const cluster =
-      membership === null
-        ? undefined
-        : await this.#clusterOf({ name, isDrill }, child, membership, output)
+      membership === null ? undefined : await this.#clusterOf(name, child, membership, output)
     const needed = cluster === undefined ? plan : withoutUnusedCache(plan, source)
     await child.start({ binary, plan: needed, cluster, output })
     this.#folders.tend(record, child, output)
@@ -116,18 +121,13 @@ export class WorkerdEngine {
   }
 
   mustStayAwake(name: string, child: WorkerdChild, withinMs: number): Promise<boolean> {
-    return mustStayAwake(
-      this.#link.admin(),
-      name,
-      join(child.folder.path, FOLDERS.objects),
-      withinMs,
-    )
+    return mustStayAwake(this.#alarmsOf(name), join(child.folder.path, FOLDERS.objects), withinMs)
   }
 
   /** Waits while a function may sleep. */
   async untilNeeded(name: string, end: AbortSignal): Promise<void> {
-    const { admin } = this.#link
-    await untilNeeded(admin(), new Registry(admin, (await this.#link.ports()).sharedKey), name, end)
+    const registry = new Registry(this.#link.admin, (await this.#link.ports()).sharedKey)
+    await untilNeeded(this.#alarmsOf(name), registry, name, end)
   }
 
   async reportProgress({ key, lease, done }: Progress): Promise<void> {
@@ -139,6 +139,18 @@ export class WorkerdEngine {
     return this.#peers.close()
   }
 
+  #alarmsOf(name: string): StoredAlarms {
+    const link = this.#link
+    const parts = {
+      bucket: bucketOf(name),
+      indexFolder: () => alarmIndexIn(systemPrefixOf(this.#isDrill)),
+      admin: link.admin,
+      openClient: () => link.clientOf(name),
+      makeFolder: async () => this.#folders.scratch((await link.ports()).folder),
+    }
+    return this.#alarms.getOrInsertComputed(name, () => new StoredAlarms(parts))
+  }
+
   async #membershipOf(
     record: FunctionRecord,
     child: WorkerdChild,
@@ -148,23 +160,32 @@ export class WorkerdEngine {
     const cancel = onAbort(membership.lease.ended, () => child.kill(LEASE_ENDED))
     const ended = new AbortController()
     const log = (line: string): void => output.printed(line)
-    const swept = new Sweeper({ end: ended.signal, admin: this.#link.admin, membership, log }).run()
+    const alarms = this.#alarmsOf(record.name)
+    const parts = { end: ended.signal, admin: this.#link.admin, membership, alarms, child, log }
+    const upkeep = Promise.all([
+      new Sweeper(parts).run(),
+      this.#isDrill || isLastReleaseWorkerd() ? null : new AlarmImport(parts).run(),
+    ])
     void child.ended.then(async () => {
       cancel()
       ended.abort()
-      await swept
+      await upkeep
       await membership.leave()
     })
     return membership
   }
 
   async #clusterOf(
-    { name, isDrill }: { readonly name: string; readonly isDrill: boolean },
+    name: string,
     child: WorkerdChild,
     membership: Membership,
     output: Output,
   ): Promise<Struct> {
-    const { s3, sharedKey, bucketSecret } = await this.#link.ports()
+    const { s3, sharedKey, bucketSecret, storesAlarmIndex } = await this.#link.ports()
+    if (!storesAlarmIndex && !isLastReleaseWorkerd())
+      throw new Error(
+        'this workerd needs a node of 0.8.0 or later. Upgrade the node, and restart it',
+      )
     const key = createHmac('sha256', sharedKey).update(name).digest('hex')
     const advertise = await membership.join(output.peerPort, key)
     // `undo` first marks the function as stopped, and then looks for instances in the registry.
@@ -177,8 +198,9 @@ export class WorkerdEngine {
       port: s3,
       child,
       gate: membership.gate,
-      hidesAlarms: isDrill,
-      expiryMs: () => membership.expiryMs,
+      hidesAlarms: this.#isDrill,
+      address: advertise,
+      expiryMs: (record) => membership.expiryMsOf(record),
       unlisted: () => membership.unlisted,
       isCurrent: (record, etag) => membership.isCurrent(record, etag),
       claimed: () => membership.countClaim(),

@@ -3,6 +3,7 @@
  * chatter, and with stack traces that name source files.
  */
 import { decodeJsonObject } from '../../base/json.ts'
+import { ALARM_INDEX_ID } from '../../protocol/alarm-index.ts'
 import { SourceLookup } from '../built-in/source-lookup.ts'
 import { startOfCut } from '../serving/printed-lines.ts'
 import { redactorOf } from '../serving/redaction.ts'
@@ -21,7 +22,9 @@ const FILE_ERROR =
   /No space left on device|Disk quota exceeded|Read-only file system|Input\/output error|No such file or directory/
 /** workerd puts this before each line that is written to `process.stdout` or `process.stderr`. */
 const STREAM_LABEL = /^std(out|err): /
-const GAP = /\/([\da-f]{64}): takeover failed: replica: the log is missing frames/
+/** The second form is about the index of alarms. */
+const GAP =
+  /(?:\/([\da-f]{64}): takeover failed|restoring System DO at epoch \d+): replica: the log is missing frames/
 /** A match begins only at the start of a word. Otherwise a long word would take quadratic time. */
 const LOCATION = /(?<![^\s()])(?:file:\/\/\/bundle\/)?([^\s()]+):(\d+):(\d+)(?=\)?$)/
 
@@ -88,8 +91,8 @@ export class Output {
     const isOwn = source !== undefined && level !== 'info' && !`${message}`.includes('jsg.')
     const [fileError] = (isOwn && FILE_ERROR.exec(`${message}`)) || []
     if (fileError !== undefined) this.#fileError.resolve(fileError)
-    const [, unopened] = (isOwn && GAP.exec(`${message}`)) || []
-    if (unopened !== undefined) this.metGap(unopened)
+    const gap = isOwn && GAP.exec(`${message}`)
+    if (gap) this.metGap(gap[1] ?? ALARM_INDEX_ID)
     if (shown === null) return
     if (shown === UNCAUGHT_LINE) return this.threw()
     // workerd repeats the exception of a WebSocket's listener, which inside/uncaught-log.ts logged.
@@ -152,6 +155,8 @@ function ownMessage(message: string, level: unknown): string | null {
   if (exception !== null && message.includes('(file:///bundle/workerd-d1:')) return null
   if (exception !== null && message.includes(PASSED_ON_FRAME)) return null
   if (exception !== null) return `${exception[1]} ${message.slice(exception[0].length)}`
+  // The host imports those alarms (cluster/alarm-import.ts).
+  if (message.includes('found legacy per-node alarm files')) return null
   // The host has logged why it resets the Durable Objects.
   if (message.includes('Application called abortAllDurableObjects')) return null
   if (level === 'info' || /^Uncaught exception: .*\bjsg\./.test(message)) return null

@@ -49,14 +49,16 @@ export class EmptyDatabases {
     this.#bucket = bucket
   }
 
-  async sweep(after: string): Promise<FileRequests['sweep'][1]> {
+  async sweep(after: string, spared: readonly string[] = []): Promise<FileRequests['sweep'][1]> {
     const store = this.#store
     const bucket = this.#bucket
     const page = { bucket, prefix: DATABASES_PREFIX, delimiter: '', after, limit: PAGE_FILES }
     const { entries, next } = await store.list(this.#caller, page)
     const folders = entries.flatMap(({ key }) => {
       const folder = databaseFolderOf(bucket, key)
-      return folder !== null && key === folder + OWNER_FILE ? folder : []
+      return folder !== null && key === folder + OWNER_FILE && !spared.includes(folder)
+        ? folder
+        : []
     })
     // A database that cannot be read or deleted is left as it is.
     const outcomes = await Promise.all(

@@ -20,7 +20,9 @@ import type { Catalog } from '../../node/state/catalog/catalog.ts'
 import { KEYS } from '../../node/state/catalog/records.ts'
 import { S3_PORT } from '../../options/config.ts'
 import type { FileRequests } from '../../protocol/admin/table.ts'
+import { systemPrefixOf } from '../../protocol/alarm-index.ts'
 import { MemberCalls, type StreamingNode } from '../../protocol/member-calls.ts'
+import { DRILL_NOTE } from '../../protocol/notes.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { BY_NAME_OR_WRITER } from '../../protocol/users.ts'
 import { reachableIds } from '../chunks/placement.ts'
@@ -138,6 +140,7 @@ export class NodeObjects implements Feature {
       answered() {},
       workerdLogs: new LogMerger(this.#store),
       workerdDeletes: new GroupedDeletes(this.#store),
+      workerdSystem: () => systemPrefixOf(DRILL_NOTE in this.#parts.runtime.notes),
     })
     return listenOnLoopback(this.#loopbackPort.server)
   }
@@ -157,7 +160,10 @@ export class NodeObjects implements Feature {
 
   async #newPort(
     parts: Partial<S3PortSettings> &
-      Pick<FrontEndParts, 'findKey' | 'answered' | 'workerdLogs' | 'workerdDeletes'>,
+      Pick<
+        FrontEndParts,
+        'findKey' | 'answered' | 'workerdLogs' | 'workerdDeletes' | 'workerdSystem'
+      >,
   ): Promise<S3Port> {
     const { S3Port } = await import('./s3-port.ts')
     const addressing = { domains: this.#parts.options.s3Domains }

@@ -244,7 +244,10 @@ export class FileSession {
         return offer === 'complete' && !request.saysComplete ? null : offer
       }
       case 'sweep':
-        return new EmptyDatabases(store, caller, request.bucket).sweep(request.after)
+        return new EmptyDatabases(store, caller, request.bucket).sweep(
+          request.after,
+          request.spared,
+        )
       case 'pointBeforeDelete':
         await host.catchUp()
         if (!this.#parts.mayWrite()) throw errorOfOutcome('AccessDenied')

@@ -6,6 +6,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TurnQueue } from '../../base/turn-queue.ts'
+import { storedKeyOf } from '../../protocol/alarm-index.ts'
 import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import type { GroupedDeletes } from '../databases/grouped-deletes.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
@@ -51,6 +52,8 @@ export interface FrontEndParts extends Keys {
    */
   readonly workerdLogs?: LogMerger
   readonly workerdDeletes?: GroupedDeletes
+  /** Returns where that port stores workerd's index of alarms. */
+  readonly workerdSystem?: () => string
   /** Whether the callers come through `raft-p2p proxy`. */
   readonly isProxied?: boolean
   /** Reports a bug. */
@@ -188,8 +191,11 @@ async function run(
     isRead || known === ANONYMOUS
       ? known
       : { ...known, since, hasGivenUp: () => exchange.isGivenUp }
+  const systemPrefix = parts.workerdSystem?.()
   return operation({
     ...head,
+    key: systemPrefix ? storedKeyOf(head.key, systemPrefix) : head.key,
+    systemPrefix,
     headers,
     store,
     caller: waiting(caller),

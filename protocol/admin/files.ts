@@ -159,14 +159,14 @@ export const FILE_OPERATIONS = {
     result: unchecked<EarlierVersion | 'complete' | null>(),
   },
   // `owned` counts the empty Durable Objects that stay because the workerd instance that owns them
-  // is running.
+  // is running. The objects whose folders are in `spared` stay too.
   'files.sweep': {
     ...ADMIN_WRITE,
     summary: "delete the empty Durable Objects in one page of a function's bucket",
     command: null,
     filesType: 'sweep',
-    args: { bucket: BUCKET, after: KEY_PART },
-    result: orNull(object({ next: orNull(TEXT), owned: WHOLE })),
+    args: { bucket: BUCKET, after: KEY_PART, spared: optional(list(KEY_PART)) },
+    result: object({ next: orNull(TEXT), owned: WHOLE }),
   },
   'files.resume-collection': {
     ...ADMIN_WRITE,

@@ -14,7 +14,7 @@ export const INNER_LIBRARIES: Readonly<Record<'esbuild' | 'workerd', readonly Ro
   ],
   workerd: [
     ['v8 inspector_protocol icu siphash zlib brotli zstd simdutf ada HdrHistogram punycode ncrypto node', 'as in Node.js'],
-    ['abseil-cpp boringssl tcmalloc perfetto highway fast_float dragonbox llvm-libc libc++ libc++abi libunwind', 'Apache-2.0'],
+    ['abseil-cpp boringssl boring tcmalloc perfetto highway fast_float dragonbox llvm-libc llvm_runtimes libc++ libc++abi libunwind', 'Apache-2.0'],
     ['sqlite3', 'public domain'],
     ['capnp-cpp capnp', 'MIT', 'Kenton Varda, Sandstorm Development Group, Inc., Cloudflare, Inc. and contributors'],
     ['fp16', 'MIT', '2017 Facebook Inc. and Georgia Institute of Technology'],

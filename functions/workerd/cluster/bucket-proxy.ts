@@ -9,32 +9,35 @@
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import { ALARM_FILES_PREFIX } from '../../../protocol/alarm-index.ts'
 import type { Gate } from '../../serving/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
-import { OwnRecord, RECORDS_PREFIX, withExpiry } from './node-records.ts'
+import { OwnRecord, RECORDS_PREFIX, shownRecord } from './node-records.ts'
 
 export interface BucketProxyParts {
   readonly gate: Gate
   /** The node's S3 port on loopback. */
   readonly port: number
   readonly child: Pick<WorkerdChild, 'files' | 'failed' | 'ended'>
+  /** The address that the instance's peers dial. */
+  readonly address: string
   /** Returns the expiry to show in a live record. */
-  readonly expiryMs: () => number
+  readonly expiryMs: (key: string) => number
   /** Returns the keys of the instances' records that listings omit. */
   readonly unlisted: () => readonly string[]
   /** Whether a renewal of this version of a record need not be stored. */
   readonly isCurrent: (key: string, etag: string) => Promise<boolean>
   /** Called for each write of an object's owner record. */
   readonly claimed?: () => void
-  /** Whether the index of alarms seems empty, so that no alarm, queue or Workflow is taken over. */
+  /** Whether the files of alarms are hidden, so that no alarm, queue or Workflow is taken over. */
   readonly hidesAlarms?: boolean
 }
 
 const LOOPBACK = '127.0.0.1'
 /** workerd would run the code under this prefix, which no administrator has signed. */
 const DEPLOYS_PREFIX = 'v1/deploy/'
-const ALARMS_LISTING = `prefix=${encodeURIComponent('v1/alarms/')}`
+const ALARMS_LISTING = `prefix=${encodeURIComponent(ALARM_FILES_PREFIX)}`
 const NO_SUCH_KEY = { status: 404, text: '<Error><Code>NoSuchKey</Code></Error>' }
 const OBJECT_FILE = /^v1\/do\/[^/]+\/([^/]+)\/(leader\.json$)?/
 const RECORDS_LISTING = `prefix=${encodeURIComponent(RECORDS_PREFIX)}`
@@ -44,6 +47,7 @@ export async function serveBucket({
   port,
   child,
   gate,
+  address,
   expiryMs,
   unlisted,
   isCurrent,
@@ -57,7 +61,7 @@ export async function serveBucket({
     // workerd compares a record's expiry with its own wall clock. Here a record lives until its
     // instance or a host marks it as expired, so only the host's lease decides on a takeover.
     if (method === 'GET' && key.startsWith(RECORDS_PREFIX))
-      return (text) => withExpiry(text, expiryMs())
+      return (text) => shownRecord(text, address, expiryMs(key))
     if (method === 'PUT' && key.startsWith(RECORDS_PREFIX) && whole !== null) {
       const etag = await record.spare(`${whole}`, (stored) => isCurrent(key, stored))
       if (etag !== null) return { etag }

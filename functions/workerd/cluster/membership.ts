@@ -41,6 +41,8 @@ const MANY_OBJECTS = 200
 /** The other hosts need this long to hold their queries back, and to end those under way. */
 const NOTICE_MS = 300
 const TRUST_MS = 3000
+/** workerd compares an expiry with the time before its read, so any later time counts as live. */
+const GLANCE_MS = 10
 const HOLD_MS_MAX = 15_000
 const HANDSHAKE_BYTES_MAX = 4096
 const RETRY_MS = 200
@@ -101,6 +103,15 @@ export class Membership {
     return this.#instance
   }
 
+  /** The addresses of the function's instances, or null while objects move. */
+  get steadyInstances(): string | null {
+    const { name, version } = this.#instance
+    const all = this.#peers.instancesOf(name)
+    const isSteady = all.every((one) => one.version === version && one.stage === STAGES.ready)
+    if (!this.gate.isOpen || !isSteady) return null
+    return `${all.map(({ address }) => address).sort()}`
+  }
+
   get lease(): HostLease {
     return this.#peers.lease
   }
@@ -128,8 +139,12 @@ export class Membership {
    * expire. But once it is stopping, it no longer lists its peers. Example: this instance runs
    * version 1 and is stopping, and a further deploy replaces version 2 by version 3. It would not
    * find the instance of version 3 unless the record of version 2 expired.
+   *
+   * An `unlisted` record expires at once, so that workerd reads it for each use. It does read one:
+   * that of the owner of the index of alarms.
    */
-  get expiryMs(): number {
+  expiryMsOf(key: string): number {
+    if (this.unlisted.includes(key)) return Date.now() + GLANCE_MS
     return this.#isStopping ? Date.now() + TRUST_MS : Number.MAX_SAFE_INTEGER
   }
 

@@ -27,6 +27,20 @@ export function withExpiry(text: string, expiresMs: number): string {
 }
 
 /**
+ * Returns a record as the instance with this address is shown it. workerd keeps believing a peer's
+ * record until it reads a later write of the same process, which a marked record is not
+ * (`expireAllBut`). So a peer's record seems to have just two writes: the live and the expired one.
+ */
+export function shownRecord(text: string, reader: string, expiresMs: number): string {
+  const shown = withExpiry(text, expiresMs)
+  const { address, expires_ms: isLive } = decodeJsonObject(Buffer.from(text)) ?? {}
+  if (address === reader) return shown
+  return shown
+    .replace(/"instance"\s*:\s*\d+/, '"instance":1')
+    .replace(/"write"\s*:\s*\d+/, `"write":${isLive ? 1 : 2}`)
+}
+
+/**
  * Keeps an instance's renewals of its record out of the log. They come every 3 s, and change only a
  * time that no reader sees and the number of the write.
  */

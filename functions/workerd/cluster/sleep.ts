@@ -5,17 +5,15 @@
 
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Client } from '../../../client/client.ts'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
-import { askFiles } from '../../../client/file-requests.ts'
 import { linkedSignal } from '../../../client/signals.ts'
-import { bucketOf } from '../account.ts'
 import { SERVER_CLASS } from '../server-program.ts'
 import { type Registry, STAGES } from './registry.ts'
+import type { StoredAlarms } from './stored-alarms.ts'
 
 /**
- * A function with more data than this stays awake, because after a sleep each database and alarm is
- * written again.
+ * A function with more data than this stays awake, because after a sleep each database is written
+ * again.
  */
 const DATABASE_BYTES_MAX = 8 * 2 ** 20
 /**
@@ -24,31 +22,10 @@ const DATABASE_BYTES_MAX = 8 * 2 ** 20
  */
 const SMALL_BYTES_MAX = 512 * 1024
 const WORKFLOWS_FOLDER = 'miniflare-workflows-'
-const ALARMS_MAX = 100
 /** A new instance needs a few seconds to take over the alarms. */
 const LEAD_MS = 20_000
 /** The wall clock may jump, so it is read again after this time. */
 const CLOCK_MS = 5000
-
-/**
- * Returns when an instance must run for the next alarm, queued message or step of a Workflow.
- * workerd lists each as `v1/alarms/NODE/TIME/...`, where TIME is a letter for the length, and the
- * milliseconds in hex. An entry may be early, but is never late. An unknown form counts as due.
- */
-async function dueMsOf(client: Client, name: string): Promise<number> {
-  const { files } = (
-    await askFiles(client, 'list', {
-      bucket: bucketOf(name),
-      prefix: 'v1/alarms/',
-      delimiter: '',
-      after: '',
-    })
-  ).head
-  const times = files.map(({ key }) =>
-    Number.parseInt(/^v1\/alarms\/\w+\/[a-p]([\da-f]+)\//.exec(key)?.[1] ?? '0', 16),
-  )
-  return files.length > ALARMS_MAX ? 0 : Math.min(...times) - LEAD_MS
-}
 
 /**
  * Whether an object is still in memory, the databases are too large, or an alarm is due within
@@ -56,8 +33,7 @@ async function dueMsOf(client: Client, name: string): Promise<number> {
  * deletes when it evicts the object.
  */
 export async function mustStayAwake(
-  client: Client,
-  name: string,
+  alarms: StoredAlarms,
   objectsFolder: string,
   withinMs: number,
 ): Promise<boolean> {
@@ -75,7 +51,7 @@ export async function mustStayAwake(
       if (bytes > DATABASE_BYTES_MAX) return true
     }
   }
-  return (await dueMsOf(client, name)) < Date.now() + withinMs
+  return (await alarms.firstDueMs()) - LEAD_MS < Date.now() + withinMs
 }
 
 /**
@@ -83,7 +59,7 @@ export async function mustStayAwake(
  * take over. Only an instance sets alarms, so they are read again only when the registry changes.
  */
 export async function untilNeeded(
-  client: Client,
+  alarms: StoredAlarms,
   registry: Registry,
   name: string,
   end: AbortSignal,
@@ -96,7 +72,7 @@ export async function untilNeeded(
       )
     )
       return
-    const dueMs = await dueMsOf(client, name)
+    const dueMs = (await alarms.firstDueMs()) - LEAD_MS
     const round = linkedSignal(end)
     const due = async (): Promise<boolean> => {
       while (Date.now() < dueMs && !round.signal.aborted)

@@ -12,11 +12,13 @@ import { accessOf } from '../../serving/access.ts'
 import { addVersion } from '../../store/versions.ts'
 import { bucketOf } from '../account.ts'
 import type { Membership } from './membership.ts'
-import { STAGES } from './registry.ts'
+import type { StoredAlarms } from './stored-alarms.ts'
 
 const CHECK_MS = 5000
 /** After each page of objects, a sweep pauses this many times as long as the page has taken. */
 const PAUSE_FACTOR = 4
+/** A page of the sweep has fewer objects than this. */
+const SPARED_MAX = 200
 /** An empty object takes up to this much of the state. */
 const OBJECT_BYTES = 1200
 /**
@@ -35,6 +37,7 @@ export interface SweeperParts {
   readonly end: AbortSignal
   readonly admin: () => Client
   readonly membership: Membership
+  readonly alarms: StoredAlarms
   readonly log: (line: string) => void
 }
 
@@ -65,15 +68,8 @@ export class Sweeper {
     }
   }
 
-  /** The addresses of the function's instances, or null while objects move. */
   get #instances(): string | null {
-    const { peers, instance, gate } = this.#parts.membership
-    const all = peers.instancesOf(instance.name)
-    const isSteady = all.every(
-      ({ version, stage }) => version === instance.version && stage === STAGES.ready,
-    )
-    if (this.#parts.end.aborted || !gate.isOpen || !isSteady) return null
-    return `${all.map(({ address }) => address).sort()}`
+    return this.#parts.end.aborted ? null : this.#parts.membership.steadyInstances
   }
 
   /**
@@ -105,16 +101,25 @@ export class Sweeper {
   async #sweep(instances: string): Promise<number | null> {
     const { admin, membership, end } = this.#parts
     const bucket = bucketOf(membership.instance.name)
+    // After a crash, the index may still have an alarm of an empty object. If that object began
+    // anew, its sessions would count from 1 again, and the index would take its alarms for
+    // outdated.
+    const indexed = [...(await this.#parts.alarms.indexed()).keys()].sort()
     let owned = 0
     for (let after = ''; instances === this.#instances;) {
       const startMs = performance.now()
-      const page = await askFiles(admin(), 'sweep', { bucket, after }).catch(() => null)
-      if (page?.head) {
+      const spared = indexed
+        .values()
+        .filter((folder) => folder > after || after.startsWith(folder))
+        .take(SPARED_MAX)
+        .toArray()
+      const page = await askFiles(admin(), 'sweep', { bucket, after, spared }).catch(() => null)
+      if (page !== null) {
         owned += page.head.owned
         if (page.head.next === null) return owned
         after = page.head.next
       }
-      const pauseMs = page?.head ? PAUSE_FACTOR * (performance.now() - startMs) : CHECK_MS
+      const pauseMs = page !== null ? PAUSE_FACTOR * (performance.now() - startMs) : CHECK_MS
       await SYSTEM_CLOCK.wait(pauseMs, end)
     }
     return null

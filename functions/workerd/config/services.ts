@@ -62,6 +62,10 @@ export function servicesFor(bindings: WorkerdBindings, hasReport: boolean): Stru
           ? [{ name: 'WORKFLOWS', service: { name: 'workflows', entrypoint: 'Leave' } }]
           : []),
         ...(has('d1') ? [databases, { name: 'D1', service: 'd1' }] : []),
+        ...namespacesWithAlarms(bindings).map((durableObjectNamespace, at) => ({
+          name: `objects:${at}`,
+          durableObjectNamespace,
+        })),
       ],
     }),
     has('d1') &&
@@ -83,6 +87,18 @@ export function servicesFor(bindings: WorkerdBindings, hasReport: boolean): Stru
     bindings.consumers.length > 0 && queues(bindings),
     bindings.workflows.length > 0 && workflows(bindings),
   ].filter((service) => service !== false)
+}
+
+function namespacesWithAlarms({ classes, consumers, workflows }: WorkerdBindings): Struct[] {
+  return [
+    ...classes.map(({ className }) => ({ className, serviceName: APP })),
+    ...workflows.map(({ name }) => workflowNamespace(name)),
+    ...(consumers.length > 0 ? [{ className: 'QueueShard', serviceName: 'queues' }] : []),
+  ]
+}
+
+function workflowNamespace(workflow: string): Struct {
+  return { className: `miniflare-workflows-${workflow}`, serviceName: APP }
 }
 
 function queues({ consumers }: WorkerdBindings): Struct {
@@ -109,7 +125,7 @@ function workflows({ workflows }: WorkerdBindings): Struct {
       { name: 'WORKFLOWS', json: JSON.stringify(Object.fromEntries(settings)) },
       ...workflows.map(({ name }) => ({
         name: `workflow:${name}`,
-        durableObjectNamespace: { className: `miniflare-workflows-${name}`, serviceName: APP },
+        durableObjectNamespace: workflowNamespace(name),
       })),
     ],
   })

@@ -16,7 +16,7 @@ import type { WorkerdChild } from '../child.ts'
 import { FOLDERS } from '../config/config.ts'
 import type { Output } from '../output.ts'
 import { sweepCache } from './cache-sweep.ts'
-import { removeLeftovers, roomBytesAt } from './work-folder.ts'
+import { removeLeftovers, roomBytesAt, WorkFolder } from './work-folder.ts'
 
 /**
  * A stateful instance is stopped when its disk has less free space than the first value. It needs
@@ -49,6 +49,13 @@ export class Folders {
   /** `spare` is used by a host that may not write to its node's data directory. */
   constructor(spare: string) {
     this.#spare = spare
+  }
+
+  /** Makes a folder for the host's own work. */
+  async scratch(offered?: string): Promise<WorkFolder> {
+    const parent = usableFolder(offered, this.#spare)
+    await this.#prepare(parent)
+    return new WorkFolder(parent)
   }
 
   /**

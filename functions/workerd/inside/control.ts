@@ -4,7 +4,14 @@
  */
 import unsafe from 'workerd:unsafe'
 
+interface Namespace {
+  idFromName(name: string): object
+  idFromString(id: string): object
+  get(id: object): { raftP2pOpen(): Promise<unknown> }
+}
+
 interface Env {
+  readonly [namespace: `objects:${number}`]: Namespace
   readonly REPORT?: { readonly fetch: typeof fetch }
   readonly WORKFLOWS?: { readonly fetch: typeof fetch }
   readonly APP: {
@@ -37,12 +44,39 @@ function reports(env: Env): ReadableStream {
   })
 }
 
+/** Opens an object without calling it, and returns false if no namespace has that id. */
+async function open(env: Env, id: string, name: string): Promise<boolean> {
+  for (let at = 0; ; at++) {
+    const namespace = env[`objects:${at}`]
+    if (namespace === undefined) return false
+    const named = namespace.idFromName(name)
+    const own = `${named}` === id ? named : idIn(namespace, id)
+    if (own === null) continue
+    // No object has this method, but workerd must open the object to find that out.
+    await namespace
+      .get(own)
+      .raftP2pOpen()
+      .catch(() => {})
+    return true
+  }
+}
+
+function idIn(namespace: Namespace, id: string): object | null {
+  try {
+    return namespace.idFromString(id)
+  } catch {
+    return null
+  }
+}
+
 async function answer(request: Request, env: Env): Promise<Response> {
   const { APP, D1, DATABASE, WORKFLOWS } = env
   const { pathname, search, searchParams } = new URL(request.url)
   if (pathname === '/d1') return DATABASE.getByName(searchParams.get('name') ?? '').fetch(request)
   if (pathname === '/ping' || pathname === '/start')
     return new Response(await reportOf(env, pathname + search))
+  if (pathname === '/open')
+    return Response.json(await open(env, search.slice(1), await request.text()))
   if (pathname === '/reports') return new Response(reports(env))
   if (pathname === '/close-workflows') await WORKFLOWS?.fetch('http://leave/')
   if (pathname === '/reset-objects') await unsafe.abortAllDurableObjects()

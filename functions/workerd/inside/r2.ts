@@ -24,6 +24,8 @@ export default {
       if (init.method === 'DELETE') return new Response()
       if (init.method === 'GET' || init.method === 'HEAD')
         return new Response(null, { status: 404 })
+      // Unless the body is read, the caller only learns that its write was cut off.
+      await new Response(init.body).body?.pipeTo(new WritableStream())
       const start = path.indexOf('/') + 1
       message = `A key in this bucket must have at most ${env.PATH_BYTES_MAX - start} bytes, but has ${length - start}.`
       return Response.json({ code: 'InvalidObjectName' }, { status: 400 })

@@ -248,9 +248,9 @@ export class Engine extends DurableObject {
       await nextCheck()
       this.#idleChecks++
       this.#workflow.tick()
-      if (!this.#mayClose) continue
       // If this fails, the Workflow keeps its own alarm.
-      if (!isLeaving) await this.#shareAlarm().catch(() => {})
+      if (!isLeaving && this.#users === 0) await this.#shareAlarm().catch(() => {})
+      if (!this.#mayClose) continue
       await ctx.storage.sync()
       if (this.#mayClose) return close(CLOSED)
     }
@@ -265,6 +265,10 @@ export class Engine extends DurableObject {
     const { id, expires, isListed } = history.meta ?? {}
     if (id === undefined || expires === undefined || isListed) return
     await this.#named(expiryListOf(expires)).expireAt(id, expires)
-    if (history.meta?.expires === expires) await this.#workflow.dropAlarm()
+    if (history.meta?.expires !== expires) return
+    await this.#workflow.dropAlarm()
+    // workerd now takes the alarm out of its index, and closing would keep that out of the bucket.
+    // The host would then see an alarm that is due, and keep the function awake.
+    this.#idleChecks = 0
   }
 }

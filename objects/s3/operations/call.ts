@@ -16,6 +16,8 @@ export interface S3Call extends RequestHead, RequestBody {
   /** The helpers for workerd's database files, which are present only if the caller is workerd. */
   readonly workerdLogs?: LogMerger | undefined
   readonly workerdDeletes?: GroupedDeletes | undefined
+  /** Where workerd's index of alarms is stored. `key` has been translated already. */
+  readonly systemPrefix?: string | undefined
   /** Authenticates the fields of a form. */
   readonly signerOf: (fields: ReadonlyMap<string, string>) => Promise<Caller>
   /** The objects that the server closes once the answer has left. */

@@ -6,6 +6,7 @@ import {
   type Page,
 } from '../../../node/state/catalog/listing.ts'
 import type { ObjectSummary } from '../../../node/state/catalog/records.ts'
+import { askedKeyOf, storedKeyOf } from '../../../protocol/alarm-index.ts'
 import { invalid } from '../../errors.ts'
 import { xmlAnswer } from '../request.ts'
 import { encodePath, isoDate, OWNER, parseInteger } from '../values.ts'
@@ -109,14 +110,18 @@ function listingOf(
   after: string | undefined,
   limitName: string,
 ): { request: ListRequest; encode: Encode; common: (page: Page<unknown>) => Fields } {
-  const { bucket, query } = call
-  const prefix = query.get('prefix') ?? ''
+  const { bucket, query, systemPrefix } = call
+  const stored = (key = ''): string => (systemPrefix ? storedKeyOf(key, systemPrefix) : key)
+  const prefix = stored(query.get('prefix'))
   const delimiter = query.get('delimiter') ?? ''
   const encoding = query.get('encoding-type')
   if (encoding && encoding !== 'url') throw invalid('encoding-type', 'url', encoding)
-  const encode: Encode = (key) => (encoding && key ? encodePath(key) : key)
+  const encode: Encode = (key) => {
+    const asked = systemPrefix && key ? askedKeyOf(key, systemPrefix) : key
+    return encoding && asked ? encodePath(asked) : asked
+  }
   return {
-    request: { bucket, prefix, delimiter, after: after ?? '', limit: limitIn(call, limitName) },
+    request: { bucket, prefix, delimiter, after: stored(after), limit: limitIn(call, limitName) },
     encode,
     common: ({ prefixes, next }) => ({
       Prefix: encode(prefix),

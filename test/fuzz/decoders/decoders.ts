@@ -147,7 +147,8 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/state/catalog/public.ts#isDatabaseFile': 'compares prefixes',
   'node/state/catalog/public.ts#isInstanceRecord': 'compares prefixes',
   'functions/workerd/binary.ts#findWorkerd': 'looks for a package',
-  'functions/workerd/cluster/sleep.ts': 'digits that have matched a pattern',
+  'functions/workerd/cluster/stored-alarms.ts':
+    'digits that have matched a pattern, and numbers from SQLite',
   'functions/workerd/inside/workflow/expiry.ts#isExpiryList': 'compares a prefix',
   'functions/workerd/inside/workflow/errors.ts#isNonRetryable': 'looks at an error',
   'functions/workerd/inside/workflow/streams.ts': "shows a step's own output, or its size",

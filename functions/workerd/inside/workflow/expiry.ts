@@ -1,6 +1,6 @@
 /**
  * Runs inside workerd, and deletes finished Workflows after their retention. Each start of a
- * workerd process writes all Durable Objects' alarms again, so the Workflows that expire within the
+ * workerd process stores the index of all alarms again, so the Workflows that expire within the
  * same week share a list and its alarm. The list is a Durable Object beside them, with a name that
  * no Workflow can have.
  */

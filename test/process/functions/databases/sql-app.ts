@@ -1,7 +1,9 @@
 /** An app that runs the SQL of its callers, and what the tests of this folder ask of its bucket. */
+
 import { gunzipSync } from 'node:zlib'
 import * as assert from 'uvu/assert'
 import { getFile, listFiles } from '../../../../functions/workerd/files.ts'
+import { SYSTEM_PREFIX } from '../../../../protocol/alarm-index.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import type { NodeOptions } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
@@ -68,7 +70,7 @@ export async function databaseFiles({ node }: AppNode, name: string) {
   const all = await asAdmin(node, (admin) =>
     listFiles(admin, { bucket: `fn-${name}`, key: 'v1/do/' }),
   )
-  return all.filter(({ key }) => !key.endsWith('.json'))
+  return all.filter(({ key }) => !key.endsWith('.json') && !key.startsWith(SYSTEM_PREFIX))
 }
 
 /** Returns the unpacked content of all snapshots and logs. */

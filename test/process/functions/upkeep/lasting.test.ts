@@ -5,6 +5,7 @@
  * Work that outlasts its request: `waitUntil`, alarms and Workflows. The cases mostly wait, so each
  * has its own function on one cluster, and all run side by side.
  */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,8 +14,9 @@ import type { HostPorts } from '../../../../protocol/host-answers.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
+import { indexedAlarmsOf } from '../workerd/alarms.ts'
 import { type AppNode, projectOf, startApps } from '../workerd/app-cluster.ts'
-import { filesOf, lastingProject } from './lasting-app.ts'
+import { lastingProject } from './lasting-app.ts'
 
 const STATELESS = Object.fromEntries(
   ['d1_databases', 'durable_objects', 'migrations', 'workflows', 'queues'].map((key) => [
@@ -156,7 +158,7 @@ const CASES: Record<string, () => Promise<void>> = {
       await app.sleeps()
     }
     // These are the wait of e and a list, or two lists at the turn of a week.
-    assert.ok((await filesOf(n1, app.name, 'v1/alarms/')).length <= 3)
+    assert.ok((await indexedAlarmsOf(n1, app.name)).length <= 3)
     assert.match(`${await app.ask('flow,d,status')}`, 'not_found')
     await app.ask('create,d,plain', 'flow,a,restart', 'flow,e,go')
     for (const id of 'ade') await app.reaches(id, 'complete')

@@ -2,8 +2,10 @@
  * Finds the node that runs the stateful app's D1 database. A Worker cannot ask for that, so this
  * reads the objects' owners from the bucket.
  */
+
 import { randomUUID } from 'node:crypto'
 import { getFile, listFiles } from '../../../../functions/workerd/files.ts'
+import { SYSTEM_PREFIX } from '../../../../protocol/alarm-index.ts'
 import { eventually } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import type { AppNode } from './app-cluster.ts'
@@ -14,7 +16,10 @@ const bucket = 'fn-stateful'
 export function databaseOwnerOf(apps: readonly AppNode[]): Promise<AppNode> {
   return asAdmin((apps[0] as AppNode).node, (admin) => {
     /** A key is v1/do/NAMESPACE/OBJECT/... */
-    const files = () => listFiles(admin, { bucket, key: 'v1/do/' })
+    const files = async () =>
+      (await listFiles(admin, { bucket, key: 'v1/do/' })).filter(
+        ({ key }) => !key.startsWith(SYSTEM_PREFIX),
+      )
     const folderOf = ({ key }: { key: string }, depth = 4) => key.split('/', depth).join('/')
     const instanceOf = async (folder: string) =>
       JSON.parse(`${await getFile(admin, { bucket, key: `${folder}/leader.json` })}`).node

@@ -5,14 +5,15 @@
  * test/fixtures/workerd-buckets is a backup over S3, made as the manual says. `WRITE_FIXTURE=1`
  * adds the one of a new version. Never rewrite one.
  */
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { WORKERD_VERSION } from '../../../../functions/workerd/binary.ts'
-import { cleanUp, eventually, ROOT, temporaryDirectory } from '../../../support/process/harness.ts'
+import { LAST_RELEASE_WORKERD, WORKERD_VERSION } from '../../../../functions/workerd/binary.ts'
+import { cleanUp, eventually, ROOT } from '../../../support/process/harness.ts'
 import { addUser, asAdmin, endpointOf, sdkClient } from '../../../support/process/s3-cluster.ts'
+import { withNotedAlarms } from './alarms.ts'
 import { type AppNode, projectOf, STATEFUL_APP, startApps } from './app-cluster.ts'
 
 const FOLDER = join(ROOT, 'test/fixtures/workerd-buckets')
@@ -24,16 +25,6 @@ async function start() {
     addUser(admin, 'backup', { write: [{ bucket: '*' }] }),
   )
   return { app, s3: sdkClient(await endpointOf(app.node), keys) }
-}
-
-/** Returns a copy of the stateful app whose alarms leave the note `rang`. */
-function withNotedAlarms(): string {
-  const folder = temporaryDirectory()
-  cpSync(STATEFUL_APP, folder, { recursive: true })
-  const code = readFileSync(join(folder, 'index.js'), 'utf8')
-  const noted = code.replace('alarm() {', "async alarm() { await this.env.NOTES.put('rang', '')")
-  writeFileSync(join(folder, 'index.js'), noted)
-  return folder
 }
 
 if (process.env.WRITE_FIXTURE) {
@@ -63,7 +54,7 @@ test('the pinned version has a fixture, and is the one in package.json', () => {
   )
   assert.equal(
     [peerDependencies.workerd, devDependencies.workerd],
-    [WORKERD_VERSION, WORKERD_VERSION],
+    [`${LAST_RELEASE_WORKERD} || ${WORKERD_VERSION}`, WORKERD_VERSION],
   )
   assert.ok(readdirSync(FOLDER).includes(`${WORKERD_VERSION}.bin`))
 })
@@ -79,7 +70,7 @@ for (const file of readdirSync(FOLDER)) {
     }
     // A call to an object also sets its alarm anew, so the alarm must ring before the first call.
     await app.raft('deploy', withNotedAlarms())
-    await app.until('arrived', (names) => names.includes('rang'))
+    await app.until('arrived', (names) => names.includes('rang-clock'))
     assert.is(await app.until('object-read/kept'), 'object')
     assert.is(await app.until('d1-read/kept'), 'd1')
     assert.equal(await app.until('r2-read/kept'), ['r2', { name: 'kept' }])

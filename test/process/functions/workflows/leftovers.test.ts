@@ -1,6 +1,7 @@
 // timeout: 300 s
 // long
 /** Nothing stays of expired Workflows and of empty objects, and failed triggers run again. */
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,6 +10,7 @@ import { cleanUp, eventually } from '../../../support/process/harness.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { story } from '../../../support/story.ts'
 import { filesOf } from '../upkeep/lasting-app.ts'
+import { indexedAlarmsOf } from '../workerd/alarms.ts'
 import { type AppNode, projectOf, signalAll, startApps } from '../workerd/app-cluster.ts'
 
 const CODE = `import { DurableObject, WorkflowEntrypoint } from 'cloudflare:workers'
@@ -45,7 +47,9 @@ const TRIGGERS = `export default {
 let app: AppNode
 
 const folders = async (): Promise<number> =>
-  new Set((await filesOf(app, 'cells', 'v1/do/')).map(({ key }) => key.split('/')[3])).size
+  new Set(
+    (await filesOf(app, 'cells', 'v1/do/')).flatMap(({ key }) => /[\da-f]{64}/.exec(key) ?? []),
+  ).size
 const step = story(test)
 
 test.before(async () => {
@@ -67,7 +71,7 @@ step('empty objects go after a deploy and after a kill, and can be used again', 
   for (const [round, replace] of replacements.entries()) {
     for (const path of ['add,kept', 'add,a', 'get,read', 'both,b', 'create,w', 'clear,a'])
       await app.ask(path, 'cells')
-    const isExpired = async () => (await filesOf(app, 'cells', 'v1/alarms/')).length === 0
+    const isExpired = async () => (await indexedAlarmsOf(app, 'cells')).length === 0
     await eventually('the expiry', async () => (await isExpired()) || pause(500, false))
     assert.ok((await folders()) >= 6)
     await replace()

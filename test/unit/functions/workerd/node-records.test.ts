@@ -7,6 +7,7 @@ import { withLocalTime } from '../../../../functions/workerd/cluster/handshake.t
 import {
   NodeRecords,
   OwnRecord,
+  shownRecord,
   withExpiry,
 } from '../../../../functions/workerd/cluster/node-records.ts'
 import { decodeMessage, encodeMessage } from '../../../../protocol/objects.ts'
@@ -49,6 +50,16 @@ test('an expired record stays expired', () => {
     [withExpiry(recordOf(10), 99), withExpiry(recordOf(0), 99)],
     [recordOf(99), recordOf(0)],
   )
+})
+
+test("a peer's marked record is shown as a later write, and the own one as it is", () => {
+  const textOf = (expires_ms: number, instance: number, write: number) =>
+    JSON.stringify({ address: 'a:1', expires_ms, instance, write })
+  assert.equal(
+    [textOf(10, 77, 8), textOf(0, 0, 8)].map((text) => shownRecord(text, 'b:2', 99)),
+    [textOf(99, 1, 1), textOf(0, 1, 2)],
+  )
+  assert.is(shownRecord(textOf(0, 0, 8), 'a:1', 99), textOf(0, 0, 8))
 })
 
 test('only a mere renewal of the stored record stays out of the bucket', async () => {

@@ -25,6 +25,7 @@ export interface AlarmImportParts {
   readonly membership: Membership
   readonly child: Pick<WorkerdChild, 'ask'>
   readonly alarms: StoredAlarms
+  readonly log: (line: string) => void
 }
 
 const CHECK_MS = 5000
@@ -36,6 +37,7 @@ const INDEXING_MS = 1000
 export class AlarmImport {
   readonly #parts: AlarmImportParts
   readonly #bucket: string
+  #hasLogged = false
 
   constructor(parts: AlarmImportParts) {
     this.#parts = parts
@@ -81,28 +83,41 @@ export class AlarmImport {
   }
 
   async #import(files: readonly FileInfo[]): Promise<boolean> {
-    const { admin, alarms, child, end } = this.#parts
+    const { admin, alarms, child, end, log } = this.#parts
     const bucket = this.#bucket
     const opened = new Map<string, AlarmFile>()
-    for (const { key, size } of files) {
-      const alarm = alarmFileOf(key)
-      if (alarm === null) continue
+    let isDone = true
+    /** An object that cannot be read must not hold up the alarms of the others. */
+    const passOver = ({ message }: Error): false => {
+      end.throwIfAborted()
+      if (!this.#hasLogged)
+        log(`a stored alarm waits, because its object cannot be read: ${message}`)
+      this.#hasLogged = true
+      isDone = false
+      return false
+    }
+    const open = async ({ key, size }: FileInfo, { id }: AlarmFile): Promise<boolean> => {
       // The content is the object's name, which its handler may need.
       const name = size === 0 ? '' : await getFile(admin(), { bucket, key })
       // The file of a class, queue or Workflow that this version lacks is kept for a later one.
-      if (`${await child.ask(`/open?${alarm.id}`, name)}` === 'true') opened.set(key, alarm)
+      return `${await child.ask(`/open?${id}`, name)}` === 'true'
     }
-    if (opened.size === 0) return true
+    for (const file of files) {
+      const alarm = alarmFileOf(file.key)
+      if (alarm !== null && (await open(file, alarm).catch(passOver))) opened.set(file.key, alarm)
+    }
+    if (opened.size === 0) return isDone
     await SYSTEM_CLOCK.wait(INDEXING_MS, end)
-    const index = await alarms.indexed()
-    const keys: string[] = []
-    for (const [key, { folder, dueMs }] of opened) {
-      end.throwIfAborted()
+    const index = await alarms.indexed(end)
+    const isCovered = async ({ folder, dueMs }: AlarmFile): Promise<boolean> => {
       const indexedMs = index.get(folder) ?? Number.POSITIVE_INFINITY
-      if (indexedMs <= dueMs || indexedMs <= (await alarms.dueMsOf(folder))) keys.push(key)
+      return indexedMs <= dueMs || indexedMs <= (await alarms.dueMsOf(folder, end))
     }
+    const keys: string[] = []
+    for (const [key, alarm] of opened) if (await isCovered(alarm).catch(passOver)) keys.push(key)
+    end.throwIfAborted()
     if (keys.length > 0) await askFiles(admin(), 'remove', { bucket, keys })
-    return keys.length === opened.size
+    return isDone && keys.length === opened.size
   }
 
   #pages(prefix: string, delimiter: string): AsyncGenerator<FilePage> {

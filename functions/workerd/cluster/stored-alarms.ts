@@ -69,9 +69,9 @@ export class StoredAlarms {
   }
 
   /** Returns the times in the index, by the folders of their objects. */
-  async indexed(): Promise<Map<string, number>> {
+  async indexed(signal?: AbortSignal): Promise<Map<string, number>> {
     const columns = 'namespace, actor, due_ms AS ms'
-    const rows = await this.#select(this.#parts.indexFolder(), 'cluster_alarms', columns)
+    const rows = await this.#select(this.#parts.indexFolder(), 'cluster_alarms', columns, signal)
     return new Map(
       rows.map(({ namespace, actor, ms }) => [
         `${OBJECTS_PREFIX}${namespace}/${actor}/`,
@@ -81,15 +81,20 @@ export class StoredAlarms {
   }
 
   /** Returns the time of the alarm in an object's own database, or Infinity. */
-  async dueMsOf(folder: string): Promise<number> {
+  async dueMsOf(folder: string, signal: AbortSignal): Promise<number> {
     // The row with the key 1 has the time in nanoseconds.
     const columns = 'max(CASE key WHEN 1 THEN value / 1000000 END) AS ms'
-    const [row] = await this.#select(folder, '_cf_METADATA', columns)
+    const [row] = await this.#select(folder, '_cf_METADATA', columns, signal)
     return Number(row?.ms ?? Number.POSITIVE_INFINITY)
   }
 
   /** A database or table that does not exist has no rows. */
-  async #select(key: string, table: string, columns: string): Promise<Record<string, unknown>[]> {
+  async #select(
+    key: string,
+    table: string,
+    columns: string,
+    signal?: AbortSignal,
+  ): Promise<Record<string, unknown>[]> {
     // A host without a stateful function never needs SQLite.
     const [{ DatabaseSync }, { StoredObject }, { makeStandalone }] = await Promise.all([
       import('node:sqlite'),
@@ -101,7 +106,7 @@ export class StoredAlarms {
     const client = openClient()
     let database: DatabaseSync | undefined
     try {
-      const place = { client, folder: folder.path, advance() {} }
+      const place = { client, folder: folder.path, advance() {}, signal }
       const lanes = await new StoredObject(place, { bucket, key }).fetch()
       const path = lanes.find(({ name }) => name === 'db')?.path
       if (path === undefined) return []

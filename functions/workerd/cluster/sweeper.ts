@@ -104,7 +104,7 @@ export class Sweeper {
     // After a crash, the index may still have an alarm of an empty object. If that object began
     // anew, its sessions would count from 1 again, and the index would take its alarms for
     // outdated.
-    const indexed = [...(await this.#parts.alarms.indexed()).keys()].sort()
+    const indexed = [...(await this.#parts.alarms.indexed(end)).keys()].sort()
     let owned = 0
     for (let after = ''; instances === this.#instances;) {
       const startMs = performance.now()

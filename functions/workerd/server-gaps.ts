@@ -117,12 +117,6 @@ export const GAPS: readonly Gap[] = [
     'it counts 0, because the host has the connections',
     /\bserver\.getConnections\b/gi,
   ),
-  missing(
-    'http',
-    'ServerResponse.assignSocket',
-    "fetch() the server's own port",
-    /\.assignSocket\(|\b(app|fastify)\.inject\(/g,
-  ),
   missing('http', 'ServerResponse.addTrailers', 'send headers', /\.addTrailers\(/g),
   missing(
     'http',

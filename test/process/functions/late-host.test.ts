@@ -1,11 +1,13 @@
 // long
 // timeout: 240 s
 /** A node starts its host only when that has work, and callers cannot tell. */
+
 import { readdirSync, readlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import { connect } from '../../../client/client.ts'
 import { hostsOf, type Presence } from '../../../functions/host/presence.ts'
 import { accessOf } from '../../../functions/serving/access.ts'
 import { freePort } from '../../support/free-port.ts'
@@ -110,7 +112,10 @@ onLinux("a proxy's visitor gets the answer of the host", async () => {
 onLinux('a node without a host stays listed after a rotation of the tokens', async () => {
   const app = await start()
   await app.raft('token', 'rotate', '--yes')
-  await eventually('the key under the new token', async () => (await hostsAt(app)).length === 1)
+  const token = (await app.raft('token', '--role', 'admin')).trim()
+  const admin = await connect(await app.node.url(), { token })
+  const isListed = async () => (await hostsOf(await accessOf(admin))).length === 1
+  await eventually('the key under the new token', isListed).finally(() => admin.close())
   assert.equal(childrenOf(app.node.pid), [])
   await app.raft('deploy', projectOf('app', APP))
   assert.is(await app.ask('', 'app'), 'here')
